@@ -1,27 +1,21 @@
 //! `klamm configs`: shows and changes dynamic configurations, with the source of each value.
 //!
-//! The configurations of users, clients and IP addresses are quotas, which have their own APIs: see
-//! [`klamm_cli_base::quotas`].
+//! The configurations of users, clients and IP addresses are quotas, which have their own APIs.
 
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::configs::{
-    Change, ConfigApi, ConfigView, Entity, Operation, alter, views_of, views_of_quotas,
-};
+use klamm_cli_base::configs::{ConfigApi, ConfigView, Entity, alter, parse_change, views_of_quotas};
 use klamm_cli_base::denial::explain;
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::no_such_topic;
-use klamm_cli_base::queries;
-use klamm_cli_base::quotas;
-use klamm_client::{BrokerError, Cluster};
+use klamm_client::Cluster;
+use klamm_client::admin::{ConfigChange, ConfigOperation, ConfigResource};
 use klamm_config::suggest;
 use klamm_config::table::KEYS;
-use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use klamm_types::plural;
 
 /// Show and change the configuration of topics, brokers, groups and clients.
@@ -89,8 +83,8 @@ struct SetArgs {
 
     /// KEY=VALUE sets a value, KEY+=VALUE appends to a list, KEY-=VALUE removes from a list. Durations and sizes accept
     /// units: 7d, 1GiB
-    #[arg(required = true, value_name = "KEY=VALUE")]
-    changes: Vec<Change>,
+    #[arg(required = true, value_name = "KEY=VALUE", value_parser = parse_change)]
+    changes: Vec<ConfigChange>,
 
     #[command(flatten)]
     options: ChangeOptions,
@@ -136,8 +130,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         Action::Get(args) => get(&args, output),
         Action::Set(SetArgs { entity, changes, options }) => change(&entity, &changes, &options, output),
         Action::Unset(UnsetArgs { entity, keys, options }) => {
-            let removals =
-                keys.into_iter().map(|key| Change { key, operation: Operation::Delete, value: None });
+            let removals = keys.iter().map(|key| ConfigChange::delete(key));
             change(&entity, &removals.collect::<Vec<_>>(), &options, output)
         }
     }
@@ -152,7 +145,7 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
             let configs = match args.entity.api() {
-                ConfigApi::Quotas(quota_entity) => views_of_quotas(quotas::of(&cluster, quota_entity).await?),
+                ConfigApi::Quotas(quota_entity) => views_of_quotas(cluster.quotas_of(quota_entity).await?),
                 ConfigApi::Configs(_) => describe(&cluster, args).await?,
             };
             print(args, configs, output)
@@ -162,37 +155,39 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
 
 async fn describe(cluster: &Cluster, args: &GetArgs) -> anyhow::Result<Vec<ConfigView>> {
     let ConfigApi::Configs(resource_type) = args.entity.api() else { return Ok(Vec::new()) };
-    let keys = args.keys.iter().map(|key| key.as_str().into()).collect::<Vec<_>>();
-    let resource = DescribeConfigsResource {
-        resource_type,
-        resource_name: args.entity.name().unwrap_or_default().into(),
-        configuration_keys: (!keys.is_empty()).then_some(keys),
-        ..Default::default()
-    };
-    let results = queries::configs(cluster, args.entity.broker(), vec![resource], args.json).await?;
+    let resource =
+        ConfigResource::new(resource_type, args.entity.name().unwrap_or_default()).only(&args.keys);
+    let about = args.entity.to_string();
     let mut views = Vec::new();
-    for result in &results {
-        let about = || args.entity.to_string();
-        if ErrorCode::from_wire(result.error_code) == ErrorCode::UnknownTopicOrPartition {
-            anyhow::bail!(no_such_topic(&result.resource_name));
-        }
-        BrokerError::check(result.error_code, about, result.error_message.as_deref())
-            .map_err(|error| explain(error, cluster.options(), "describe-configs", &about()))?;
-        views.extend(views_of(result));
+    for configs in cluster.describe_configs_with(args.entity.broker(), &[resource], args.json).await? {
+        anyhow::ensure!(!configs.is_missing(), no_such_topic(&configs.name));
+        configs
+            .check(&about)
+            .map_err(|error| explain(error, cluster.options(), "describe-configs", &about))?;
+        views.extend(configs.entries.iter().map(ConfigView::from));
     }
     Ok(views)
 }
 
 /// Converts a change to a quota value, or to `None` for a removal.
-fn quota_change(change: &Change) -> anyhow::Result<(&str, Option<f64>)> {
+fn quota_change(change: &ConfigChange) -> anyhow::Result<(&str, Option<f64>)> {
     let value = match (change.operation, change.value.as_deref()) {
-        (Operation::Delete, _) => None,
-        (Operation::Set, Some(text)) => {
+        (ConfigOperation::Delete, _) => None,
+        (ConfigOperation::Set, Some(text)) => {
             Some(crate::quotas::limit(&change.key, text).map_err(anyhow::Error::msg)?)
         }
         _ => anyhow::bail!("{}: a quota is a number, not a list", change.key),
     };
     Ok((&change.key, value))
+}
+
+fn operation_name(operation: ConfigOperation) -> &'static str {
+    match operation {
+        ConfigOperation::Set => "set",
+        ConfigOperation::Delete => "unset",
+        ConfigOperation::Append => "append",
+        ConfigOperation::Subtract => "subtract",
+    }
 }
 
 /// The short label of a `ConfigSource` in tables.
@@ -263,7 +258,7 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
 
 fn change(
     entity: &Entity,
-    changes: &[Change],
+    changes: &[ConfigChange],
     options: &ChangeOptions,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
@@ -277,7 +272,7 @@ fn change(
         match entity.api() {
             ConfigApi::Quotas(quota_entity) => {
                 let changes = changes.iter().map(quota_change).collect::<anyhow::Result<Vec<_>>>()?;
-                quotas::change(&cluster, quota_entity, changes, validate_only).await?;
+                cluster.alter_quotas(quota_entity, &changes, validate_only).await?;
             }
             ConfigApi::Configs(resource_type) => {
                 alter(&cluster, entity, resource_type, changes, validate_only).await?;
@@ -288,7 +283,7 @@ fn change(
                 output.json(&serde_json::json!({
                     "entity": entity.to_string(),
                     "key": change.key,
-                    "operation": change.operation.name(),
+                    "operation": operation_name(change.operation),
                     "value": change.value,
                     "applied": !validate_only,
                 }))?;

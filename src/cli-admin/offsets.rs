@@ -1,7 +1,5 @@
 //! `klamm offsets`: looks up offsets (ListOffsets) and deletes the oldest records (DeleteRecords).
 
-use std::collections::BTreeMap;
-
 use anyhow::{anyhow, bail};
 use clap::Subcommand;
 use klamm_cli_base::args::{Connection, Target};
@@ -9,20 +7,14 @@ use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
-use klamm_cli_base::queries::{self, EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP, partition_error_message};
-use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
+use klamm_client::{ClientError, Cluster};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::delete_records_request::{
-    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
-};
-use klamm_protocol::messages::delete_records_response::DeleteRecordsPartitionResult;
-use klamm_types::{BrokerId, Clock, Offset, SystemClock, TopicPartition, UnitError, parse_time};
+use klamm_types::{Clock, Offset, SystemClock, TopicPartition, UnitError, parse_time};
 use serde_json::json;
 
 /// The DeleteRecords offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;
-/// How long a leader may wait for its followers to advance their log start offsets.
-const TIMEOUT_MS: i32 = 30_000;
 
 /// Look up offsets, and delete the oldest records of partitions.
 #[derive(Debug, clap::Args)]
@@ -158,16 +150,16 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
             printer.finish(complete, output)
         }
         Target::Cluster(_) => block_on(0, async {
-            let isolation = args.connection.client_config(output)?.consumer.isolation as i8;
+            let isolation = args.connection.client_config(output)?.consumer.isolation;
             let cluster = args.connection.cluster(output).await?;
             let (mut partitions, complete) = expand_in_cluster(&cluster, &args.partitions, output).await?;
             let mut printer = Printer::new(args);
             for point in &args.at {
-                let found = queries::offsets_at(&cluster, &partitions, point.timestamp, isolation).await;
+                let found = cluster.offsets_at(&partitions, point.timestamp, isolation).await;
                 // Do not wait again for a partition that timed out.
                 partitions.retain(|one| !matches!(found.get(one), Some(Err(error)) if error.is_retriable()));
                 for (partition, found) in found {
-                    let found = found.map_err(|error| anyhow!(partition_error_message(&partition, &error)));
+                    let found = found.map_err(|error| anyhow!(error.naming(&partition)));
                     printer.add(&partition, point, found, output)?;
                 }
             }
@@ -312,8 +304,8 @@ async fn plan(args: &TrimArgs, cluster: &Cluster, output: &mut Output) -> anyhow
     for trim in &args.trims {
         let (partitions, complete) = expand_in_cluster(cluster, [&trim.partitions], output).await?;
         plan.failed |= !complete;
-        for (partition, bounds) in queries::bounds_of(cluster, &partitions).await {
-            let bounds = bounds.map_err(|error| anyhow!(partition_error_message(&partition, &error)));
+        for (partition, bounds) in cluster.bounds_of(&partitions).await {
+            let bounds = bounds.map_err(|error| anyhow!(error.naming(&partition)));
             plan.add(partition, trim.before, bounds, output)?;
         }
     }
@@ -336,90 +328,53 @@ fn plan_in(args: &TrimArgs, directory: &Directory, output: &mut Output) -> anyho
     Ok(plan)
 }
 
-/// Returns whether any partition failed. Retries after a leader change, which is safe because DeleteRecords is
-/// idempotent.
+/// Returns whether any partition failed.
 async fn execute_trims(
     args: &TrimArgs,
     cluster: &Cluster,
     trims: &[PlannedTrim],
     output: &mut Output,
 ) -> anyhow::Result<bool> {
-    let options = cluster.options();
-    let deadline = options.clock.elapsed() + options.api_timeout;
-    let (mut left, mut failures, mut failed) = (trims.iter().collect::<Vec<_>>(), 0, false);
-    while !left.is_empty() {
-        let mut by_leader: BTreeMap<BrokerId, Vec<&PlannedTrim>> = BTreeMap::new();
-        for trim in left.drain(..) {
-            let (leader, _) = cluster.leader(&trim.partition).await?;
-            by_leader.entry(leader).or_default().push(trim);
-        }
-        let may_try_again = options.clock.elapsed() < deadline;
-        for (leader, trims) in by_leader {
-            let response = match cluster.send(leader, &delete_records_request(&trims)).await {
-                Err(ClientError::NoSuchBroker(_)) if may_try_again => {
-                    left.extend(trims);
-                    continue;
-                }
-                Err(error) if error.is_retriable() && may_try_again => {
-                    left.extend(trims);
-                    continue;
-                }
-                response => response?,
-            };
-            for topic in &response.topics {
-                for partition in &topic.partitions {
-                    let planned = trims.iter().copied().find(|trim| {
-                        trim.partition.topic.as_str() == topic.name
-                            && trim.partition.partition == partition.partition_index
-                    });
-                    let is_retriable = ErrorCode::from_wire(partition.error_code).is_retriable();
-                    match planned.filter(|_| is_retriable && may_try_again) {
-                        Some(trim) => left.push(trim),
-                        None => failed |= !report_trim(args, planned, &topic.name, partition, output)?,
-                    }
-                }
-            }
-        }
-        if !left.is_empty() {
-            left.iter().for_each(|trim| cluster.forget_topic(trim.partition.topic.as_str()));
-            failures += 1;
-            options.clock.wait(options.backoff.after(failures)).await;
-        }
+    // An explicit offset, so that a retry does not delete records appended since the lookup.
+    let before = |trim: &PlannedTrim| if trim.before == TO_HIGH_WATERMARK { trim.end } else { trim.before };
+    let mut results = cluster
+        .delete_records(trims.iter().map(|trim| (trim.partition.clone(), before(trim))).collect())
+        .await;
+    let mut trims: Vec<&PlannedTrim> = trims.iter().collect();
+    trims.sort_by_key(|trim| trim.partition.topic.as_str());
+    let mut failed = false;
+    for trim in trims {
+        let Some(result) = results.remove(&trim.partition) else { continue };
+        failed |= result.is_err();
+        report_trim(args, trim, result, output)?;
     }
     Ok(failed)
 }
 
-/// Prints one partition's result. Returns whether it succeeded.
 fn report_trim(
     args: &TrimArgs,
-    planned: Option<&PlannedTrim>,
-    topic: &str,
-    partition: &DeleteRecordsPartitionResult,
+    trim: &PlannedTrim,
+    result: Result<i64, ClientError>,
     output: &mut Output,
-) -> anyhow::Result<bool> {
-    let about = format!("{topic}-{}", partition.partition_index);
-    if let Err(error) = BrokerError::check(partition.error_code, || about.clone(), None) {
-        match planned.filter(|_| error.code == ErrorCode::OffsetOutOfRange) {
-            Some(PlannedTrim { before, start, end, .. }) => output.error(format_args!(
-                "{about}: {before} is out of range, {start} to {end} ({}); '{topic}:{}=end' deletes all records",
-                error.code.name(),
-                partition.partition_index
-            )),
-            None => output.error(error),
-        }
-        return Ok(false);
-    }
-    if args.json {
-        output.json(&json!({
-            "topic": topic,
-            "partition": partition.partition_index,
-            "start_offset": partition.low_watermark,
+) -> anyhow::Result<()> {
+    let PlannedTrim { partition, before, start, end } = trim;
+    match result {
+        Ok(start_offset) if args.json => output.json(&json!({
+            "topic": partition.topic.as_str(),
+            "partition": partition.partition,
+            "start_offset": start_offset,
             "deleted": true,
-        }))?;
-    } else {
-        output.info(format_args!("{about} now starts at offset {}", partition.low_watermark));
+        }))?,
+        Ok(start_offset) => output.info(format_args!("{partition} now starts at offset {start_offset}")),
+        Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => output.error(format_args!(
+            "{partition}: {before} is out of range, {start} to {end} ({}); '{}:{}=end' deletes all records",
+            ErrorCode::OffsetOutOfRange.name(),
+            partition.topic,
+            partition.partition
+        )),
+        Err(error) => output.error(error.naming(partition)),
     }
-    Ok(true)
+    Ok(())
 }
 
 fn show_trim(args: &TrimArgs, trim: &PlannedTrim, output: &mut Output) -> anyhow::Result<()> {
@@ -441,24 +396,6 @@ fn show_trim(args: &TrimArgs, trim: &PlannedTrim, output: &mut Output) -> anyhow
         "would delete {count} offsets of {}: from {} up to {before} (it ends at {}){beyond}",
         trim.partition, trim.start, trim.end
     ))?)
-}
-
-fn delete_records_request(trims: &[&PlannedTrim]) -> DeleteRecordsRequest {
-    let mut topics: BTreeMap<&str, Vec<DeleteRecordsPartition>> = BTreeMap::new();
-    for trim in trims {
-        topics.entry(trim.partition.topic.as_str()).or_default().push(DeleteRecordsPartition {
-            partition_index: trim.partition.partition,
-            // An explicit offset, so that a retry does not delete records appended since the lookup.
-            offset: if trim.before == TO_HIGH_WATERMARK { trim.end } else { trim.before },
-            ..Default::default()
-        });
-    }
-    let topics = topics.into_iter().map(|(name, partitions)| DeleteRecordsTopic {
-        name: name.into(),
-        partitions,
-        ..Default::default()
-    });
-    DeleteRecordsRequest { topics: topics.collect(), timeout_ms: TIMEOUT_MS, ..Default::default() }
 }
 
 #[cfg(test)]

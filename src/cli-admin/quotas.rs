@@ -7,7 +7,7 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::quotas::{QuotaEntity, Quotas, change, list, of};
+use klamm_client::admin::{QuotaEntity, Quotas};
 use klamm_config::suggest;
 use klamm_security::quotas::Quota;
 use klamm_types::{ByteSize, plural};
@@ -179,7 +179,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
             }
             Target::Cluster(_) => block_on(0, async {
                 let cluster = args.connection.cluster(output).await?;
-                print(&args, &list(&cluster, args.entity.as_ref()).await?, output)
+                print(&args, &cluster.describe_quotas(args.entity.as_ref()).await?, output)
             }),
         },
         Action::Set(SetArgs { entity, limits, options }) => {
@@ -222,7 +222,7 @@ fn alter(
 ) -> anyhow::Result<Exit> {
     options.connection.for_changing(output, async |cluster, output| {
         if changes.is_empty() {
-            let set = of(&cluster, entity).await?;
+            let set = cluster.quotas_of(entity).await?;
             changes = Quota::ALL
                 .map(Quota::name)
                 .into_iter()
@@ -230,7 +230,7 @@ fn alter(
                 .map(|it| (it, None))
                 .collect();
         }
-        change(&cluster, entity, changes.iter().copied(), options.validate_only).await?;
+        cluster.alter_quotas(entity, &changes, options.validate_only).await?;
         for (quota, value) in changes.iter().filter(|_| options.json) {
             output.json(&json!({
                 "entity": entity.to_string(),

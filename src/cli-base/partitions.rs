@@ -152,9 +152,8 @@ pub fn format_partitions(partitions: &BTreeMap<String, Vec<i32>>) -> String {
                 _ => ranges.push((partition, partition)),
             }
         }
-        let range = |&(first, last): &(i32, i32)| match first == last {
-            true => first.to_string(),
-            false => format!("{first}-{last}"),
+        let range = |&(first, last): &(i32, i32)| {
+            if first == last { first.to_string() } else { format!("{first}-{last}") }
         };
         format!("{topic}:{}", ranges.iter().map(range).collect::<Vec<_>>().join(","))
     };

@@ -4,17 +4,16 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use klamm_client::admin::api_versions_at;
 use klamm_client::{Address, ClientOptions, Cluster, Connection};
 use klamm_config::{Scope, is_klamm_only};
-use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
-use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::{ApiKey, programs};
 use klamm_types::BrokerId;
 use tokio::task::JoinSet;
 
 /// How long a node may take to answer. A controller's listener is often closed to clients.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const STREAMS_GROUP_HEARTBEAT: i16 = 88;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,17 +68,18 @@ impl fmt::Display for Program {
 /// The programs of `nodes`, which are brokers and voters, each with the address of its controller listener if that is
 /// known. A node is missing from the result if it does not answer and no klamm broker knows it to run klamm.
 pub async fn of_nodes(cluster: &Cluster, nodes: &BTreeMap<i32, Option<String>>) -> BTreeMap<i32, Program> {
-    let mut asked = JoinSet::new();
+    let mut running = JoinSet::new();
     for (&id, controller) in nodes {
-        let (cluster, controller) = (cluster.clone(), controller.clone());
-        asked.spawn(async move {
+        let cluster = cluster.clone();
+        let controller = controller.clone();
+        running.spawn(async move {
             tokio::select! {
-                program = ask(&cluster, id, controller) => program.map(|program| (id, program)),
-                () = cluster.clock().wait(ANSWER_TIMEOUT) => None,
+                program = program_of(&cluster, id, controller) => program.map(|program| (id, program)),
+                () = cluster.clock().wait(RESPONSE_TIMEOUT) => None,
             }
         });
     }
-    let mut found: BTreeMap<i32, Program> = asked.join_all().await.into_iter().flatten().collect();
+    let mut found: BTreeMap<i32, Program> = running.join_all().await.into_iter().flatten().collect();
     if found.len() < nodes.len()
         && let Some(others) = other_nodes(cluster, &found).await
     {
@@ -112,20 +112,12 @@ pub async fn check_topic_keys(cluster: &Cluster, settings: &[(&str, &str)]) -> a
 async fn other_nodes(cluster: &Cluster, found: &BTreeMap<i32, Program>) -> Option<Vec<i32>> {
     let brokers = &cluster.latest().brokers;
     let mut running = brokers.keys().filter(|id| found.get(&id.0).and_then(Program::version).is_some());
-    let request = DescribeClusterRequest { unknown_tags: programs::request_tags(), ..Default::default() };
-    let response = cluster.send(*running.next()?, &request).await.ok()?;
-    programs::other_nodes_in(&response.unknown_tags)
+    cluster.nodes_of_other_programs(*running.next()?).await.ok()?
 }
 
-async fn ask(cluster: &Cluster, id: i32, controller: Option<String>) -> Option<Program> {
-    let request = ApiVersionsRequest {
-        client_software_name: "klamm".into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into(),
-        unknown_tags: programs::request_tags(),
-        ..Default::default()
-    };
+async fn program_of(cluster: &Cluster, id: i32, controller: Option<String>) -> Option<Program> {
     if cluster.latest().brokers.contains_key(&BrokerId(id)) {
-        return Some(Program::of(&cluster.send(BrokerId(id), &request).await.ok()?));
+        return Some(Program::of(&cluster.api_versions(BrokerId(id)).await.ok()?));
     }
     // The controller listener may be plaintext although the clients' listener is not.
     let address: Address = controller?.parse().ok()?;
@@ -134,8 +126,7 @@ async fn ask(cluster: &Cluster, id: i32, controller: Option<String>) -> Option<P
     let is_secured = own.tls.is_some() || own.login.is_some();
     for options in [Some(&plaintext), is_secured.then_some(own)].into_iter().flatten() {
         if let Ok(connection) = Connection::connect(&address, &options.connection_options()).await
-            && let Ok(response) = connection.call(&request).await
-            && response.error_code == 0
+            && let Ok(response) = api_versions_at(&connection).await
         {
             return Some(Program::of(&response));
         }

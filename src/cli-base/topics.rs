@@ -2,22 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use klamm_client::{ClientError, Cluster, ClusterMetadata, TopicMetadata};
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use klamm_protocol::messages::describe_topic_partitions_request::{
-    DescribeTopicPartitionsRequest, TopicRequest,
-};
+use klamm_client::admin::{ConfigResource, EARLIEST, LATEST};
+use klamm_client::{ClientError, Cluster, ClusterMetadata, IsolationLevel, TopicMetadata};
+use klamm_config::ConfigSource;
 use klamm_types::{TopicName, TopicPartition};
 use serde::Serialize;
-
-use crate::queries::{self, EARLIEST, LATEST};
-
-/// The topic resource type of DescribeConfigs.
-const TOPIC_RESOURCE: i8 = 2;
-/// The `ConfigSource` of a topic-level override.
-const DYNAMIC_TOPIC_CONFIG: i8 = 1;
-/// Partitions per DescribeTopicPartitions response.
-const PARTITION_LIMIT: i32 = 2_000;
 
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct TopicView {
@@ -118,11 +107,11 @@ async fn add_offsets(cluster: &Cluster, topics: &mut [TopicView], errors: &mut V
     // Do not wait long for a partition that has just lost its leader.
     let timeout = cluster.options().bootstrap_timeout;
     for timestamp in [EARLIEST, LATEST] {
-        let found = queries::offsets_within(cluster, &led, (timestamp, 0), timeout).await;
+        let found = cluster.offsets_within(&led, timestamp, IsolationLevel::ReadUncommitted, timeout).await;
         // Do not query a failed partition again.
         led.retain(|partition| found.get(partition).is_some_and(Result::is_ok));
         for (partition, outcome) in found {
-            let view = find(topics, partition.topic.as_str(), partition.partition);
+            let view = find(topics, &partition);
             match (outcome, view) {
                 (Ok(found), Some(view)) if timestamp == EARLIEST => {
                     view.start_offset = found.offset.map(|o| o.0);
@@ -143,7 +132,7 @@ async fn add_sizes(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec
     }
     let brokers: Vec<_> = cluster.latest().brokers.keys().copied().collect();
     for broker in brokers {
-        let dirs = match queries::log_dirs(cluster, broker, Some(&partitions_by_topic)).await {
+        let dirs = match cluster.log_dirs(broker, Some(&partitions_by_topic)).await {
             Ok(dirs) => dirs,
             Err(error) => {
                 errors.push(error);
@@ -151,8 +140,7 @@ async fn add_sizes(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec
             }
         };
         for replica in dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future) {
-            let (topic, partition) = (replica.partition.topic.as_str(), replica.partition.partition);
-            let view = find(topics, topic, partition).filter(|view| view.leader == Some(broker.0));
+            let view = find(topics, &replica.partition).filter(|view| view.leader == Some(broker.0));
             if let Some(view) = view {
                 view.size_bytes = Some(replica.size_bytes);
             }
@@ -161,68 +149,36 @@ async fn add_sizes(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec
 }
 
 async fn add_configs(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec<ClientError>) {
-    let resources = topics.iter().map(|topic| DescribeConfigsResource {
-        resource_type: TOPIC_RESOURCE,
-        resource_name: topic.topic.as_str().into(),
-        configuration_keys: None,
-        ..Default::default()
-    });
-    let results = match queries::configs(cluster, None, resources.collect(), false).await {
-        Ok(results) => results,
+    let resources: Vec<_> = topics.iter().map(|topic| ConfigResource::topic(&topic.topic)).collect();
+    let described = match cluster.describe_configs(None, &resources).await {
+        Ok(described) => described,
         Err(error) => return errors.push(error),
     };
-    for result in results {
-        let Some(view) = topics.iter_mut().find(|topic| topic.topic == *result.resource_name) else {
-            continue;
-        };
-        for config in &result.configs {
-            let value = config.value.as_ref().map(ToString::to_string);
-            if &*config.name == "min.insync.replicas" {
-                view.min_insync_replicas = value.as_deref().and_then(|value| value.parse().ok());
-            }
-            if config.config_source == DYNAMIC_TOPIC_CONFIG {
-                view.configs.insert(config.name.to_string(), value);
-            }
-        }
+    for configs in described {
+        let Some(view) = topics.iter_mut().find(|topic| topic.topic == configs.name) else { continue };
+        view.min_insync_replicas = configs.value("min.insync.replicas").and_then(|value| value.parse().ok());
+        let own = configs
+            .entries
+            .iter()
+            .filter(|entry| entry.config_source == ConfigSource::DynamicTopicConfig.id());
+        view.configs
+            .extend(own.map(|entry| (entry.name.to_string(), entry.value.as_ref().map(ToString::to_string))));
     }
 }
 
-/// Brokers before 3.7 do not support DescribeTopicPartitions; the ELR then stays empty.
+/// The ELR stays empty if the brokers do not report it.
 async fn add_eligible_leaders(cluster: &Cluster, topics: &mut [TopicView]) {
-    let names =
-        topics.iter().map(|topic| TopicRequest { name: topic.topic.as_str().into(), ..Default::default() });
-    let mut request = DescribeTopicPartitionsRequest {
-        topics: names.collect(),
-        response_partition_limit: PARTITION_LIMIT,
-        ..Default::default()
-    };
-    loop {
-        let Ok(response) = cluster.any(&request).await else { return };
-        for topic in &response.topics {
-            for partition in &topic.partitions {
-                let name = topic.name.as_deref().unwrap_or_default();
-                if let Some(view) = find(topics, name, partition.partition_index) {
-                    view.elr = partition.eligible_leader_replicas.clone().unwrap_or_default();
-                }
-            }
+    let names: Vec<&str> = topics.iter().map(|topic| topic.topic.as_str()).collect();
+    for (partition, replicas) in cluster.eligible_leaders(&names).await.unwrap_or_default() {
+        if let Some(view) = find(topics, &partition) {
+            view.elr = replicas;
         }
-        let Some(next) = response.next_cursor else { return };
-        let cursor = klamm_protocol::messages::describe_topic_partitions_request::Cursor {
-            topic_name: next.topic_name,
-            partition_index: next.partition_index,
-            ..Default::default()
-        };
-        // A cursor that does not advance would loop forever.
-        if request.cursor.as_ref() == Some(&cursor) {
-            return;
-        }
-        request.cursor = Some(cursor);
     }
 }
 
-fn find<'a>(topics: &'a mut [TopicView], name: &str, partition: i32) -> Option<&'a mut PartitionView> {
-    let topic = topics.iter_mut().find(|topic| topic.topic == name)?;
-    topic.partitions.iter_mut().find(|view| view.partition == partition)
+fn find<'a>(topics: &'a mut [TopicView], partition: &TopicPartition) -> Option<&'a mut PartitionView> {
+    let topic = topics.iter_mut().find(|topic| topic.topic == partition.topic.as_str())?;
+    topic.partitions.iter_mut().find(|view| view.partition == partition.partition)
 }
 
 /// Warns that a new topic got one replica by default, although the cluster has several brokers.

@@ -8,11 +8,13 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_client::admin::describe_topic_at;
 use klamm_client::{Bootstrap, ClientConfig, ClientError, Cluster, Connection, ConnectionError};
 use klamm_net::http::server::HttpPeer;
 use klamm_net::outgoing::Login;
-use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_protocol::ErrorCode;
 use klamm_security::Secret;
+use klamm_security::authorization::Operation;
 use klamm_security::client::ClientCredentials;
 use klamm_types::{Boxed, Clock};
 use parking_lot::Mutex;
@@ -25,10 +27,6 @@ const CACHE_TTL: Duration = Duration::from_secs(1);
 const CACHE_ENTRIES_MAX: usize = 10_000;
 /// Each check takes a connection to a broker.
 const CONCURRENT_CHECKS_MAX: usize = 64;
-
-/// Kafka's codes of ACL operations.
-const READ: u32 = 3;
-const WRITE: u32 = 4;
 
 /// What an HTTP client has presented.
 #[derive(Clone, Serialize, Deserialize)]
@@ -74,19 +72,12 @@ pub struct Permissions {
 impl Permissions {
     /// Queries the permissions of the principal of `connection`.
     pub async fn query(connection: &Connection, topic: &str) -> Result<Self, ConnectionError> {
-        let topic = MetadataRequestTopic { name: Some(topic.into()), ..Default::default() };
-        let request = MetadataRequest {
-            topics: Some(vec![topic]),
-            allow_auto_topic_creation: false,
-            include_topic_authorized_operations: true,
-            ..Default::default()
-        };
-        let response = connection.call(&request).await?;
         // Without the permission to describe the topic, the response has an error for it.
-        let topic = response.topics.first().filter(|topic| topic.error_code == 0);
-        let operations = topic.map_or(0, |topic| topic.topic_authorized_operations);
-        let allows = |operation: u32| operations >= 0 && operations & (1 << operation) != 0;
-        Ok(Self { read: allows(READ), write: allows(WRITE) })
+        let topic = describe_topic_at(connection, topic)
+            .await?
+            .filter(|topic| topic.metadata.error == ErrorCode::None);
+        let allows = |operation| topic.as_ref().is_some_and(|topic| topic.operations.allows(operation));
+        Ok(Self { read: allows(Operation::Read), write: allows(Operation::Write) })
     }
 }
 

@@ -1,18 +1,15 @@
 //! The schemas topic: created if it is missing, validated otherwise, and consumed.
 
+use klamm_client::admin::{ConfigResource, NewTopic};
 use klamm_client::{Assignment, Cluster, Consumer, ConsumerOptions, IsolationLevel, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::create_topics_request::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use super::{RegistryError, WriteFailure};
 
 /// Confluent's default. A smaller cluster gets one replica per broker.
 const REPLICAS: usize = 3;
-const TOPIC_RESOURCE: i8 = 2;
+const CLEANUP_POLICY: &str = "cleanup.policy";
 
 /// Starts a consumer at the beginning of the topic. It waits through outages of the brokers.
 pub fn consume(cluster: &Cluster, topic: &str) -> Result<Consumer, RegistryError> {
@@ -47,17 +44,10 @@ pub(super) async fn prepare(cluster: &Cluster, topic: &str) -> Result<(), Regist
 }
 
 async fn check_policy(cluster: &Cluster, topic: &str) -> Result<(), RegistryError> {
-    let resource = DescribeConfigsResource {
-        resource_type: TOPIC_RESOURCE,
-        resource_name: topic.into(),
-        configuration_keys: Some(vec!["cleanup.policy".into()]),
-        ..Default::default()
-    };
-    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let response = cluster.any(&request).await?;
+    let described =
+        cluster.describe_configs(None, &[ConfigResource::topic(topic).only(&[CLEANUP_POLICY])]).await?;
     // Without the DescribeConfigs permission there is no value, and the check is skipped.
-    let policy =
-        response.results.first().and_then(|result| result.configs.first()).and_then(|it| it.value.clone());
+    let policy = described.first().and_then(|configs| configs.value(CLEANUP_POLICY));
     match policy {
         Some(policy) if !policy.contains("compact") => Err(RegistryError::NotCompacted(topic.to_owned())),
         Some(policy) if policy.contains("delete") => {
@@ -71,29 +61,22 @@ async fn check_policy(cluster: &Cluster, topic: &str) -> Result<(), RegistryErro
 }
 
 async fn create(cluster: &Cluster, topic: &str, brokers: usize) -> Result<(), RegistryError> {
-    let (name, value) = ("cleanup.policy".into(), Some("compact".into()));
-    let compact = CreatableTopicConfig { name, value, ..Default::default() };
-    let creatable = CreatableTopic {
-        name: topic.into(),
-        num_partitions: 1,
-        replication_factor: i16::try_from(brokers.clamp(1, REPLICAS)).unwrap_or(1),
-        configs: vec![compact],
-        ..Default::default()
+    let new = NewTopic {
+        name: topic.to_owned(),
+        partitions: Some(1),
+        replication_factor: i16::try_from(brokers.clamp(1, REPLICAS)).ok(),
+        configs: vec![(CLEANUP_POLICY.to_owned(), "compact".to_owned())],
+        ..NewTopic::default()
     };
-    let request = CreateTopicsRequest { topics: vec![creatable], timeout_ms: 30_000, ..Default::default() };
-    let response = cluster.change_topics(|_| request.clone()).await?;
-    let Some(created) = response.topics.first() else { return Ok(()) };
-    match ErrorCode::from_wire(created.error_code) {
-        // Another process was faster.
-        ErrorCode::None | ErrorCode::TopicAlreadyExists => {
-            cluster.forget_topic(topic);
-            // Brokers learn of it after the controller has responded.
-            cluster.retrying(|| cluster.topic(topic, false)).await?;
-            Ok(())
-        }
-        code => {
-            let why = created.error_message.as_deref().unwrap_or(code.message()).to_owned();
-            Err(RegistryError::Unwritable { topic: topic.to_owned(), failure: WriteFailure::Other, why })
-        }
+    // If it exists, another process was faster.
+    if let Some((_, Err(error))) = cluster.create_topics(&[new], false).await?.pop()
+        && error.code != ErrorCode::TopicAlreadyExists
+    {
+        let why = error.message.unwrap_or_else(|| error.code.message().to_owned());
+        return Err(RegistryError::Unwritable { topic: topic.to_owned(), failure: WriteFailure::Other, why });
     }
+    cluster.forget_topic(topic);
+    // Brokers learn of it after the controller has responded.
+    cluster.retrying(|| cluster.topic(topic, false)).await?;
+    Ok(())
 }

@@ -100,7 +100,7 @@ pub fn run(
         let reached = connect::check_brokers(&home.metadata, &options, &mut report).await?;
         let who = options.login.as_ref().and_then(|login| login.user());
         for topic in &args.topic {
-            resources::topic(&home.connection, topic, args.group.is_some(), (who, &reached), &mut report)
+            resources::topic(&home.connection, topic, args.group.is_some(), who, &reached, &mut report)
                 .await?;
         }
         if let Some(group) = &args.group {

@@ -2,25 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use klamm_cli_base::denial::grant;
-use klamm_client::{BrokerError, ClientError, ClientOptions, Connection};
+use klamm_client::admin::{AuthorizedOperations, describe_topic_at, group_operations_at};
+use klamm_client::denial::grant;
+use klamm_client::{ClientError, ClientOptions, Connection, Retry, TopicMetadata, group_coordinator_at};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
-use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use klamm_protocol::messages::metadata_response::MetadataResponseTopic;
 use klamm_security::authorization::Operation;
 use klamm_types::BrokerId;
 
 use super::connect::ReachableBrokers;
 use super::report::{Finding, Report};
-
-/// The last DescribeGroups version that returns authorized operations for a group that does not exist.
-const DESCRIBE_MISSING_GROUP_MAX: i16 = 5;
-/// The first FindCoordinator version with batched keys.
-const BATCHED_FIND_COORDINATOR_FROM: i16 = 4;
-/// The value of `authorized_operations` if the broker omits them.
-const OPERATIONS_OMITTED: i32 = i32::MIN;
 
 /// Checks a topic for the user `who`. If the client `consumes` it needs read permission; otherwise write permission is
 /// enough.
@@ -28,30 +18,19 @@ pub(super) async fn topic(
     home: &Connection,
     name: &str,
     consumes: bool,
-    (who, reached): (Option<&str>, &ReachableBrokers),
+    who: Option<&str>,
+    reached: &ReachableBrokers,
     report: &mut Report<'_>,
 ) -> anyhow::Result<()> {
-    let topics = vec![MetadataRequestTopic { name: Some(name.into()), ..Default::default() }];
-    let request = MetadataRequest {
-        topics: Some(topics),
-        allow_auto_topic_creation: false,
-        include_topic_authorized_operations: true,
-        ..Default::default()
-    };
     let step = format!("topic {name}");
-    let response = match home.call(&request).await {
-        Ok(response) => response,
+    let topic = match describe_topic_at(home, name).await {
+        Ok(Some(topic)) => topic,
+        Ok(None) => return report.add(&Finding::failed(step, "missing from the broker's response", None)),
         Err(error) => return report.add(&Finding::failed(step, error.to_string(), None)),
     };
-    let Some(topic) = response.topics.first() else {
-        return report.add(&Finding::failed(step, "missing from the broker's response", None));
-    };
-    let ids = reached.keys().copied().collect();
-    let leaders = evaluate_leaders(name, who, topic, &ids);
-    let exists = topic.error_code == 0;
-    report.add(&leaders)?;
-    if exists && topic.topic_authorized_operations != OPERATIONS_OMITTED {
-        report.add(&evaluate_permissions(name, who, topic.topic_authorized_operations, consumes))?;
+    report.add(&evaluate_leaders(name, who, &topic.metadata, &reached.keys().copied().collect()))?;
+    if topic.metadata.error == ErrorCode::None && topic.operations.is_known() {
+        report.add(&evaluate_permissions(name, who, topic.operations, consumes))?;
     }
     Ok(())
 }
@@ -59,11 +38,11 @@ pub(super) async fn topic(
 fn evaluate_leaders(
     name: &str,
     who: Option<&str>,
-    topic: &MetadataResponseTopic,
+    topic: &TopicMetadata,
     reached: &BTreeSet<BrokerId>,
 ) -> Finding {
     let step = format!("topic {name}");
-    match ErrorCode::from_wire(topic.error_code) {
+    match topic.error {
         ErrorCode::None => {}
         ErrorCode::UnknownTopicOrPartition => {
             let remedy = format!("'klamm topics create {name}' creates it");
@@ -75,17 +54,17 @@ fn evaluate_leaders(
         }
         code => return Finding::failed(step, format!("{} ({})", code.message(), code.name()), None),
     }
-    let partitions = |wanted: &dyn Fn(BrokerId) -> bool| {
-        let found = topic.partitions.iter().filter(|it| wanted(BrokerId(it.leader_id)));
-        found.map(|it| it.partition_index.to_string()).collect::<Vec<_>>().join(", ")
+    let partitions = |is_selected: &dyn Fn(Option<BrokerId>) -> bool| {
+        let found = topic.partitions.iter().filter(|it| is_selected(it.leader));
+        found.map(|it| it.partition.to_string()).collect::<Vec<_>>().join(", ")
     };
-    let leaderless = partitions(&|leader| leader.0 < 0);
+    let leaderless = partitions(&|leader| leader.is_none());
     if !leaderless.is_empty() {
         let remedy =
             format!("start the brokers that host their replicas: 'klamm topics describe {name}' lists them");
         return Finding::failed(step, format!("partition(s) without a leader: {leaderless}"), Some(remedy));
     }
-    let unreachable = partitions(&|leader| !reached.contains(&leader));
+    let unreachable = partitions(&|leader| leader.is_some_and(|leader| !reached.contains(&leader)));
     if !unreachable.is_empty() {
         return Finding::failed(
             step,
@@ -96,9 +75,14 @@ fn evaluate_leaders(
     Finding::ok(step, format!("{} partition(s), each with a leader", topic.partitions.len()))
 }
 
-/// `operations` is the broker's bit set of authorized operations.
-fn evaluate_permissions(name: &str, who: Option<&str>, operations: i32, consumes: bool) -> Finding {
-    let (reads, writes) = (has(operations, Operation::Read), has(operations, Operation::Write));
+fn evaluate_permissions(
+    name: &str,
+    who: Option<&str>,
+    operations: AuthorizedOperations,
+    consumes: bool,
+) -> Finding {
+    let reads = operations.allows(Operation::Read);
+    let writes = operations.allows(Operation::Write);
     let found = match (reads, writes) {
         (true, true) => "you may read and write",
         (true, false) => "you may read, but not write",
@@ -124,18 +108,13 @@ pub(super) async fn group(
     options: &ClientOptions,
     report: &mut Report<'_>,
 ) -> anyhow::Result<()> {
-    let deadline = options.clock.elapsed() + options.bootstrap_timeout;
-    let mut failures = 0;
+    let mut retry = Retry::within(options, options.bootstrap_timeout);
     let outcome = loop {
-        let outcome = describe_group(home, name, reached, options).await;
-        let is_retriable =
-            outcome.as_ref().is_err_and(|error| error.code().is_some_and(ErrorCode::is_retriable));
-        failures += 1;
-        let pause = options.backoff.after(failures);
-        if !is_retriable || options.clock.elapsed() + pause >= deadline {
-            break outcome;
+        match describe_group(home, name, reached, options).await {
+            // A broken connection is not opened again.
+            Err(error) if error.code().is_some() && retry.allows(&error) => retry.pause().await,
+            outcome => break outcome,
         }
-        options.clock.wait(pause).await;
     };
     let who = options.login.as_ref().and_then(|login| login.user());
     report.add(&evaluate_group(name, who, outcome))
@@ -154,32 +133,12 @@ async fn describe_group(
     reached: &ReachableBrokers,
     options: &ClientOptions,
 ) -> Result<GroupStatus, ClientError> {
-    let about = || format!("group {name}");
-    let request = match home.version_of::<FindCoordinatorRequest>(i16::MAX)? >= BATCHED_FIND_COORDINATOR_FROM
-    {
-        true => FindCoordinatorRequest { coordinator_keys: vec![name.into()], ..Default::default() },
-        false => FindCoordinatorRequest { key: name.into(), ..Default::default() },
-    };
-    let response = home.call(&request).await?;
-    let (code, node) = match response.coordinators.first() {
-        Some(found) => (found.error_code, found.node_id),
-        None => (response.error_code, response.node_id),
-    };
-    BrokerError::check(code, about, None)?;
-    let coordinator = BrokerId(node);
+    let coordinator = group_coordinator_at(home, name, options.bootstrap_timeout).await?;
     let Some(connection) = reached.get(&coordinator) else {
         return Ok(GroupStatus { coordinator, is_reached: false, may_read: false });
     };
-    let groups = vec![name.into()];
-    let request = DescribeGroupsRequest { groups, include_authorized_operations: true, ..Default::default() };
-    let version = connection.version_of::<DescribeGroupsRequest>(DESCRIBE_MISSING_GROUP_MAX)?;
-    let response = connection.start(&request, version, options.bootstrap_timeout)?.answer().await?;
-    let (code, operations) = response
-        .groups
-        .first()
-        .map_or((0, OPERATIONS_OMITTED), |group| (group.error_code, group.authorized_operations));
-    BrokerError::check(code, about, None)?;
-    let may_read = operations == OPERATIONS_OMITTED || has(operations, Operation::Read);
+    let may_read =
+        !group_operations_at(connection, name, options.bootstrap_timeout).await?.denies(Operation::Read);
     Ok(GroupStatus { coordinator, is_reached: true, may_read })
 }
 
@@ -202,27 +161,33 @@ fn evaluate_group(name: &str, who: Option<&str>, outcome: Result<GroupStatus, Cl
     }
 }
 
-/// Tests a bit of `authorized_operations`.
-fn has(operations: i32, operation: Operation) -> bool {
-    operations >> operation.id() & 1 == 1
-}
-
 #[cfg(test)]
 mod tests {
-    use klamm_protocol::messages::metadata_response::MetadataResponsePartition;
+    use klamm_client::{BrokerError, PartitionMetadata};
+    use klamm_types::{LeaderEpoch, Uuid};
 
     use super::*;
 
     #[test]
     fn a_topic_needs_leaders_that_can_be_reached() {
         let topic = |leaders: &[i32]| {
-            let partition = |(index, leader): (usize, &i32)| MetadataResponsePartition {
-                partition_index: index as i32,
-                leader_id: *leader,
-                ..Default::default()
+            let partition = |(index, leader): (usize, &i32)| PartitionMetadata {
+                partition: index as i32,
+                error: ErrorCode::None,
+                leader: (*leader >= 0).then_some(BrokerId(*leader)),
+                leader_epoch: LeaderEpoch(0),
+                replicas: Vec::new(),
+                in_sync: Vec::new(),
+                offline: Vec::new(),
             };
             let partitions = leaders.iter().enumerate().map(partition).collect();
-            MetadataResponseTopic { partitions, ..Default::default() }
+            TopicMetadata {
+                name: "t".to_owned(),
+                id: Uuid::ZERO,
+                error: ErrorCode::None,
+                is_internal: false,
+                partitions,
+            }
         };
         let judged =
             |leaders: &[i32]| evaluate_leaders("t", None, &topic(leaders), &BTreeSet::from([BrokerId(1)]));
@@ -230,12 +195,7 @@ mod tests {
         assert!(judged(&[1, -1]).found.ends_with("without a leader: 1"));
         assert!(judged(&[2, 1, 2]).found.ends_with("cannot be reached: 0, 2"));
         let failed = |code: ErrorCode| {
-            evaluate_leaders(
-                "t",
-                None,
-                &MetadataResponseTopic { error_code: code.code(), ..topic(&[]) },
-                &BTreeSet::new(),
-            )
+            evaluate_leaders("t", None, &TopicMetadata { error: code, ..topic(&[]) }, &BTreeSet::new())
         };
         let missing = failed(ErrorCode::UnknownTopicOrPartition);
         assert!(missing.remedy.unwrap().contains("klamm topics create t"));
@@ -265,7 +225,9 @@ mod tests {
     fn a_consumer_needs_read_permission() {
         let bits = |operations: &[Operation]| operations.iter().map(|it| 1 << it.id()).sum();
         let (reads, writes) = (bits(&[Operation::Read]), bits(&[Operation::Write, Operation::Describe]));
-        let is_ok = |operations, consumes| evaluate_permissions("t", None, operations, consumes).is_ok;
+        let is_ok = |operations, consumes| {
+            evaluate_permissions("t", None, AuthorizedOperations(operations), consumes).is_ok
+        };
         assert_eq!([is_ok(reads, true), is_ok(writes, true), is_ok(0, true)], [true, false, false]);
         assert_eq!([is_ok(reads, false), is_ok(writes, false), is_ok(0, false)], [true, true, false]);
     }

@@ -1,22 +1,14 @@
 //! `cluster elect-leaders`: preferred and unclean leader election.
 
-use std::collections::BTreeMap;
-
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand};
+use klamm_client::admin::Election;
 use klamm_client::{BrokerError, ClusterMetadata, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
-use klamm_protocol::messages::elect_leaders_response::ElectLeadersResponse;
 use klamm_types::{TopicName, TopicPartition, plural};
 use serde_json::json;
-
-const TIMEOUT_MS: i32 = 30_000;
-/// The election types of ElectLeaders.
-const PREFERRED: i8 = 0;
-const UNCLEAN: i8 = 1;
 
 /// Move leadership back to the preferred leaders.
 ///
@@ -73,10 +65,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             output.info("nothing was changed; add --execute to apply it");
             return Ok(Exit::failed_if(!complete));
         }
-        let request = request(args, &selected);
-        let response = cluster.controller(&request).await?;
-        BrokerError::check(response.error_code, || "the election".to_owned(), None)?;
-        let failed = report(args, &response, output)?;
+        let election = if args.unclean { Election::Unclean } else { Election::Preferred };
+        let failed = report(args, cluster.elect_leaders(election, &selected).await?, output)?;
         Ok(Exit::failed_if(failed || !complete))
     })
 }
@@ -105,36 +95,31 @@ fn needing_election(
     selected.retain(|partition| {
         let topic = metadata.topics.get(partition.topic.as_str());
         let known = topic.and_then(|topic| topic.partition(partition.partition));
-        known.is_some_and(|one| match args.unclean {
-            true => one.leader.is_none(),
-            false => one.leader.is_none() || one.leader != one.replicas.first().copied(),
+        known.is_some_and(|one| {
+            one.leader.is_none() || (!args.unclean && one.leader != one.replicas.first().copied())
         })
     });
     (selected, complete)
 }
 
 /// Prints the result for each partition. Returns whether any election failed.
-fn report(args: &Args, response: &ElectLeadersResponse, output: &mut Output) -> anyhow::Result<bool> {
+fn report(
+    args: &Args,
+    results: Vec<(TopicPartition, Result<(), BrokerError>)>,
+    output: &mut Output,
+) -> anyhow::Result<bool> {
     let mut failed = false;
     let mut elected = 0;
-    for topic in &response.replica_election_results {
-        for result in &topic.partition_result {
-            let about = || format!("{}-{}", topic.topic, result.partition_id);
-            match BrokerError::check(result.error_code, about, result.error_message.as_deref()) {
-                Ok(()) => elected += 1,
-                Err(error) if error.code == ErrorCode::ElectionNotNeeded => continue,
-                Err(error) => {
-                    failed = true;
-                    output.error(error);
-                    continue;
-                }
+    for (TopicPartition { topic, partition }, result) in results {
+        match result {
+            Ok(()) if args.json => {
+                output.json(&json!({ "topic": topic.as_str(), "partition": partition, "elected": true }))?
             }
-            if args.json {
-                output.json(&json!({
-                    "topic": &*topic.topic,
-                    "partition": result.partition_id,
-                    "elected": true,
-                }))?;
+            Ok(()) => elected += 1,
+            Err(error) if error.code == ErrorCode::ElectionNotNeeded => {}
+            Err(error) => {
+                failed = true;
+                output.error(error);
             }
         }
     }
@@ -142,22 +127,4 @@ fn report(args: &Args, response: &ElectLeadersResponse, output: &mut Output) -> 
         output.info(format_args!("elected a new leader for {}", plural(elected, "partition")));
     }
     Ok(failed)
-}
-
-fn request(args: &Args, partitions: &[TopicPartition]) -> ElectLeadersRequest {
-    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for partition in partitions {
-        topics.entry(partition.topic.as_str()).or_default().push(partition.partition);
-    }
-    let topics = topics.into_iter().map(|(topic, partitions)| TopicPartitions {
-        topic: topic.into(),
-        partitions,
-        ..Default::default()
-    });
-    ElectLeadersRequest {
-        election_type: if args.unclean { UNCLEAN } else { PREFERRED },
-        topic_partitions: Some(topics.collect()),
-        timeout_ms: TIMEOUT_MS,
-        ..Default::default()
-    }
 }

@@ -5,17 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
-use klamm_client::{BrokerError, ClientError, Cluster};
-use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
-use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+use klamm_client::admin::{FeatureUpdate, UpgradeType};
+use klamm_client::{ClientError, Cluster};
 use klamm_types::BrokerId;
 use serde_json::json;
-
-const TIMEOUT_MS: i32 = 30_000;
-/// The upgrade types of UpdateFeatures.
-const UPGRADE: i8 = 1;
-const SAFE_DOWNGRADE: i8 = 2;
-const UNSAFE_DOWNGRADE: i8 = 3;
 
 /// Show the finalized level of each feature, and the levels that the brokers support.
 #[derive(Debug, clap::Args)]
@@ -97,17 +90,11 @@ impl Feature {
 async fn describe_features(
     cluster: &Cluster,
 ) -> Result<(BTreeMap<String, Feature>, BTreeSet<i32>), ClientError> {
-    let request = ApiVersionsRequest {
-        client_software_name: "klamm".into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into(),
-        ..Default::default()
-    };
     let mut features: BTreeMap<String, Feature> = BTreeMap::new();
     let brokers: BTreeSet<i32> = cluster.latest().brokers.keys().map(|id| id.0).collect();
     let mut newest = i64::MIN;
     for &broker in &brokers {
-        let response = cluster.send(BrokerId(broker), &request).await?;
-        BrokerError::check(response.error_code, || format!("broker {broker}"), None)?;
+        let response = cluster.api_versions(BrokerId(broker)).await?;
         for supported in &response.supported_features {
             let feature = features.entry(supported.name.to_string()).or_default();
             feature.ranges.insert(broker, (supported.min_version, supported.max_version));
@@ -185,29 +172,16 @@ pub(super) fn set(args: &SetArgs, output: &mut Output) -> anyhow::Result<Exit> {
         }
         let is_lower = |name: &String, level: i16| known.get(name).is_some_and(|one| level < one.level);
         let upgrade_type = |name: &String, level: i16| match (is_lower(name, level), args.unsafe_downgrade) {
-            (true, true) => UNSAFE_DOWNGRADE,
-            (true, false) if args.downgrade => SAFE_DOWNGRADE,
-            _ => UPGRADE,
+            (true, true) => UpgradeType::UnsafeDowngrade,
+            (true, false) if args.downgrade => UpgradeType::SafeDowngrade,
+            _ => UpgradeType::Upgrade,
         };
-        let updates = args.features.iter().map(|(name, level)| FeatureUpdateKey {
-            feature: name.as_str().into(),
-            max_version_level: *level,
+        let updates = args.features.iter().map(|(name, level)| FeatureUpdate {
+            feature: name,
+            level: *level,
             upgrade_type: upgrade_type(name, *level),
-            ..Default::default()
         });
-        let request = UpdateFeaturesRequest {
-            timeout_ms: TIMEOUT_MS,
-            feature_updates: updates.collect(),
-            validate_only: !args.execute,
-            ..Default::default()
-        };
-        let response = cluster.controller(&request).await?;
-        let names: Vec<&str> = args.features.iter().map(|(name, _)| name.as_str()).collect();
-        BrokerError::check(response.error_code, || names.join(", "), response.error_message.as_deref())?;
-        for result in &response.results {
-            let about = || result.feature.to_string();
-            BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
-        }
+        cluster.update_features(&updates.collect::<Vec<_>>(), !args.execute).await?;
         for (name, level) in &args.features {
             if args.json {
                 output.json(&json!({ "feature": name, "level": level, "applied": args.execute }))?;

@@ -3,15 +3,13 @@
 use std::collections::BTreeMap;
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::brokers::{self, RegisteredBroker};
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::programs::{self, Program};
-use klamm_client::{BrokerError, ClusterMetadata, Topics};
-use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
+use klamm_client::admin::{Quorum, QuorumMember, RegisteredBroker};
+use klamm_client::{ClusterMetadata, Topics};
+use klamm_types::BrokerId;
 use serde_json::json;
-
-use super::quorum::{self, Member, Quorum};
 
 /// Show the nodes of the cluster: address, rack, state, role and program.
 #[derive(Debug, clap::Args)]
@@ -86,9 +84,9 @@ pub(super) struct UnregisterArgs {
 pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let (cluster_id, registered) = brokers::registered(&cluster).await?;
+        let (cluster_id, registered) = cluster.registered_brokers().await?;
         let metadata = cluster.metadata(Topics::All).await?;
-        let quorum = match quorum::describe(&cluster).await {
+        let quorum = match cluster.quorum().await {
             Ok(quorum) => Some(quorum),
             Err(error) => {
                 output.warn(format_args!("cannot describe the quorum: {error}"));
@@ -142,7 +140,7 @@ struct Row {
 impl Row {
     fn of_broker(broker: &RegisteredBroker, role: Option<&str>, metadata: &ClusterMetadata) -> Self {
         let partitions = || metadata.topics.values().flat_map(|topic| &topic.partitions);
-        let is_it = |id: &klamm_types::BrokerId| id.0 == broker.id;
+        let is_it = |id: &BrokerId| id.0 == broker.id;
         let replicas = partitions().filter(|one| one.replicas.iter().any(is_it)).count();
         let leaders = partitions().filter(|one| one.leader.as_ref().is_some_and(is_it)).count();
         let state = if broker.is_fenced { "fenced" } else { "active" };
@@ -170,7 +168,7 @@ impl Row {
     }
 
     /// A controller that is not a broker.
-    fn of_controller(node: &Member) -> Self {
+    fn of_controller(node: &QuorumMember) -> Self {
         let object = json!({ "node": node.id, "state": "controller", "quorum": node.role });
         let (id, address) = (node.id.to_string(), node.address.clone().unwrap_or_default());
         let cells = [&id, &address, "", "controller", node.role, "", ""].map(str::to_owned);
@@ -181,7 +179,7 @@ impl Row {
 pub(super) fn show_id(args: &IdArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let (id, _) = brokers::registered(&cluster).await?;
+        let (id, _) = cluster.registered_brokers().await?;
         match args.json {
             true => output.json(&json!({ "cluster": id }))?,
             false => output.line(id)?,
@@ -194,7 +192,7 @@ pub(super) fn unregister(args: &UnregisterArgs, output: &mut Output) -> anyhow::
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let id = args.broker;
-        let (_, registered) = brokers::registered(&cluster).await?;
+        let (_, registered) = cluster.registered_brokers().await?;
         let Some(broker) = registered.get(&id) else {
             let there: Vec<String> = registered.keys().map(ToString::to_string).collect();
             anyhow::bail!("broker {id} does not exist: the cluster has {}", there.join(","));
@@ -212,10 +210,7 @@ pub(super) fn unregister(args: &UnregisterArgs, output: &mut Output) -> anyhow::
             output.warn(format_args!("broker {id} is running: it will register again when it next starts"));
         }
         if args.execute {
-            let request = UnregisterBrokerRequest { broker_id: id, ..Default::default() };
-            let response = cluster.controller(&request).await?;
-            let words = response.error_message.as_deref();
-            BrokerError::check(response.error_code, || format!("broker {id}"), words)?;
+            cluster.unregister_broker(BrokerId(id)).await?;
         }
         if args.json {
             let object = json!({ "broker": id, "replicas": replicas, "unregistered": args.execute });

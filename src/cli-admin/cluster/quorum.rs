@@ -1,24 +1,13 @@
 //! `cluster quorum`, `cluster add-voter` and `cluster remove-voter`.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::str::FromStr;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::brokers;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
-use klamm_client::{BrokerError, ClientError, Cluster};
-use klamm_protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
-use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
-use klamm_protocol::messages::describe_quorum_response::ReplicaState;
-use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
+use klamm_client::admin::{Quorum, QuorumMember, VoterEndpoint};
 use klamm_types::{Uuid, print_duration};
 use serde_json::json;
-
-const METADATA_TOPIC: &str = "__cluster_metadata";
-/// How long the quorum may take to commit a voter change.
-const TIMEOUT_MS: i32 = 30_000;
 
 /// Show the controller quorum: leader, voters, observers and their lag.
 #[derive(Debug, clap::Args)]
@@ -60,8 +49,8 @@ pub(super) struct AddArgs {
     directory: Option<Uuid>,
 
     /// Address of its controller listener; may be repeated
-    #[arg(long, required = true, value_name = "NAME=HOST:PORT")]
-    listener: Vec<Endpoint>,
+    #[arg(long, required = true, value_name = "NAME=HOST:PORT", value_parser = parse_endpoint)]
+    listener: Vec<VoterEndpoint>,
 
     /// Print one JSON object: node, directory, voter
     #[arg(long)]
@@ -98,145 +87,24 @@ pub(super) struct RemoveArgs {
     connection: Connection,
 }
 
-/// `CONTROLLER=HOST:PORT`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Endpoint {
-    name: String,
-    host: String,
-    port: u16,
-}
-
-impl FromStr for Endpoint {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let parts = || {
-            // Kafka writes NAME://HOST:PORT.
-            let (name, address) = text.split_once("://").or_else(|| text.split_once('='))?;
-            let (host, port) = address.rsplit_once(':')?;
-            let host = host.trim_start_matches('[').trim_end_matches(']');
-            let port = port.parse().ok().filter(|&port| port != 0)?;
-            let is_whole = !name.is_empty() && !host.is_empty();
-            is_whole.then(|| Self { name: name.to_owned(), host: host.to_owned(), port })
-        };
-        parts().ok_or_else(|| "NAME=HOST:PORT is expected".to_owned())
-    }
-}
-
-#[derive(Debug, Clone)]
-pub(crate) struct Member {
-    pub(crate) id: i32,
-    /// `leader`, `voter` or `observer`.
-    pub(super) role: &'static str,
-    pub(crate) address: Option<String>,
-    directory: Option<Uuid>,
-    end_offset: Option<i64>,
-    last_fetch_ms: Option<i64>,
-    last_caught_up_ms: Option<i64>,
-}
-
-/// The quorum as its leader reports it.
-#[derive(Debug, Clone)]
-pub(crate) struct Quorum {
-    leader_epoch: i32,
-    high_watermark: i64,
-    pub(crate) nodes: Vec<Member>,
-}
-
-impl Quorum {
-    pub(super) fn role(&self, id: i32) -> Option<&'static str> {
-        self.nodes.iter().find(|node| node.id == id).map(|node| node.role)
-    }
-
-    /// The voters, including the leader.
-    pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
-        self.nodes.iter().filter(|node| node.role != "observer")
-    }
-
-    /// The followers that have not fetched since `before`, or have not reached its high watermark.
-    pub(super) fn voters_idle_since(&self, before: &Self) -> BTreeSet<i32> {
-        let has_fetched = |voter: &Member| {
-            let earlier = before.voters().find(|earlier| earlier.id == voter.id);
-            voter.last_fetch_ms.is_some() && voter.last_fetch_ms != earlier.and_then(|it| it.last_fetch_ms)
-        };
-        let follows = |voter: &Member| has_fetched(voter) && voter.end_offset >= Some(before.high_watermark);
-        self.voters()
-            .filter(|voter| voter.role != "leader" && !follows(voter))
-            .map(|voter| voter.id)
-            .collect()
-    }
-
-    fn leader(&self) -> Option<&Member> {
-        self.nodes.iter().find(|node| node.role == "leader")
-    }
-
-    fn lag(&self, member: &Member) -> Option<i64> {
-        Some((self.leader()?.end_offset? - member.end_offset?).max(0))
-    }
-}
-
-pub(super) async fn describe(cluster: &Cluster) -> Result<Quorum, ClientError> {
-    let request = DescribeQuorumRequest {
-        topics: vec![TopicData {
-            topic_name: METADATA_TOPIC.into(),
-            partitions: vec![PartitionData { partition_index: 0, ..Default::default() }],
-            ..Default::default()
-        }],
-        ..Default::default()
+/// Parses `CONTROLLER=HOST:PORT`.
+fn parse_endpoint(text: &str) -> Result<VoterEndpoint, String> {
+    let parts = || {
+        // Kafka writes NAME://HOST:PORT.
+        let (name, address) = text.split_once("://").or_else(|| text.split_once('='))?;
+        let (host, port) = address.rsplit_once(':')?;
+        let host = host.trim_start_matches('[').trim_end_matches(']');
+        let port = port.parse().ok().filter(|&port| port != 0)?;
+        let is_whole = !name.is_empty() && !host.is_empty();
+        is_whole.then(|| VoterEndpoint { name: name.to_owned(), host: host.to_owned(), port })
     };
-    let send = || async {
-        let response = cluster.any(&request).await?;
-        let about = || "the quorum".to_owned();
-        BrokerError::check(response.error_code, about, response.error_message.as_deref())?;
-        for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
-            BrokerError::check(partition.error_code, about, partition.error_message.as_deref())?;
-        }
-        Ok(response)
-    };
-    let response = cluster.retrying(send).await?;
-    let addresses: BTreeMap<i32, String> = response
-        .nodes
-        .iter()
-        .filter_map(|node| {
-            let listener = node.listeners.first()?;
-            Some((node.node_id, format!("{}:{}", listener.host, listener.port)))
-        })
-        .collect();
-    let mut quorum = Quorum { leader_epoch: -1, high_watermark: -1, nodes: Vec::new() };
-    for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
-        quorum.leader_epoch = partition.leader_epoch;
-        quorum.high_watermark = partition.high_watermark;
-        let voters = partition.current_voters.iter().map(|state| {
-            member(
-                state,
-                if state.replica_id == partition.leader_id { "leader" } else { "voter" },
-                &addresses,
-            )
-        });
-        let observers = partition.observers.iter().map(|state| member(state, "observer", &addresses));
-        quorum.nodes.extend(voters.chain(observers));
-    }
-    quorum.nodes.sort_by_key(|node| (node.role == "observer", node.id));
-    Ok(quorum)
-}
-
-fn member(state: &ReplicaState, role: &'static str, addresses: &BTreeMap<i32, String>) -> Member {
-    let known = |number: i64| (number >= 0).then_some(number);
-    Member {
-        id: state.replica_id,
-        role,
-        address: addresses.get(&state.replica_id).cloned(),
-        directory: (!state.replica_directory_id.is_zero()).then_some(state.replica_directory_id),
-        end_offset: known(state.log_end_offset),
-        last_fetch_ms: known(state.last_fetch_timestamp),
-        last_caught_up_ms: known(state.last_caught_up_timestamp),
-    }
+    parts().ok_or_else(|| "NAME=HOST:PORT is expected".to_owned())
 }
 
 pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let quorum = describe(&cluster).await?;
+        let quorum = cluster.quorum().await?;
         let now_ms = cluster.options().clock.now_ms();
         let mut table =
             Table::new([">NODE", "ROLE", "ADDRESS", "DIRECTORY", ">END", ">LAG", ">FETCHED", ">CAUGHT UP"]);
@@ -280,7 +148,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-fn as_json(quorum: &Quorum, member: &Member) -> serde_json::Value {
+fn as_json(quorum: &Quorum, member: &QuorumMember) -> serde_json::Value {
     json!({
         "node": member.id,
         "role": member.role,
@@ -298,7 +166,7 @@ fn as_json(quorum: &Quorum, member: &Member) -> serde_json::Value {
 pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let quorum = describe(&cluster).await?;
+        let quorum = cluster.quorum().await?;
         if quorum.role(args.node).is_some_and(|role| role != "observer") {
             anyhow::bail!("node {} is already a voter", args.node);
         }
@@ -309,24 +177,7 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
                 args.node
             );
         };
-        let listeners = args.listener.iter().map(|endpoint| Listener {
-            name: endpoint.name.as_str().into(),
-            host: endpoint.host.as_str().into(),
-            port: endpoint.port,
-            ..Default::default()
-        });
-        let (cluster_id, _) = brokers::registered(&cluster).await?;
-        let request = AddRaftVoterRequest {
-            cluster_id: Some(cluster_id.as_str().into()),
-            timeout_ms: TIMEOUT_MS,
-            voter_id: args.node,
-            voter_directory_id: directory,
-            listeners: listeners.collect(),
-            ..Default::default()
-        };
-        let response = cluster.controller(&request).await?;
-        let about = || format!("voter {}", args.node);
-        BrokerError::check(response.error_code, about, response.error_message.as_deref())?;
+        cluster.add_voter(args.node, directory, &args.listener).await?;
         report_change(args.node, directory, true, true, args.json, output)
     })
 }
@@ -334,22 +185,13 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
 pub(super) fn remove(args: &RemoveArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let quorum = describe(&cluster).await?;
+        let quorum = cluster.quorum().await?;
         if quorum.role(args.node).is_none_or(|role| role == "observer") {
             anyhow::bail!("node {} is not a voter", args.node);
         }
         let directory = directory_of(&quorum, args.node, args.directory, "voter").unwrap_or_default();
-        let (cluster_id, _) = brokers::registered(&cluster).await?;
         if args.execute {
-            let request = RemoveRaftVoterRequest {
-                cluster_id: Some(cluster_id.as_str().into()),
-                voter_id: args.node,
-                voter_directory_id: directory,
-                ..Default::default()
-            };
-            let response = cluster.controller(&request).await?;
-            let about = || format!("voter {}", args.node);
-            BrokerError::check(response.error_code, about, response.error_message.as_deref())?;
+            cluster.remove_voter(args.node, directory).await?;
         }
         report_change(args.node, directory, false, args.execute, args.json, output)
     })
@@ -357,7 +199,8 @@ pub(super) fn remove(args: &RemoveArgs, output: &mut Output) -> anyhow::Result<E
 
 /// After a disk replacement the leader briefly lists both directory ids. The one that fetched last is current.
 fn directory_of(quorum: &Quorum, node: i32, given: Option<Uuid>, role: &str) -> Option<Uuid> {
-    let is_it = |member: &&Member| member.id == node && (member.role == "observer") == (role == "observer");
+    let is_it =
+        |member: &&QuorumMember| member.id == node && (member.role == "observer") == (role == "observer");
     given.or_else(|| quorum.nodes.iter().filter(is_it).max_by_key(|member| member.last_fetch_ms)?.directory)
 }
 
@@ -388,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_node_whose_disk_was_replaced_is_known_by_the_directory_it_fetches_with() {
-        let member = |directory: u8, last_fetch_ms| Member {
+        let member = |directory: u8, last_fetch_ms| QuorumMember {
             id: 3,
             role: "observer",
             address: None,
@@ -407,7 +250,7 @@ mod tests {
 
     #[test]
     fn an_endpoint_has_a_name_and_an_address() {
-        let endpoint = |text: &str| text.parse::<Endpoint>().map(|e| (e.name, e.host, e.port));
+        let endpoint = |text: &str| parse_endpoint(text).map(|e| (e.name, e.host, e.port));
         assert_eq!(endpoint("CONTROLLER=h:9093"), Ok(("CONTROLLER".into(), "h".into(), 9093)));
         assert_eq!(endpoint("C://[::1]:1"), Ok(("C".into(), "::1".into(), 1)));
         for wrong in ["h:9093", "C=h", "=h:1", "C=:1", "C=h:0", "C=h:x"] {

@@ -9,20 +9,14 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::brokers;
-use klamm_cli_base::queries::{self, LogDir};
+use klamm_client::admin::{ConfigResource, LogDir, Quorum, TransactionFilter};
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
+use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
-use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
-use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_types::BrokerId;
 use tokio::task::JoinSet;
 
-use super::quorum::{self, Quorum};
 use super::share_coordinator;
-use crate::reassign::ongoing_reassignments;
 
 /// How long a voter may take to fetch again. An idle one fetches every 500 ms.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -30,8 +24,6 @@ const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(150);
 /// How many names a message lists.
 const NAMES_MAX: usize = 5;
 const MIN_IN_SYNC: &str = "min.insync.replicas";
-const TOPIC_RESOURCE: i8 = 2;
-const TOPICS_PER_REQUEST: usize = 500;
 
 /// Something that makes it unsafe to stop a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,7 +69,7 @@ impl Survey {
     /// Fails if no broker answers, or on an error that waiting does not cure, such as a missing permission.
     pub(crate) async fn take(cluster: &Cluster) -> Result<Self, ClientError> {
         let metadata = cluster.metadata(Topics::All).await?;
-        let (_, registered) = brokers::registered(cluster).await?;
+        let (_, registered) = cluster.registered_brokers().await?;
         let mut survey = Self {
             metadata,
             brokers: registered.keys().copied().collect(),
@@ -88,11 +80,11 @@ impl Survey {
         };
         survey.watch_voters(cluster).await?;
         survey.ask_brokers(cluster).await?;
-        match ongoing_reassignments(cluster).await {
+        match cluster.list_reassignments().await {
             Ok(ongoing) if ongoing.is_empty() => {}
             Ok(ongoing) => survey.obstacles.push(Obstacle::new(
                 "reassignment",
-                format_args!("being reassigned: {}", some_of(ongoing)),
+                format_args!("being reassigned: {}", some_of(ongoing.keys())),
                 "let it finish, or end it with 'klamm reassign cancel'",
             )),
             // The quorum's obstacle says why the controller does not answer.
@@ -129,7 +121,8 @@ impl Survey {
             let found = "it has not caught up with the quorum's leader";
             self.obstacles.push(Obstacle::new(format_args!("voter {id}"), found, start_it(*id)));
         }
-        (self.quorum, self.lagging_voters) = (Some(quorum), lagging);
+        self.quorum = Some(quorum);
+        self.lagging_voters = lagging;
         Ok(())
     }
 
@@ -246,7 +239,7 @@ impl Survey {
     ) -> Result<BTreeMap<i32, Vec<LogDir>>, ClientError> {
         let (mut unlisted, mut by_broker) = (BTreeSet::new(), BTreeMap::new());
         for &broker in &self.answering {
-            let directories = queries::log_dirs(cluster, BrokerId(broker), None).await?;
+            let directories = cluster.log_dirs(BrokerId(broker), None).await?;
             let replicas = directories.iter().flat_map(|directory| &directory.replicas);
             let topics = replicas.map(|replica| replica.partition.topic.as_str());
             unlisted.extend(topics.filter(|it| !self.metadata.topics.contains_key(*it)).map(str::to_owned));
@@ -303,18 +296,17 @@ impl Unsettled {
 
 /// Asks `broker` itself. Fails while it is loading a coordinator.
 async fn view_of(cluster: &Cluster, broker: BrokerId) -> Result<Unsettled, ClientError> {
-    let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
-    let metadata = ClusterMetadata::new(&cluster.send(broker, &request).await?);
+    let metadata = cluster.metadata_of(broker).await?;
     if !metadata.brokers.contains_key(&broker) {
         return Err(ClientError::NoSuchBroker(broker));
     }
     // The filters keep the responses short.
-    let request = ListGroupsRequest { states_filter: vec!["Dead".into()], ..Default::default() };
-    let response = cluster.send(broker, &request).await?;
-    BrokerError::check(response.error_code, || "its group coordinator".to_owned(), None)?;
-    let request = ListTransactionsRequest { producer_id_filters: vec![i64::MAX], ..Default::default() };
-    let response = cluster.send(broker, &request).await?;
-    BrokerError::check(response.error_code, || "its transaction coordinator".to_owned(), None)?;
+    cluster.list_groups(broker, &["Dead"]).await.map_err(|error| error.about("its group coordinator"))?;
+    let filter = TransactionFilter { producer_ids: vec![i64::MAX], ..TransactionFilter::default() };
+    cluster
+        .list_transactions(broker, &filter)
+        .await
+        .map_err(|error| error.about("its transaction coordinator"))?;
     share_coordinator::check_loaded(cluster, broker, &metadata).await?;
     Ok(Unsettled::of(&metadata))
 }
@@ -322,7 +314,7 @@ async fn view_of(cluster: &Cluster, broker: BrokerId) -> Result<Unsettled, Clien
 /// The quorum, and the voters that have not fetched up to its high watermark since this call began.
 async fn lagging_voters(cluster: &Cluster) -> Result<(Quorum, BTreeSet<i32>), ClientError> {
     let deadline = cluster.clock().elapsed() + FETCH_TIMEOUT;
-    let before = quorum::describe(cluster).await?;
+    let before = cluster.quorum().await?;
     let mut now = before.clone();
     loop {
         let lagging = now.voters_idle_since(&before);
@@ -330,7 +322,7 @@ async fn lagging_voters(cluster: &Cluster) -> Result<(Quorum, BTreeSet<i32>), Cl
             return Ok((now, lagging));
         }
         cluster.clock().wait(FETCH_POLL_INTERVAL).await;
-        now = quorum::describe(cluster).await?;
+        now = cluster.quorum().await?;
     }
 }
 
@@ -345,29 +337,17 @@ pub(crate) async fn topic_configs(
     metadata: &ClusterMetadata,
     only: Option<&str>,
 ) -> Result<TopicConfigs, ClientError> {
-    const SET_ON_TOPIC: i8 = 1;
-    let names: Vec<&String> = metadata.topics.keys().collect();
+    let resources: Vec<_> =
+        metadata.topics.keys().map(|name| ConfigResource::topic(name).only(only.as_slice())).collect();
+    let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
     let mut found = TopicConfigs::new();
-    for names in names.chunks(TOPICS_PER_REQUEST) {
-        let resources = names.iter().map(|name| DescribeConfigsResource {
-            resource_type: TOPIC_RESOURCE,
-            resource_name: name.as_str().into(),
-            configuration_keys: only.map(|key| vec![key.into()]),
-            ..Default::default()
-        });
-        for result in queries::configs(cluster, broker, resources.collect(), false).await? {
-            if result.error_code == ErrorCode::UnknownTopicOrPartition.code() {
-                continue;
-            }
-            let about = || format!("the configuration of topic {}", result.resource_name);
-            BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
-            let values = result.configs.iter().filter_map(|config| {
-                let is_set = config.config_source == SET_ON_TOPIC;
-                let value = config.value.as_ref().filter(|_| is_set || only.is_some())?;
-                Some((config.name.to_string(), value.to_string()))
-            });
-            found.insert(result.resource_name.to_string(), values.collect());
-        }
+    for configs in cluster.describe_configs(broker, &resources).await?.iter().filter(|it| !it.is_missing()) {
+        configs.check(format_args!("the configuration of topic {}", configs.name))?;
+        let values = match only {
+            Some(_) => configs.values().map(owned).collect(),
+            None => configs.values_from(ConfigSource::DynamicTopicConfig).map(owned).collect(),
+        };
+        found.insert(configs.name.clone(), values);
     }
     Ok(found)
 }

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klamm_cli_base::groups::view::Progress;
-use klamm_cli_base::queries::{LATEST, offsets_at};
+use klamm_client::IsolationLevel;
+use klamm_client::admin::{LATEST, TransactionFilter};
 use klamm_types::{Offset, TopicName, TopicPartition, duration_of_ms, print_duration};
 
 use super::source::Source as Groups;
-use crate::transactions::requests::{ActiveProducer, TransactionDescription, TransactionFilter};
+use crate::transactions::requests::{ActiveProducer, TransactionDescription};
 use crate::transactions::source::Source;
 
 /// In a cluster, shorter transactions are normal and are not reported. In a directory, their writer may be gone.
@@ -74,7 +75,10 @@ async fn last_stable_offsets(
 ) -> BTreeMap<TopicPartition, i64> {
     match source {
         Source::Cluster(cluster) => {
-            let found = offsets_at(cluster, &Vec::from_iter(ends.into_keys()), LATEST, 1).await.into_iter();
+            let found = cluster
+                .offsets_at(&Vec::from_iter(ends.into_keys()), LATEST, IsolationLevel::ReadCommitted)
+                .await
+                .into_iter();
             found.filter_map(|(partition, found)| Some((partition, found.ok()?.offset?.0))).collect()
         }
         Source::Directory(files) => {

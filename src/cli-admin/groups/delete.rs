@@ -9,12 +9,8 @@ use klamm_cli_base::groups::delete_group;
 use klamm_cli_base::groups::view::GroupView;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::Partitions;
-use klamm_client::{BrokerError, Committed, Group};
+use klamm_client::{Committed, Group};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::offset_delete_request::{
-    OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
-};
-use klamm_protocol::messages::offset_delete_response::OffsetDeleteResponse;
 use klamm_types::TopicPartition;
 use serde_json::json;
 
@@ -153,12 +149,11 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
         let (view, selected) = selected(args, &Source::Cluster(cluster), output).await?;
         let outcomes = match view.is_share() {
             true => delete_share_offsets(&group, &selected).await?,
-            false => delete_offsets(&group, &selected).await?,
+            false => group.delete_offsets(&selected.keys().cloned().collect::<Vec<_>>()).await?,
         };
         let mut failed = false;
         for (partition, committed) in &selected {
-            let key = (partition.topic.to_string(), partition.partition);
-            match outcomes.get(&key).copied().unwrap_or(ErrorCode::UnknownServerError) {
+            match outcomes.get(partition).copied().unwrap_or(ErrorCode::UnknownServerError) {
                 ErrorCode::None if args.json => {
                     output.json(&row(&args.group, partition, committed.offset, true))?;
                 }
@@ -226,36 +221,11 @@ async fn selected(
 async fn delete_share_offsets(
     group: &Group,
     selected: &BTreeMap<TopicPartition, Committed>,
-) -> anyhow::Result<BTreeMap<(String, i32), ErrorCode>> {
+) -> anyhow::Result<BTreeMap<TopicPartition, ErrorCode>> {
     let (partitions, mut outcomes) = (selected.keys().collect::<Vec<_>>(), BTreeMap::new());
     for own in partitions.chunk_by(|a, b| a.topic == b.topic) {
         let code = group.delete_share_offsets(own[0].topic.as_str()).await?;
-        outcomes.extend(own.iter().map(|one| ((one.topic.to_string(), one.partition), code)));
+        outcomes.extend(own.iter().map(|&one| (one.clone(), code)));
     }
     Ok(outcomes)
-}
-
-async fn delete_offsets(
-    group: &Group,
-    selected: &BTreeMap<TopicPartition, Committed>,
-) -> anyhow::Result<BTreeMap<(String, i32), ErrorCode>> {
-    let mut topics: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
-    for partition in selected.keys() {
-        let one = OffsetDeleteRequestPartition { partition_index: partition.partition };
-        topics.entry(partition.topic.as_str()).or_default().push(one);
-    }
-    let topics: Vec<OffsetDeleteRequestTopic> = topics
-        .into_iter()
-        .map(|(name, partitions)| OffsetDeleteRequestTopic { name: name.into(), partitions })
-        .collect();
-    let request = |_| OffsetDeleteRequest { group_id: group.id().into(), topics: topics.clone() };
-    let response =
-        group.call(request, i16::MAX, |response: &OffsetDeleteResponse| response.error_code).await?;
-    BrokerError::check(response.error_code, || format!("group {}", group.id()), None)?;
-    let outcomes = response.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|partition| {
-            ((topic.name.to_string(), partition.partition_index), ErrorCode::from_wire(partition.error_code))
-        })
-    });
-    Ok(outcomes.collect())
 }

@@ -10,9 +10,10 @@ use klamm_cli_base::groups::requests;
 use klamm_cli_base::groups::stored::StoredGroups;
 use klamm_cli_base::groups::view::{GroupListing, GroupView, Progress};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::queries::{EARLIEST, LATEST, Offsets, offsets_at, partition_error_message};
+use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, Offsets, concurrently};
 use klamm_client::{
-    ClientError, Cluster, Committed, CommittedOffsets, Group, Position, ShareOffsets, Topics, Unread,
+    ClientError, Cluster, Committed, CommittedOffsets, Group, IsolationLevel, Position, ShareOffsets, Topics,
+    Unread,
 };
 use klamm_protocol::ErrorCode;
 use klamm_protocol::in_flight::InFlight;
@@ -106,7 +107,7 @@ impl Source {
                     let cluster = cluster.clone();
                     async move { Ok(requests::describe(&cluster, &name).await?) }
                 };
-                requests::concurrently(names.iter().cloned(), describe).await
+                concurrently(names.iter().cloned(), describe).await
             }
             Self::Directory(stored) => names.iter().map(|name| Ok(stored.describe(name))).collect(),
         }
@@ -137,7 +138,7 @@ impl Source {
                         })
                     }
                 };
-                requests::concurrently(groups, offsets_of).await
+                concurrently(groups, offsets_of).await
             }
             Self::Directory(stored) => {
                 let of = |view: &GroupView| {
@@ -232,7 +233,9 @@ impl Source {
         point: i64,
     ) -> BTreeMap<TopicPartition, Result<i64, String>> {
         let found: Offsets = match self {
-            Self::Cluster(cluster) => offsets_at(cluster, partitions, point, 0).await,
+            Self::Cluster(cluster) => {
+                cluster.offsets_at(partitions, point, IsolationLevel::ReadUncommitted).await
+            }
             Self::Directory(stored) => {
                 let of = |partition: &TopicPartition| {
                     stored.directory.report_damage_at(partition, point);
@@ -243,12 +246,11 @@ impl Source {
                 return partitions.iter().map(of).collect();
             }
         };
-        let offset =
-            |(partition, found): (TopicPartition, Result<klamm_cli_base::queries::FoundOffset, _>)| {
-                let offset = found.map(|found| found.offset.map_or(-1, |offset| offset.0));
-                let offset = offset.map_err(|error| partition_error_message(&partition, &error));
-                (partition, offset)
-            };
+        let offset = |(partition, found): (TopicPartition, Result<FoundOffset, ClientError>)| {
+            let offset = found.map(|found| found.offset.map_or(-1, |offset| offset.0));
+            let offset = offset.map_err(|error| error.naming(&partition));
+            (partition, offset)
+        };
         found.into_iter().map(offset).collect()
     }
 

@@ -9,8 +9,8 @@ use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::no_such_topic;
-use klamm_cli_base::queries::{self, LogDir};
 use klamm_client::Topics;
+use klamm_client::admin::LogDir;
 use klamm_types::{BrokerId, ByteSize};
 use serde_json::json;
 
@@ -83,18 +83,18 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 async fn describe(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let cluster = args.connection.cluster(output).await?;
     let mut failed = false;
-    let wanted = match args.topics.as_slice() {
+    let requested = match args.topics.as_slice() {
         [] => None,
         names => {
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
-            let mut wanted = BTreeMap::new();
+            let mut requested = BTreeMap::new();
             for name in names {
                 let partitions =
                     metadata.topics.get(name).map(|topic| &topic.partitions).filter(|p| !p.is_empty());
                 match partitions {
                     Some(partitions) => {
-                        wanted.insert(name.to_owned(), partitions.iter().map(|p| p.partition).collect());
+                        requested.insert(name.to_owned(), partitions.iter().map(|p| p.partition).collect());
                     }
                     None => {
                         failed = true;
@@ -102,7 +102,7 @@ async fn describe(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                     }
                 }
             }
-            Some(wanted)
+            Some(requested)
         }
     };
     let brokers: Vec<BrokerId> = match args.broker.as_slice() {
@@ -111,7 +111,7 @@ async fn describe(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     };
     let mut dirs = Vec::new();
     for broker in brokers {
-        match queries::log_dirs(&cluster, broker, wanted.as_ref()).await {
+        match cluster.log_dirs(broker, requested.as_ref()).await {
             Ok(found) => dirs.extend(found),
             Err(error) => {
                 failed = true;
@@ -219,7 +219,7 @@ fn as_json(dir: &LogDir) -> serde_json::Value {
 
 #[cfg(test)]
 mod tests {
-    use klamm_cli_base::queries::ReplicaSize;
+    use klamm_client::admin::ReplicaSize;
     use klamm_types::TopicPartition;
 
     use super::*;

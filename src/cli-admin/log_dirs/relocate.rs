@@ -10,12 +10,9 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand};
-use klamm_cli_base::queries::{self, LogDir, ReplicaSize};
-use klamm_client::{BrokerError, Cluster, ClusterMetadata, Topics};
+use klamm_client::admin::{LogDir, ReplicaSize};
+use klamm_client::{ClientError, Cluster, ClusterMetadata, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::alter_replica_log_dirs_request::{
-    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
-};
 use klamm_types::{BrokerId, Clock, SystemClock, TopicPartition};
 use serde_json::json;
 
@@ -143,7 +140,7 @@ fn broker_of(
     }
 }
 
-/// Sends AlterReplicaLogDirs and reports rejected moves. Returns the moves that started.
+/// Reports rejected moves. Returns the moves that started.
 async fn begin(
     cluster: &Cluster,
     moves: Vec<Move>,
@@ -156,60 +153,37 @@ async fn begin(
     }
     let mut started = Vec::new();
     for (broker, moves) in by_broker {
-        let response = cluster.send(broker, &request(&moves)).await?;
-        let mut rejected = BTreeMap::new();
-        for topic in &response.results {
-            for result in topic.partitions.iter().filter(|result| result.error_code != 0) {
-                let partition = format!("{}-{}", topic.topic_name, result.partition_index);
-                rejected.insert(partition, result.error_code);
-            }
-        }
+        let targets: Vec<_> = moves.iter().map(|each| (&each.partition, each.directory.as_str())).collect();
+        let results = cluster.move_replicas(broker, &targets).await?;
         for each in moves {
-            match rejected.get(&each.partition.to_string()) {
-                None => started.push(each),
-                Some(&code) => {
-                    *failed = true;
-                    explain(cluster, &each, code, output).await?;
-                }
+            if let Some(Err(error)) = results.get(&each.partition) {
+                *failed = true;
+                explain(cluster, &each, error, output).await?;
+            } else {
+                started.push(each);
             }
         }
     }
     Ok(started)
 }
 
-fn request(moves: &[Move]) -> AlterReplicaLogDirsRequest {
-    let mut dirs: BTreeMap<&str, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
-    for Move { partition, directory, .. } in moves {
-        let topics = dirs.entry(directory).or_default();
-        topics.entry(partition.topic.as_str()).or_default().push(partition.partition);
-    }
-    let dirs = dirs.into_iter().map(|(path, topics)| AlterReplicaLogDir {
-        path: path.into(),
-        topics: topics
-            .into_iter()
-            .map(|(name, partitions)| AlterReplicaLogDirTopic {
-                name: name.into(),
-                partitions,
-                ..Default::default()
-            })
-            .collect(),
-        ..Default::default()
-    });
-    AlterReplicaLogDirsRequest { dirs: dirs.collect(), ..Default::default() }
-}
-
-async fn explain(cluster: &Cluster, each: &Move, code: i16, output: &mut Output) -> anyhow::Result<()> {
+async fn explain(
+    cluster: &Cluster,
+    each: &Move,
+    error: &ClientError,
+    output: &mut Output,
+) -> anyhow::Result<()> {
     let Move { partition, broker, directory } = each;
-    if ErrorCode::from_wire(code) == ErrorCode::LogDirNotFound {
-        let dirs = queries::log_dirs(cluster, *broker, Some(&BTreeMap::new())).await?;
+    if error.code() == Some(ErrorCode::LogDirNotFound) {
+        let dirs = cluster.log_dirs(*broker, Some(&BTreeMap::new())).await?;
         let names: Vec<&str> = dirs.iter().map(|dir| dir.path.as_str()).collect();
         let names = names.join(", ");
         output.error(format_args!("broker {broker} has no log directory {directory}: it has {names}"));
-    } else if ErrorCode::from_wire(code) == ErrorCode::InvalidReplicaAssignment {
+    } else if error.code() == Some(ErrorCode::InvalidReplicaAssignment) {
         output.error(format_args!(
             "{partition} cannot move to {directory}: broker {broker} has cordoned it (cordoned.log.dirs)"
         ));
-    } else if let Err(error) = BrokerError::check(code, || partition.to_string(), None) {
+    } else {
         output.error(error);
     }
     Ok(())
@@ -262,14 +236,14 @@ async fn wait(
 }
 
 async fn poll(cluster: &Cluster, moves: &[Move]) -> anyhow::Result<Vec<LogDir>> {
-    let mut wanted: BTreeMap<BrokerId, BTreeMap<String, Vec<i32>>> = BTreeMap::new();
+    let mut requested: BTreeMap<BrokerId, BTreeMap<String, Vec<i32>>> = BTreeMap::new();
     for Move { partition, broker, .. } in moves {
-        let topics = wanted.entry(*broker).or_default();
+        let topics = requested.entry(*broker).or_default();
         topics.entry(partition.topic.to_string()).or_default().push(partition.partition);
     }
     let mut dirs = Vec::new();
-    for (broker, topics) in wanted {
-        dirs.extend(queries::log_dirs(cluster, broker, Some(&topics)).await?);
+    for (broker, topics) in requested {
+        dirs.extend(cluster.log_dirs(broker, Some(&topics)).await?);
     }
     Ok(dirs)
 }

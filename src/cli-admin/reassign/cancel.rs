@@ -6,13 +6,13 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::Partitions;
+use klamm_client::admin::Reassignment;
 use klamm_types::TopicPartition;
 use serde_json::json;
 
 use super::assignment::Targets;
 use super::ids;
-use super::run::{alter, remove_throttle};
-use super::snapshot::{Ongoing, ongoing};
+use super::run::remove_throttle;
 
 /// Cancel reassignments, leaving partitions on their previous brokers.
 ///
@@ -54,7 +54,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let mut in_progress = ongoing(&cluster).await?;
+        let mut in_progress = cluster.list_reassignments().await?;
         let is_selected = |partition: &TopicPartition, wanted: &Partitions| {
             wanted.names(partition.topic.as_str(), partition.partition)
         };
@@ -78,7 +78,9 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             return Ok(Exit::failed_if(failed));
         }
         let rejected = match args.execute {
-            true => alter(&cluster, in_progress.keys().map(|partition| (partition, None))).await?,
+            true => {
+                cluster.alter_reassignments(in_progress.keys().map(|partition| (partition, None))).await?
+            }
             false => BTreeMap::new(),
         };
         rejected.values().for_each(|error| output.error(error));
@@ -98,7 +100,12 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-fn report(args: &Args, partition: &TopicPartition, one: &Ongoing, output: &mut Output) -> anyhow::Result<()> {
+fn report(
+    args: &Args,
+    partition: &TopicPartition,
+    one: &Reassignment,
+    output: &mut Output,
+) -> anyhow::Result<()> {
     let before = one.before();
     if args.json {
         output.json(&json!({

@@ -43,13 +43,6 @@ enum Action {
     Cancel(cancel::Args),
 }
 
-/// The partitions that are being reassigned.
-pub(crate) async fn ongoing_reassignments(
-    cluster: &klamm_client::Cluster,
-) -> Result<Vec<klamm_types::TopicPartition>, klamm_client::ClientError> {
-    Ok(snapshot::ongoing(cluster).await?.into_keys().collect())
-}
-
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::Plan(args) => plan::run(&args, output),

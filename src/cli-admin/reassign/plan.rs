@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::brokers::{self, RegisteredBroker};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand};
+use klamm_client::admin::RegisteredBroker;
 use klamm_client::{Cluster, ClusterMetadata, Topics};
 use klamm_types::{BrokerId, ByteSize, TopicPartition};
 
@@ -68,7 +68,7 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let (_, registered) = brokers::registered(&cluster).await?;
+        let (_, registered) = cluster.registered_brokers().await?;
         let mut brokers = roles(args, &registered)?;
         let metadata = cluster.metadata(Topics::All).await?;
         let Some((placed, cordoned)) = placed(args, &cluster, &metadata, output).await else {

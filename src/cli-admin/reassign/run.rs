@@ -5,18 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::brokers;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
-use klamm_client::{BrokerError, ClientError, Cluster};
-use klamm_protocol::messages::alter_partition_reassignments_request::{
-    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
-};
+use klamm_client::{ClientError, Cluster};
 use klamm_types::{TopicPartition, parse_duration, plural};
 
 use super::assignment::{RequestedAssignments, Source, Targets};
 use super::ids;
-use super::snapshot::{Sizes, Snapshot, TIMEOUT_MS, ongoing};
+use super::snapshot::{Sizes, Snapshot};
 use super::throttle::{self, Cleared, Moving, Rate};
 use super::watch::Watch;
 
@@ -114,8 +110,9 @@ async fn execute(
     let is_throttled = throttle::is_set(cluster, &targets.keys().cloned().collect()).await.unwrap_or(false);
     let to_begin: Vec<&TopicPartition> =
         targets.keys().filter(|partition| states[*partition] == State::NotStarted).collect();
-    let rejected =
-        alter(cluster, to_begin.iter().map(|&partition| (partition, targets.get(partition)))).await?;
+    let rejected = cluster
+        .alter_reassignments(to_begin.iter().map(|&partition| (partition, targets.get(partition))))
+        .await?;
     rejected.values().for_each(|error| output.error(error));
     let mut failed = !rejected.is_empty();
     let started: Targets =
@@ -170,7 +167,7 @@ async fn check(
     states: &BTreeMap<TopicPartition, State>,
     output: &mut Output,
 ) -> Result<bool, ClientError> {
-    let (_, registered) = brokers::registered(cluster).await?;
+    let (_, registered) = cluster.registered_brokers().await?;
     let to_begin = targets.iter().filter(|(partition, _)| states[*partition] == State::NotStarted);
     let named: BTreeSet<i32> = to_begin.flat_map(|(_, target)| target).copied().collect();
     let alive = snapshot.metadata.brokers.keys().copied().filter(|broker| named.contains(&broker.0));
@@ -239,61 +236,6 @@ fn write_rollback(path: &str, snapshot: &Snapshot, targets: &Targets) -> anyhow:
     Ok(())
 }
 
-/// Sends AlterPartitionReassignments; replicas of `None` cancel a reassignment. Returns the rejected partitions.
-pub(super) async fn alter<'a>(
-    cluster: &Cluster,
-    requested: impl Iterator<Item = (&'a TopicPartition, Option<&'a Vec<i32>>)>,
-) -> Result<BTreeMap<TopicPartition, BrokerError>, ClientError> {
-    let mut topics: BTreeMap<&str, Vec<ReassignablePartition>> = BTreeMap::new();
-    let mut pending: Vec<&TopicPartition> = Vec::new();
-    for (partition, replicas) in requested {
-        pending.push(partition);
-        topics.entry(partition.topic.as_str()).or_default().push(ReassignablePartition {
-            partition_index: partition.partition,
-            replicas: replicas.cloned(),
-            ..Default::default()
-        });
-    }
-    if topics.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    let topics = topics.into_iter().map(|(name, partitions)| ReassignableTopic {
-        name: name.into(),
-        partitions,
-        ..Default::default()
-    });
-    let request = AlterPartitionReassignmentsRequest {
-        timeout_ms: TIMEOUT_MS,
-        allow_replication_factor_change: true,
-        topics: topics.collect(),
-        ..Default::default()
-    };
-    // The request is idempotent, so it is safe to retry.
-    let response = cluster
-        .retrying(|| async {
-            let response = cluster.controller(&request).await?;
-            let words = response.error_message.as_deref();
-            BrokerError::check(response.error_code, || "the reassignment".to_owned(), words)?;
-            Ok(response)
-        })
-        .await?;
-    let mut rejected = BTreeMap::new();
-    for topic in &response.responses {
-        for result in &topic.partitions {
-            let is_it = |one: &&&TopicPartition| {
-                one.topic.as_str() == &*topic.name && one.partition == result.partition_index
-            };
-            let Some(&partition) = pending.iter().find(is_it) else { continue };
-            let about = || partition.to_string();
-            if let Err(error) = BrokerError::check(result.error_code, about, result.error_message.as_deref())
-            {
-                rejected.insert(partition.clone(), error);
-            }
-        }
-    }
-    Ok(rejected)
-}
-
 /// Removes the throttle of these partitions and reports the result.
 pub(super) async fn remove_throttle(
     cluster: &Cluster,
@@ -302,7 +244,7 @@ pub(super) async fn remove_throttle(
     output: &mut Output,
 ) -> Result<(), ClientError> {
     let partitions: BTreeSet<TopicPartition> = targets.keys().cloned().collect();
-    let mut others: BTreeSet<TopicPartition> = ongoing(cluster).await?.into_keys().collect();
+    let mut others: BTreeSet<TopicPartition> = cluster.list_reassignments().await?.into_keys().collect();
     others.retain(|partition| !partitions.contains(partition));
     match throttle::clear(cluster, &partitions, &others, was_set).await? {
         Cleared::Nothing => return Ok(()),
@@ -315,7 +257,7 @@ pub(super) async fn remove_throttle(
         Cleared::All => {}
     }
     output.info("the throttle is removed");
-    let (_, registered) = brokers::registered(cluster).await?;
+    let (_, registered) = cluster.registered_brokers().await?;
     for broker in registered.values().filter(|broker| broker.is_fenced) {
         output.warn(format_args!("broker {} is down: its throttle rate could not be removed", broker.id));
     }

@@ -4,59 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::queries;
-use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
-use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
-use klamm_types::{BrokerId, TopicName, TopicPartition};
+use klamm_client::admin::{LogDir, Reassignment};
+use klamm_client::{ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
+use klamm_types::{BrokerId, TopicPartition};
 
-pub(super) const TIMEOUT_MS: i32 = 30_000;
 /// How long to wait for one broker's DescribeLogDirs response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A reassignment in progress.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Ongoing {
-    /// The union of the current and the target replicas.
-    pub(super) replicas: Vec<i32>,
-    pub(super) adding: Vec<i32>,
-    pub(super) removing: Vec<i32>,
-}
-
-impl Ongoing {
-    pub(super) fn target(&self) -> Vec<i32> {
-        self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
-    }
-
-    /// The replicas before the reassignment.
-    pub(super) fn before(&self) -> Vec<i32> {
-        self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
-    }
-}
-
-pub(super) async fn ongoing(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Ongoing>, ClientError> {
-    let request =
-        ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics: None, ..Default::default() };
-    let send = || async {
-        let response = cluster.controller(&request).await?;
-        let words = response.error_message.as_deref();
-        BrokerError::check(response.error_code, || "reassignments".to_owned(), words)?;
-        Ok(response)
-    };
-    let response = cluster.retrying(send).await?;
-    let mut found = BTreeMap::new();
-    for topic in response.topics {
-        let Ok(name) = TopicName::new(&topic.name) else { continue };
-        for partition in topic.partitions {
-            let one = Ongoing {
-                replicas: partition.replicas,
-                adding: partition.adding_replicas,
-                removing: partition.removing_replicas,
-            };
-            found.insert(TopicPartition::new(name.clone(), partition.partition_index), one);
-        }
-    }
-    Ok(found)
-}
 
 /// Replica sizes from DescribeLogDirs.
 #[derive(Debug, Clone, Default)]
@@ -86,7 +39,7 @@ impl Sizes {
             pending.spawn(async move {
                 let clock = Arc::clone(&cluster.options().clock);
                 let response = tokio::select! {
-                    response = queries::log_dirs(&cluster, broker, Some(&topics)) => {
+                    response = cluster.log_dirs(broker, Some(&topics)) => {
                         response.map_err(|error| error.to_string())
                     }
                     () = clock.wait(RESPONSE_TIMEOUT) => Err("it does not answer".to_owned()),
@@ -105,7 +58,7 @@ impl Sizes {
         sizes
     }
 
-    fn add(&mut self, broker: i32, dirs: Vec<queries::LogDir>) {
+    fn add(&mut self, broker: i32, dirs: Vec<LogDir>) {
         let online = || dirs.iter().filter(|dir| dir.error.is_none());
         if online().next().is_some() && online().all(|dir| dir.is_cordoned) {
             self.cordoned.insert(broker);
@@ -136,7 +89,7 @@ impl Sizes {
 
 #[derive(Debug, Clone)]
 pub(super) struct Snapshot {
-    pub(super) ongoing: BTreeMap<TopicPartition, Ongoing>,
+    pub(super) ongoing: BTreeMap<TopicPartition, Reassignment>,
     pub(super) metadata: Arc<ClusterMetadata>,
     pub(super) sizes: Sizes,
 }
@@ -158,7 +111,7 @@ impl Snapshot {
     pub(super) async fn at(cluster: &Cluster, topics: &BTreeSet<String>) -> Result<Self, ClientError> {
         // List the reassignments first, so that the metadata already shows the result of completed ones, unless that
         // broker's metadata is stale.
-        let mut ongoing = ongoing(cluster).await?;
+        let mut ongoing = cluster.list_reassignments().await?;
         ongoing.retain(|partition, _| topics.contains(partition.topic.as_str()));
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
         let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;

@@ -13,7 +13,7 @@ use super::assignment::{RequestedAssignments, Source, Targets};
 use super::blockers::{self, Blocker};
 use super::ids;
 use super::run::State;
-use super::snapshot::{Copied, Snapshot, ongoing};
+use super::snapshot::{Copied, Snapshot};
 use super::throttle::Throttles;
 
 /// Show reassignments in progress, how much is left to copy, and what they are waiting for.
@@ -60,7 +60,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             let (targets, complete) = requested.resolve(&metadata, output)?;
             (topics, targets, complete)
         } else {
-            let all = ongoing(&cluster).await?;
+            let all = cluster.list_reassignments().await?;
             let topics = all.keys().map(|partition| partition.topic.to_string()).collect();
             (topics, all.iter().map(|(partition, one)| (partition.clone(), one.target())).collect(), true)
         };

@@ -8,25 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use klamm_cli_base::output::Output;
-use klamm_cli_base::queries;
+use klamm_client::admin::{ConfigChange, ConfigOperation, ConfigResource, Configs};
 use klamm_client::{BrokerError, ClientError, Cluster};
-use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
-use klamm_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
+use klamm_config::ConfigSource;
 use klamm_types::{BrokerId, ByteSize, TopicPartition};
-
-const TOPIC_RESOURCE: i8 = 2;
-const BROKER_RESOURCE: i8 = 4;
-/// The `ConfigSource` values of dynamic topic and broker configurations.
-const DYNAMIC_TOPIC_CONFIG: i8 = 1;
-const DYNAMIC_BROKER_CONFIG: i8 = 2;
-const SET: i8 = 0;
-const DELETE: i8 = 1;
-const APPEND: i8 = 2;
-const SUBTRACT: i8 = 3;
 
 /// Indexed by side: 0 is the leader, 1 the follower.
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
@@ -80,25 +65,21 @@ impl Throttles {
     ) -> Result<Self, ClientError> {
         let mut throttles = Self::default();
         for broker in brokers {
-            let resources = vec![resource(BROKER_RESOURCE, &broker.to_string(), &RATES)];
-            for result in queries::configs(cluster, Some(broker), resources, false).await? {
-                let values = values(&result, &RATES, DYNAMIC_BROKER_CONFIG)?;
-                let rates = values.map(|value| value.and_then(|value| value.parse().ok()));
-                throttles.rates.insert(broker.0, rates);
+            let resource = ConfigResource::broker(broker).only(&RATES);
+            for configs in cluster.describe_configs(Some(broker), &[resource]).await? {
+                let values = values(&configs, &RATES, ConfigSource::DynamicBrokerConfig)?;
+                throttles.rates.insert(broker.0, values.map(|value| value?.parse().ok()));
             }
         }
         let resources: Vec<_> =
-            topics.into_iter().map(|topic| resource(TOPIC_RESOURCE, topic, &REPLICAS)).collect();
-        if !resources.is_empty() {
-            for result in queries::configs(cluster, None, resources, false).await? {
-                // A deleted topic has no throttled replicas.
-                if result.error_code == ErrorCode::UnknownTopicOrPartition.code() {
-                    continue;
-                }
-                let values = values(&result, &REPLICAS, DYNAMIC_TOPIC_CONFIG)?;
-                let lists = values.map(|value| entries(value.as_deref().unwrap_or_default()));
-                throttles.replicas.insert(result.resource_name.to_string(), lists);
-            }
+            topics.into_iter().map(|topic| ConfigResource::topic(topic).only(&REPLICAS)).collect();
+        // A deleted topic has no throttled replicas.
+        for configs in cluster.describe_configs(None, &resources).await?.iter().filter(|it| !it.is_missing())
+        {
+            let values = values(configs, &REPLICAS, ConfigSource::DynamicTopicConfig)?;
+            throttles
+                .replicas
+                .insert(configs.name.clone(), values.map(|value| entries(value.unwrap_or_default())));
         }
         Ok(throttles)
     }
@@ -141,28 +122,14 @@ fn entries(list: &str) -> Vec<String> {
     list.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
 }
 
-fn resource(resource_type: i8, name: &str, keys: &[&str]) -> DescribeConfigsResource {
-    DescribeConfigsResource {
-        resource_type,
-        resource_name: name.into(),
-        configuration_keys: Some(keys.iter().map(|&key| key.into()).collect()),
-        ..Default::default()
-    }
-}
-
 /// The values of two keys, if they were set at `source`.
-fn values(
-    result: &DescribeConfigsResult,
+fn values<'a>(
+    configs: &'a Configs,
     keys: &[&str; 2],
-    source: i8,
-) -> Result<[Option<String>; 2], BrokerError> {
-    let about = || result.resource_name.to_string();
-    BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
-    Ok(keys.map(|key| {
-        let found = result.configs.iter().find(|config| &*config.name == key);
-        let set = found.filter(|config| config.config_source == source)?;
-        set.value.as_ref().map(ToString::to_string)
-    }))
+    source: ConfigSource,
+) -> Result<[Option<&'a str>; 2], BrokerError> {
+    configs.check(&configs.name)?;
+    Ok(keys.map(|key| configs.values_from(source).find(|(name, _)| *name == key).map(|(_, value)| value)))
 }
 
 /// Throttles the `moving` partitions to `rate`. Call it before starting the reassignment.
@@ -185,21 +152,21 @@ pub(super) async fn set(
             lists[side].extend(missing.map(|&id| entry(&one.partition, id)));
         }
     }
-    let resources = changes.iter().filter_map(|(topic, lists)| {
-        let configs = (0..2).filter(|&side| !lists[side].is_empty());
-        let configs: Vec<_> =
-            configs.map(|side| change(REPLICAS[side], APPEND, Some(&lists[side].join(",")))).collect();
-        (!configs.is_empty()).then(|| altered(TOPIC_RESOURCE, topic, configs))
+    let changes = changes.iter().map(|(topic, lists)| {
+        let append =
+            |side: usize| ConfigChange::new(REPLICAS[side], ConfigOperation::Append, &lists[side].join(","));
+        (ConfigResource::topic(topic), (0..2).filter(|&side| !lists[side].is_empty()).map(append).collect())
     });
-    alter(cluster, None, resources.collect()).await?;
+    cluster.alter_configs(None, &changes.collect::<Vec<_>>(), false).await?;
     for broker in concerned {
         if !alive.contains(&broker) {
             output.warn(format_args!("broker {broker} is down: no throttle was set on it"));
             continue;
         }
-        let configs = RATES.map(|key| change(key, SET, Some(&rate.0.to_string())));
-        let resource = altered(BROKER_RESOURCE, &broker.to_string(), configs.into());
-        alter(cluster, Some(broker), vec![resource]).await?;
+        let changes = RATES.map(|key| ConfigChange::set(key, &rate.0.to_string()));
+        cluster
+            .alter_configs(Some(broker), &[(ConfigResource::broker(broker), changes.into())], false)
+            .await?;
     }
     Ok(())
 }
@@ -244,11 +211,13 @@ pub(super) async fn clear(
     if !limits_others {
         clear_rates(cluster).await?;
     }
-    let resources = topics.iter().filter_map(|topic| {
-        let configs: Vec<_> = (0..2).filter_map(|side| without(&lists, topic, side, partitions)).collect();
-        (!configs.is_empty()).then(|| altered(TOPIC_RESOURCE, topic, configs))
+    let changes = topics.iter().map(|topic| {
+        (
+            ConfigResource::topic(topic),
+            (0..2).filter_map(|side| without(&lists, topic, side, partitions)).collect(),
+        )
     });
-    alter(cluster, None, resources.collect()).await?;
+    cluster.alter_configs(None, &changes.collect::<Vec<_>>(), false).await?;
     Ok(if limits_others { Cleared::Replicas } else { Cleared::All })
 }
 
@@ -256,12 +225,12 @@ async fn clear_rates(cluster: &Cluster) -> Result<(), ClientError> {
     let alive: Vec<BrokerId> = cluster.latest().brokers.keys().copied().collect();
     let rates = Throttles::read(cluster, alive, []).await?.rates;
     for (id, set) in rates {
-        let configs = (0..2).filter(|&side| set[side].is_some());
-        let configs: Vec<_> = configs.map(|side| change(RATES[side], DELETE, None)).collect();
-        if !configs.is_empty() {
-            let resource = altered(BROKER_RESOURCE, &id.to_string(), configs);
-            alter(cluster, Some(BrokerId(id)), vec![resource]).await?;
-        }
+        let changes =
+            (0..2).filter(|&side| set[side].is_some()).map(|side| ConfigChange::delete(RATES[side]));
+        let broker = BrokerId(id);
+        cluster
+            .alter_configs(Some(broker), &[(ConfigResource::broker(broker), changes.collect())], false)
+            .await?;
     }
     Ok(())
 }
@@ -272,7 +241,7 @@ fn without(
     topic: &str,
     side: usize,
     partitions: &BTreeSet<TopicPartition>,
-) -> Option<AlterableConfig> {
+) -> Option<ConfigChange> {
     let is_ours = |entry: &&String| {
         partitions.iter().any(|partition| {
             partition.topic.as_str() == topic && entry.starts_with(&format!("{}:", partition.partition))
@@ -282,46 +251,9 @@ fn without(
     let ours: Vec<&str> = ours.into_iter().map(String::as_str).collect();
     match (ours.is_empty(), others.is_empty()) {
         (true, _) => None,
-        (false, true) => Some(change(REPLICAS[side], DELETE, None)),
-        (false, false) => Some(change(REPLICAS[side], SUBTRACT, Some(&ours.join(",")))),
+        (false, true) => Some(ConfigChange::delete(REPLICAS[side])),
+        (false, false) => Some(ConfigChange::new(REPLICAS[side], ConfigOperation::Subtract, &ours.join(","))),
     }
-}
-
-fn change(name: &str, config_operation: i8, value: Option<&str>) -> AlterableConfig {
-    AlterableConfig {
-        name: name.into(),
-        config_operation,
-        value: value.map(Into::into),
-        ..Default::default()
-    }
-}
-
-fn altered(resource_type: i8, name: &str, configs: Vec<AlterableConfig>) -> AlterConfigsResource {
-    AlterConfigsResource { resource_type, resource_name: name.into(), configs, ..Default::default() }
-}
-
-/// Broker configurations go to that broker, and topic configurations to the controller.
-async fn alter(
-    cluster: &Cluster,
-    broker: Option<BrokerId>,
-    resources: Vec<AlterConfigsResource>,
-) -> Result<(), ClientError> {
-    if resources.is_empty() {
-        return Ok(());
-    }
-    let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
-    let response = match broker {
-        Some(broker) => cluster.send(broker, &request).await?,
-        None => cluster.controller(&request).await?,
-    };
-    for result in &response.responses {
-        let about = || match result.resource_type {
-            BROKER_RESOURCE => format!("broker {}", result.resource_name),
-            _ => format!("topic {}", result.resource_name),
-        };
-        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -363,9 +295,9 @@ mod tests {
         let ours: BTreeSet<TopicPartition> = [partition("a-1"), partition("b-0")].into();
         let set = throttles("1:1,10:1,0:2", "1:1,1:2");
         let leader = without(&set, "a", 0, &ours).unwrap();
-        assert_eq!((leader.config_operation, leader.value.as_deref()), (SUBTRACT, Some("1:1")));
+        assert_eq!((leader.operation, leader.value.as_deref()), (ConfigOperation::Subtract, Some("1:1")));
         let follower = without(&set, "a", 1, &ours).unwrap();
-        assert_eq!((follower.config_operation, follower.value), (DELETE, None));
+        assert_eq!((follower.operation, follower.value), (ConfigOperation::Delete, None));
         assert!(without(&throttles("*", ""), "a", 0, &ours).is_none(), "a list of all is not ours");
         assert!(set.has_any(&ours) && !throttles("*", "0:1").has_any(&ours));
     }

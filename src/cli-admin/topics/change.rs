@@ -9,26 +9,14 @@ use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::topics::single_replica_warning;
 use klamm_cli_base::topics::{self as view, TopicView};
+use klamm_client::admin::{CreatedTopic, NewTopic};
 use klamm_client::{BrokerError, Cluster, Topics};
 use klamm_config::without_unit;
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::create_partitions_request::{
-    CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
-};
-use klamm_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
-use klamm_protocol::messages::create_topics_request::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use klamm_protocol::messages::create_topics_response::CreatableTopicResult;
-use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use klamm_types::{ByteSize, TopicName, plural};
 use serde_json::json;
 
 use super::{Selected, Selection, keep};
-
-const TIMEOUT_MS: i32 = 30_000;
-/// The first DeleteTopics version that uses `topics` instead of `topic_names`.
-const DELETE_BY_STATE_FROM: i16 = 6;
 
 /// Create topics.
 #[derive(Debug, clap::Args)]
@@ -163,86 +151,56 @@ pub fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<Exit> {
         let settings: Vec<_> =
             args.config.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
         klamm_cli_base::programs::check_topic_keys(&cluster, &settings).await?;
-        let response = cluster.change_topics(|_| create_request(args)).await?;
+        let new = |name: &TopicName| NewTopic {
+            name: name.to_string(),
+            partitions: args.partitions,
+            replication_factor: args.replication_factor,
+            assignment: args.replica_assignment.clone().map(|assignment| assignment.0).unwrap_or_default(),
+            configs: args.config.iter().map(|(key, value)| (key.clone(), without_unit(key, value))).collect(),
+        };
+        let topics: Vec<NewTopic> = args.topics.iter().map(new).collect();
         let mut failed = false;
-        for topic in &response.topics {
-            failed |= !report_created(args, &cluster, topic, output)?;
+        for (name, result) in cluster.create_topics(&topics, args.validate_only).await? {
+            failed |= !report_created(args, &cluster, &name, result, output)?;
         }
         Ok(Exit::failed_if(failed))
     })
-}
-
-fn create_request(args: &CreateArgs) -> CreateTopicsRequest {
-    let assignments: Vec<CreatableReplicaAssignment> = match &args.replica_assignment {
-        None => Vec::new(),
-        Some(Assignment(partitions)) => (0..)
-            .zip(partitions)
-            .map(|(partition_index, brokers)| CreatableReplicaAssignment {
-                partition_index,
-                broker_ids: brokers.clone(),
-                ..Default::default()
-            })
-            .collect(),
-    };
-    let configs: Vec<CreatableTopicConfig> = args
-        .config
-        .iter()
-        .map(|(name, value)| CreatableTopicConfig {
-            name: name.as_str().into(),
-            value: Some(without_unit(name, value).as_str().into()),
-            ..Default::default()
-        })
-        .collect();
-    let topics = args.topics.iter().map(|name| CreatableTopic {
-        name: name.as_str().into(),
-        num_partitions: args.partitions.unwrap_or(-1),
-        replication_factor: args.replication_factor.unwrap_or(-1),
-        assignments: assignments.clone(),
-        configs: configs.clone(),
-        ..Default::default()
-    });
-    CreateTopicsRequest {
-        topics: topics.collect(),
-        timeout_ms: TIMEOUT_MS,
-        validate_only: args.validate_only,
-        ..Default::default()
-    }
 }
 
 /// Prints one topic's result. Returns whether it succeeded.
 fn report_created(
     args: &CreateArgs,
     cluster: &Cluster,
-    topic: &CreatableTopicResult,
+    name: &str,
+    result: Result<CreatedTopic, BrokerError>,
     output: &mut Output,
 ) -> anyhow::Result<bool> {
-    let exists = ErrorCode::from_wire(topic.error_code) == ErrorCode::TopicAlreadyExists;
-    let kept = exists && args.if_not_exists;
-    if !kept {
-        let message = topic.error_message.as_deref();
-        if let Err(error) = BrokerError::check(topic.error_code, || format!("topic {}", topic.name), message)
-        {
-            output.error(explain(error, cluster.options(), "create", &format!("topic:{}", topic.name)));
+    let kept = result.is_err();
+    let topic = match result {
+        Ok(topic) => topic,
+        Err(error) if error.code == ErrorCode::TopicAlreadyExists && args.if_not_exists => {
+            CreatedTopic::default()
+        }
+        Err(error) => {
+            output.error(explain(error, cluster.options(), "create", &format!("topic:{name}")));
             return Ok(false);
         }
-    }
+    };
     let is_default = args.replication_factor.is_none() && args.replica_assignment.is_none();
     if is_default
         && !args.validate_only
-        && topic.replication_factor == 1
-        && let Some(warning) = single_replica_warning(cluster, &topic.name)
+        && topic.replication_factor == Some(1)
+        && let Some(warning) = single_replica_warning(cluster, name)
     {
         output.warn(warning);
     }
-    let known = |number: i32| (number >= 0).then_some(number);
-    let (partitions, replicas) = (known(topic.num_partitions), known(topic.replication_factor.into()));
     if args.json {
         output.json(&json!({
-            "topic": &*topic.name,
-            "id": (!topic.topic_id.is_zero()).then(|| topic.topic_id.to_string()),
+            "topic": name,
+            "id": topic.id.map(|id| id.to_string()),
             "created": !kept && !args.validate_only,
-            "partitions": partitions,
-            "replication_factor": replicas,
+            "partitions": topic.partitions,
+            "replication_factor": topic.replication_factor,
         }))?;
         return Ok(true);
     }
@@ -251,13 +209,12 @@ fn report_created(
         (_, true) => "could be created:",
         (_, false) => "created:",
     };
-    match (partitions, replicas) {
+    match (topic.partitions, topic.replication_factor) {
         (Some(partitions), Some(replicas)) => output.info(format_args!(
-            "topic {} {verb} {}, replication factor {replicas}",
-            topic.name,
+            "topic {name} {verb} {}, replication factor {replicas}",
             plural(partitions, "partition")
         )),
-        _ => output.info(format_args!("topic {} {}", topic.name, verb.trim_end_matches(':'))),
+        _ => output.info(format_args!("topic {name} {}", verb.trim_end_matches(':'))),
     }
     Ok(true)
 }
@@ -269,62 +226,34 @@ pub fn alter(args: &AlterArgs, output: &mut Output) -> anyhow::Result<Exit> {
         if topics.is_empty() {
             return Ok(missing);
         }
-        let response = cluster.change_topics(|_| alter_request(args, &topics)).await?;
+        let assignment = args.replica_assignment.as_ref().map(|assignment| assignment.0.as_slice());
+        let results = cluster
+            .create_partitions(&names(&topics), args.partitions, assignment, args.validate_only)
+            .await?;
         let mut failed = missing != Exit::Done;
-        for result in &response.results {
-            let before = topics.iter().find(|topic| topic.topic == *result.name);
-            failed |= !report_altered(
-                args,
-                &cluster,
-                result,
-                before.map_or(0, |topic| topic.partitions.len()),
-                output,
-            )?;
+        for (name, result) in results {
+            let before =
+                topics.iter().find(|topic| topic.topic == name).map_or(0, |topic| topic.partitions.len());
+            match result {
+                Ok(()) => report_altered(args, &name, before, output)?,
+                Err(error) => {
+                    failed = true;
+                    output.error(explain(error, cluster.options(), "alter", &format!("topic:{name}")));
+                }
+            }
         }
         Ok(Exit::failed_if(failed))
     })
 }
 
-fn alter_request(args: &AlterArgs, topics: &[TopicView]) -> CreatePartitionsRequest {
-    let assignments = args.replica_assignment.as_ref().map(|Assignment(partitions)| {
-        let one = |brokers: &Vec<i32>| CreatePartitionsAssignment {
-            broker_ids: brokers.clone(),
-            ..Default::default()
-        };
-        partitions.iter().map(one).collect::<Vec<_>>()
-    });
-    let topics = topics.iter().map(|topic| CreatePartitionsTopic {
-        name: topic.topic.as_str().into(),
-        count: args.partitions,
-        assignments: assignments.clone(),
-        ..Default::default()
-    });
-    CreatePartitionsRequest {
-        topics: topics.collect(),
-        timeout_ms: TIMEOUT_MS,
-        validate_only: args.validate_only,
-        ..Default::default()
-    }
+fn names(topics: &[TopicView]) -> Vec<&str> {
+    topics.iter().map(|topic| topic.topic.as_str()).collect()
 }
 
-/// Prints one topic's result. Returns whether it succeeded.
-fn report_altered(
-    args: &AlterArgs,
-    cluster: &Cluster,
-    result: &CreatePartitionsTopicResult,
-    before: usize,
-    output: &mut Output,
-) -> anyhow::Result<bool> {
-    let name = &result.name;
-    let checked =
-        BrokerError::check(result.error_code, || format!("topic {name}"), result.error_message.as_deref());
-    if let Err(error) = checked {
-        output.error(explain(error, cluster.options(), "alter", &format!("topic:{name}")));
-        return Ok(false);
-    }
+fn report_altered(args: &AlterArgs, name: &str, before: usize, output: &mut Output) -> anyhow::Result<()> {
     if args.json {
         output.json(&json!({
-            "topic": &**name,
+            "topic": name,
             "partitions_before": before,
             "partitions": args.partitions,
             "altered": !args.validate_only,
@@ -333,7 +262,7 @@ fn report_altered(
         let verb = if args.validate_only { "could go from" } else { "went from" };
         output.info(format_args!("topic {name} {verb} {before} to {}", plural(args.partitions, "partition")));
     }
-    Ok(true)
+    Ok(())
 }
 
 pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
@@ -405,19 +334,6 @@ fn show_deletion<E: std::fmt::Display>(
     Ok(())
 }
 
-/// Topics are identified by name in every version.
-fn delete_request(topics: &[TopicView], version: i16) -> DeleteTopicsRequest {
-    let names = topics.iter().map(|topic| topic.topic.as_str().into());
-    let request = DeleteTopicsRequest { timeout_ms: TIMEOUT_MS, ..Default::default() };
-    match version >= DELETE_BY_STATE_FROM {
-        true => {
-            let states = names.map(|name| DeleteTopicState { name: Some(name), ..Default::default() });
-            DeleteTopicsRequest { topics: states.collect(), ..request }
-        }
-        false => DeleteTopicsRequest { topic_names: names.collect(), ..request },
-    }
-}
-
 async fn execute_deletion(
     args: &DeleteArgs,
     cluster: &Cluster,
@@ -427,21 +343,11 @@ async fn execute_deletion(
     if topics.is_empty() {
         return Ok(false);
     }
-    let response = cluster.change_topics(|version| delete_request(topics, version)).await?;
     let mut failed = false;
-    for result in &response.responses {
-        let name = result.name.as_deref().unwrap_or_default();
-        let gone =
-            args.if_exists && ErrorCode::from_wire(result.error_code) == ErrorCode::UnknownTopicOrPartition;
-        let checked = match gone {
-            true => Ok(()),
-            false => BrokerError::check(
-                result.error_code,
-                || format!("topic {name}"),
-                result.error_message.as_deref(),
-            ),
-        };
-        match checked {
+    for (name, result) in cluster.delete_topics(&names(topics)).await? {
+        let is_gone =
+            |error: &BrokerError| args.if_exists && error.code == ErrorCode::UnknownTopicOrPartition;
+        match result.or_else(|error| if is_gone(&error) { Ok(()) } else { Err(error) }) {
             Err(error) => {
                 failed = true;
                 output.error(explain(error, cluster.options(), "delete", &format!("topic:{name}")));
@@ -498,21 +404,7 @@ fn check_selection(
 
 #[cfg(test)]
 mod tests {
-    use klamm_protocol::{Decoder, Message as _, Request as _, encode_to_bytes};
-
     use super::*;
-
-    #[test]
-    fn topics_are_deleted_by_name_in_every_version() {
-        let topics = [TopicView { topic: "orders".to_owned(), ..Default::default() }];
-        for version in DeleteTopicsRequest::KEY.api().versions() {
-            let bytes = encode_to_bytes(&delete_request(&topics, version), version).unwrap();
-            let read = DeleteTopicsRequest::decode(&mut Decoder::new(bytes), version).unwrap();
-            let states = read.topics.iter().filter_map(|topic| topic.name.as_deref());
-            let names = read.topic_names.iter().map(|name| &**name);
-            assert_eq!(states.chain(names).collect::<Vec<_>>(), ["orders"], "version {version}");
-        }
-    }
 
     #[test]
     fn assignments_are_brokers_by_partition() {

@@ -6,13 +6,6 @@ use anyhow::bail;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_client::{BrokerError, Cluster, Coordinator};
-use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
-use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
-use klamm_protocol::messages::write_txn_markers_request::{
-    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
-};
 use klamm_types::{TopicName, TopicPartition};
 
 use super::hanging::{is_tracked, known};
@@ -60,7 +53,7 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
         }
         if let Some(cluster) = source.cluster().filter(|_| args.execute) {
             for one in &mut selected {
-                fence(cluster, &one.id, one.timeout_ms).await?;
+                cluster.fence_producer(&one.id, one.timeout_ms).await?;
                 if let Some(now) = source.describe(&one.id).await? {
                     *one = now;
                 }
@@ -75,21 +68,6 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
         }
         Ok(Exit::failed_if(failed))
     })
-}
-
-/// Sends InitProducerId as a new producer would, which bumps the epoch. It succeeds once the open transaction is
-/// aborted.
-async fn fence(cluster: &Cluster, id: &str, transaction_timeout_ms: i32) -> anyhow::Result<()> {
-    let request = |_| InitProducerIdRequest {
-        transactional_id: Some(id.into()),
-        transaction_timeout_ms,
-        producer_id: -1,
-        producer_epoch: -1,
-        ..Default::default()
-    };
-    let code = |response: &InitProducerIdResponse| response.error_code;
-    let response = Coordinator::of_transactions(cluster, id).call(request, i16::MAX, code).await?;
-    Ok(BrokerError::check(response.error_code, || format!("transactional id {id}"), None)?)
 }
 
 /// Abort a hanging transaction in one partition.
@@ -159,7 +137,10 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
         }
         if let Some(cluster) = source.cluster().filter(|_| args.execute) {
             for (start, active) in &selected {
-                write_marker(cluster, &start.partition, active).await?;
+                let epoch = i16::try_from(active.producer_epoch)?;
+                cluster
+                    .abort_transaction(&start.partition, active.producer_id, epoch, active.coordinator_epoch)
+                    .await?;
             }
         }
         let active: Vec<ActiveProducer> = selected.into_iter().map(|(_, active)| active).collect();
@@ -204,33 +185,6 @@ async fn find(args: &AbortArgs, source: &Source, start: &TransactionStart) -> an
         );
     }
     Ok(found.clone())
-}
-
-async fn write_marker(
-    cluster: &Cluster,
-    partition: &TopicPartition,
-    active: &ActiveProducer,
-) -> anyhow::Result<()> {
-    let topic = WritableTxnMarkerTopic {
-        name: partition.topic.as_str().into(),
-        partition_indexes: vec![partition.partition],
-        ..Default::default()
-    };
-    let marker = WritableTxnMarker {
-        producer_id: active.producer_id,
-        producer_epoch: i16::try_from(active.producer_epoch)?,
-        transaction_result: false,
-        topics: vec![topic],
-        // If the producer has no marker in this partition yet, any coordinator epoch is accepted.
-        coordinator_epoch: active.coordinator_epoch.max(0),
-        ..Default::default()
-    };
-    let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
-    let response = cluster.retrying(|| cluster.to_leader(partition, &request)).await?;
-    let partitions =
-        response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
-    let code = partitions.map(|one| one.error_code).next().unwrap_or(ErrorCode::UnknownServerError.code());
-    Ok(BrokerError::check(code, || partition.to_string(), None)?)
 }
 
 #[cfg(test)]

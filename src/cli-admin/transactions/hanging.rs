@@ -10,10 +10,11 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand_in_cluster};
+use klamm_client::admin::TransactionFilter;
 use klamm_client::{Cluster, Topics};
 use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, parse_duration};
 
-use super::requests::{ActiveProducer, TransactionDescription, TransactionFilter};
+use super::requests::{ActiveProducer, TransactionDescription};
 use super::show::active_table;
 use super::source::{Source, with_source};
 

@@ -6,10 +6,11 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, format_partitions};
+use klamm_client::admin::TransactionFilter;
 use klamm_types::{BrokerId, Clock, SystemClock, duration_of_ms, parse_duration, print_duration};
 use regex::Regex;
 
-use super::requests::{ActiveProducer, TransactionDescription, TransactionFilter};
+use super::requests::{ActiveProducer, TransactionDescription};
 use super::source::with_source;
 
 /// Kafka's transaction states.

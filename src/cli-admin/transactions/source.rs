@@ -12,11 +12,12 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
 use klamm_cli_base::transactions::stored::{self, StoredTransactions};
 use klamm_client::Cluster;
+use klamm_client::admin::TransactionFilter;
 use klamm_coordinator::transactions::Transaction;
 use klamm_storage::producer_snapshot::SnapshotEntry;
 use klamm_types::{BrokerId, Clock, SystemClock, TopicPartition};
 
-use super::requests::{self, ActiveProducer, TransactionDescription, TransactionFilter, TransactionListing};
+use super::requests::{self, ActiveProducer, TransactionDescription, TransactionListing};
 
 pub(crate) enum Source {
     Cluster(Cluster),

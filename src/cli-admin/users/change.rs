@@ -1,17 +1,11 @@
 //! `users add`, `users passwd` and `users delete`.
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
-use klamm_client::{BrokerError, Cluster};
 use klamm_config::NODE_USER;
-use klamm_protocol::messages::alter_user_scram_credentials_request::{
-    AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
-};
-use klamm_security::Secret;
-use klamm_security::scram::{Hash, ITERATIONS, salted_password};
-use klamm_types::random;
+use klamm_security::scram::ITERATIONS;
 use serde_json::json;
 
 use super::password::Source;
@@ -99,7 +93,7 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
             bail!("user {user} already exists: 'klamm users passwd {user}' changes the password");
         }
         for ScramMechanism(hash) in &args.mechanism {
-            set(&cluster, user, *hash, &password, args.iterations).await?;
+            cluster.set_credential(user, *hash, &password, args.iterations).await.context(name(*hash))?;
         }
         output.info(format_args!("user {user} added"));
         warn_if_of_nodes(user, output);
@@ -120,7 +114,10 @@ pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<E
             bail!("user {user} does not exist: 'klamm users add {user}' adds it");
         };
         for (&hash, iterations) in &mechanisms {
-            set(&cluster, user, hash, &password, iterations.cast_unsigned()).await?;
+            cluster
+                .set_credential(user, hash, &password, iterations.cast_unsigned())
+                .await
+                .context(name(hash))?;
         }
         output.info(format_args!("password of {user} changed"));
         warn_if_of_nodes(user, output);
@@ -172,13 +169,7 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 continue;
             };
             for hash in mechanisms.keys() {
-                let deletion = ScramCredentialDeletion {
-                    name: user.as_str().into(),
-                    mechanism: hash.id(),
-                    ..Default::default()
-                };
-                let deletions = vec![deletion];
-                alter(&cluster, AlterUserScramCredentialsRequest { deletions, ..Default::default() }).await?;
+                cluster.delete_credential(user, *hash).await?;
             }
             match args.json {
                 true => output.json(&json!({ "user": user, "deleted": true }))?,
@@ -187,36 +178,4 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
         }
         Ok(Exit::failed_if(failed))
     })
-}
-
-/// Sets one credential, because a request may name each user only once.
-async fn set(
-    cluster: &Cluster,
-    user: &str,
-    hash: Hash,
-    password: &Secret,
-    iterations: u32,
-) -> anyhow::Result<()> {
-    let salt = random::bytes::<16>();
-    let upsertion = ScramCredentialUpsertion {
-        name: user.into(),
-        mechanism: hash.id(),
-        iterations: iterations.cast_signed(),
-        salt: salt.to_vec().into(),
-        salted_password: salted_password(hash, password.reveal(), &salt, iterations).into(),
-        ..Default::default()
-    };
-    let upsertions = vec![upsertion];
-    alter(cluster, AlterUserScramCredentialsRequest { upsertions, ..Default::default() })
-        .await
-        .map_err(|error| error.context(name(hash)))
-}
-
-async fn alter(cluster: &Cluster, request: AlterUserScramCredentialsRequest) -> anyhow::Result<()> {
-    let response = cluster.controller(&request).await?;
-    for result in &response.results {
-        let about = || format!("user {}", &*result.user);
-        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
-    }
-    Ok(())
 }

@@ -14,9 +14,7 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_client::{BrokerError, Cluster};
-use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
+use klamm_client::Cluster;
 use klamm_security::Mechanism;
 use klamm_security::scram::Hash;
 
@@ -82,15 +80,8 @@ async fn of_target(connection: &Connection, output: &mut Output) -> anyhow::Resu
 }
 
 async fn of_cluster(cluster: &Cluster) -> anyhow::Result<Users> {
-    let response = cluster.any(&DescribeUserScramCredentialsRequest::default()).await?;
-    // A cluster without users responds with RESOURCE_NOT_FOUND.
-    if ErrorCode::from_wire(response.error_code) != ErrorCode::ResourceNotFound {
-        BrokerError::check(response.error_code, || "users".to_owned(), response.error_message.as_deref())?;
-    }
-    let infos = response.results.iter().flat_map(|user| {
-        user.credential_infos.iter().map(|info| (user.user.as_str(), info.mechanism, info.iterations))
-    });
-    Ok(collect(infos))
+    let credentials = cluster.describe_credentials().await?;
+    Ok(collect(credentials.iter().map(|it| (it.user.as_str(), it.mechanism, it.iterations))))
 }
 
 fn collect<'a>(credentials: impl Iterator<Item = (&'a str, i8, i32)>) -> Users {

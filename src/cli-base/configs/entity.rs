@@ -4,9 +4,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use klamm_client::admin::QuotaEntity;
 use klamm_types::{BrokerId, TopicName};
-
-use crate::quotas::QuotaEntity;
 
 /// Entity types, in the order in which a usage error lists them. Those without a [`Kind`] are a [`QuotaEntity`].
 const KINDS: &[(&str, Option<Kind>)] = &[

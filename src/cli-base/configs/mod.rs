@@ -4,62 +4,28 @@ mod entity;
 pub mod required;
 
 pub use entity::{ConfigApi, Entity};
-use klamm_client::{BrokerError, Cluster};
+use klamm_client::Cluster;
+use klamm_client::admin::{ConfigChange, ConfigEntry, ConfigOperation, ConfigResource, Quotas};
 use klamm_config::without_unit;
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
-use klamm_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
 use serde::Serialize;
 
 use crate::denial::explain;
-use crate::quotas::Quotas;
 
-/// A change to one configuration key.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
-    pub key: String,
-    pub operation: Operation,
-    pub value: Option<String>,
-}
-
-/// The operations of IncrementalAlterConfigs, with their wire values.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
-    Set = 0,
-    Delete = 1,
-    Append = 2,
-    Subtract = 3,
-}
-
-impl Operation {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Set => "set",
-            Self::Delete => "unset",
-            Self::Append => "append",
-            Self::Subtract => "subtract",
-        }
+/// Parses `KEY=VALUE`, `KEY+=VALUE` or `KEY-=VALUE`.
+pub fn parse_change(text: &str) -> Result<ConfigChange, String> {
+    let expected = || "KEY=VALUE is expected, or KEY+=VALUE, KEY-=VALUE for lists".to_owned();
+    let (key, value) = text.split_once('=').ok_or_else(expected)?;
+    let (key, operation) = match (key.strip_suffix('+'), key.strip_suffix('-')) {
+        (Some(key), _) => (key, ConfigOperation::Append),
+        (_, Some(key)) => (key, ConfigOperation::Subtract),
+        (None, None) => (key, ConfigOperation::Set),
+    };
+    let key = key.trim();
+    if key.is_empty() {
+        return Err(expected());
     }
-}
-
-impl std::str::FromStr for Change {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let expected = || "KEY=VALUE is expected, or KEY+=VALUE, KEY-=VALUE for lists".to_owned();
-        let (key, value) = text.split_once('=').ok_or_else(expected)?;
-        let (key, operation) = match (key.strip_suffix('+'), key.strip_suffix('-')) {
-            (Some(key), _) => (key, Operation::Append),
-            (_, Some(key)) => (key, Operation::Subtract),
-            (None, None) => (key, Operation::Set),
-        };
-        let key = key.trim();
-        if key.is_empty() {
-            return Err(expected());
-        }
-        Ok(Self { key: key.to_owned(), operation, value: Some(without_unit(key, value)) })
-    }
+    Ok(ConfigChange::new(key, operation, &without_unit(key, value)))
 }
 
 /// A configuration value and its source.
@@ -104,13 +70,17 @@ pub fn views_of_quotas(quotas: Quotas) -> Vec<ConfigView> {
 }
 
 pub fn views_of(result: &DescribeConfigsResult) -> impl Iterator<Item = ConfigView> + '_ {
-    result.configs.iter().map(|config| {
+    result.configs.iter().map(ConfigView::from)
+}
+
+impl From<&ConfigEntry> for ConfigView {
+    fn from(config: &ConfigEntry) -> Self {
         let synonyms = config.synonyms.iter().map(|synonym| SynonymView {
             key: synonym.name.to_string(),
             value: synonym.value.as_ref().map(ToString::to_string),
             source: source_name(synonym.source),
         });
-        ConfigView {
+        Self {
             key: config.name.to_string(),
             value: config.value.as_ref().map(ToString::to_string),
             source: source_name(config.config_source),
@@ -123,7 +93,7 @@ pub fn views_of(result: &DescribeConfigsResult) -> impl Iterator<Item = ConfigVi
                 .map(ToString::to_string)
                 .filter(|text| !text.is_empty()),
         }
-    })
+    }
 }
 
 /// Kafka's `ConfigSource` names.
@@ -145,38 +115,18 @@ pub async fn alter(
     cluster: &Cluster,
     entity: &Entity,
     resource_type: i8,
-    changes: &[Change],
+    changes: &[ConfigChange],
     validate_only: bool,
 ) -> anyhow::Result<()> {
     let settings: Vec<_> =
         changes.iter().filter_map(|it| Some((it.key.as_str(), it.value.as_deref()?))).collect();
     crate::programs::check_topic_keys(cluster, &settings).await?;
-    let configs = changes.iter().map(|change| AlterableConfig {
-        name: change.key.as_str().into(),
-        config_operation: change.operation as i8,
-        value: change.value.as_deref().map(Into::into),
-        ..Default::default()
-    });
-    let request = IncrementalAlterConfigsRequest {
-        resources: vec![AlterConfigsResource {
-            resource_type,
-            resource_name: entity.name().unwrap_or_default().into(),
-            configs: configs.collect(),
-            ..Default::default()
-        }],
-        validate_only,
-        ..Default::default()
-    };
-    // A broker validates its own configuration, because only it knows its static settings.
-    let response = match entity.broker() {
-        Some(broker) => cluster.send(broker, &request).await?,
-        None => cluster.controller(&request).await?,
-    };
-    for result in &response.responses {
-        BrokerError::check(result.error_code, || entity.to_string(), result.error_message.as_deref())
-            .map_err(|error| explain(error, cluster.options(), "alter-configs", &entity.to_string()))?;
-    }
-    Ok(())
+    let resource = ConfigResource::new(resource_type, entity.name().unwrap_or_default());
+    let altered =
+        cluster.alter_configs(entity.broker(), &[(resource, changes.to_vec())], validate_only).await;
+    altered.map_err(|error| {
+        explain(error.about(entity), cluster.options(), "alter-configs", &entity.to_string())
+    })
 }
 
 #[cfg(test)]
@@ -185,11 +135,11 @@ mod tests {
 
     #[test]
     fn changes_set_append_and_subtract() {
-        let change = |text: &str| text.parse::<Change>().map(|c| (c.key, c.operation, c.value.unwrap()));
-        assert_eq!(change("a=b=c"), Ok(("a".into(), Operation::Set, "b=c".into())));
-        assert_eq!(change("a+=b"), Ok(("a".into(), Operation::Append, "b".into())));
-        assert_eq!(change("a-=b"), Ok(("a".into(), Operation::Subtract, "b".into())));
-        assert_eq!(change("a="), Ok(("a".into(), Operation::Set, String::new())));
+        let change = |text: &str| parse_change(text).map(|c| (c.key, c.operation, c.value.unwrap()));
+        assert_eq!(change("a=b=c"), Ok(("a".into(), ConfigOperation::Set, "b=c".into())));
+        assert_eq!(change("a+=b"), Ok(("a".into(), ConfigOperation::Append, "b".into())));
+        assert_eq!(change("a-=b"), Ok(("a".into(), ConfigOperation::Subtract, "b".into())));
+        assert_eq!(change("a="), Ok(("a".into(), ConfigOperation::Set, String::new())));
         assert!(change("a").is_err());
         assert!(change("=b").is_err());
     }

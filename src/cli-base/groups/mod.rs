@@ -8,24 +8,17 @@ mod streams;
 pub mod view;
 
 use anyhow::bail;
-use klamm_client::{BrokerError, Cluster, Group};
+use klamm_client::{Cluster, Group};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::delete_groups_request::DeleteGroupsRequest;
-use klamm_protocol::messages::delete_groups_response::DeleteGroupsResponse;
 pub use requests::describe;
 pub use stored::{report_unread_damage, report_unread_damage_of};
 pub use view::MemberView;
 
 pub async fn delete_group(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
-    let group = Group::new(cluster, name);
-    let request = |_| DeleteGroupsRequest { groups_names: vec![name.into()], ..Default::default() };
-    let first_code =
-        |response: &DeleteGroupsResponse| response.results.first().map_or(0, |result| result.error_code);
-    let response = group.call(request, i16::MAX, first_code).await?;
-    match ErrorCode::from_wire(first_code(&response)) {
-        ErrorCode::None => Ok(()),
-        ErrorCode::NonEmptyGroup => bail!("group {name} is in use: stop its members first"),
-        ErrorCode::GroupIdNotFound => bail!("group {name} does not exist"),
-        code => Err(BrokerError { code, about: format!("group {name}"), message: None }.into()),
+    let Err(error) = Group::new(cluster, name).delete().await else { return Ok(()) };
+    match error.code() {
+        Some(ErrorCode::NonEmptyGroup) => bail!("group {name} is in use: stop its members first"),
+        Some(ErrorCode::GroupIdNotFound) => bail!("group {name} does not exist"),
+        _ => Err(error.into()),
     }
 }

@@ -2,51 +2,34 @@
 
 use std::collections::BTreeMap;
 
-use klamm_client::{
-    BrokerError, ClientError, Cluster, ConnectionError, Group, read_assignment, read_subscribed_topics,
-};
+pub use klamm_client::admin::concurrently;
+use klamm_client::{ClientError, Cluster, ConnectionError, Group, read_assignment, read_subscribed_topics};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use klamm_protocol::messages::consumer_group_describe_response as consumer;
-use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use klamm_protocol::messages::describe_groups_response as classic;
-use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
-use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
 use klamm_protocol::messages::share_group_describe_response as share;
 use klamm_types::BrokerId;
-use tokio::task::JoinSet;
 
 use super::streams;
 use super::view::{GroupListing, GroupView, MemberView};
 
 /// Lists the groups of all brokers. Also returns the errors of brokers that could not be queried.
 pub async fn list(cluster: &Cluster) -> (Vec<GroupListing>, Vec<ClientError>) {
-    let (mut listed, mut errors) = (Vec::new(), Vec::new());
+    let mut listed = Vec::new();
+    let mut errors = Vec::new();
     let brokers: Vec<BrokerId> = cluster.latest().brokers.keys().copied().collect();
     let pending = concurrently(brokers.clone(), |broker| {
         let cluster = cluster.clone();
-        async move {
-            let send = || async {
-                let response = cluster.send(broker, &ListGroupsRequest::default()).await?;
-                BrokerError::check(response.error_code, || format!("the groups of broker {broker}"), None)?;
-                Ok(response.groups)
-            };
-            cluster.retrying(send).await
-        }
+        async move { cluster.retrying(|| cluster.list_groups(broker, &[])).await }
     });
     for (broker, response) in brokers.into_iter().zip(pending.await) {
         match response {
             Err(error) => errors.push(error),
-            Ok(groups) => listed.extend(groups.iter().map(|group| GroupListing {
-                group: group.group_id.to_string(),
-                // Brokers before 3.8 have only classic groups.
-                kind: if group.group_type.is_empty() {
-                    "classic".into()
-                } else {
-                    group.group_type.to_lowercase()
-                },
-                state: group.group_state.to_string(),
-                protocol_type: group.protocol_type.to_string(),
+            Ok(groups) => listed.extend(groups.into_iter().map(|group| GroupListing {
+                kind: group.kind().to_owned(),
+                group: group.name,
+                state: group.state,
+                protocol_type: group.protocol_type,
                 coordinator: Some(broker.0),
             })),
         }
@@ -67,32 +50,6 @@ pub async fn list(cluster: &Cluster) -> (Vec<GroupListing>, Vec<ClientError>) {
         }
     }
     (listed, errors)
-}
-
-/// A coordinator responds in order, but pipelining saves a round trip per group.
-const MAX_IN_FLIGHT: usize = 64;
-
-/// Runs `send` for each item concurrently, and returns the results in the order of the items.
-pub async fn concurrently<T, A, F>(items: impl IntoIterator<Item = T>, send: impl Fn(T) -> F) -> Vec<A>
-where
-    A: Send + 'static,
-    F: Future<Output = A> + Send + 'static,
-{
-    let (mut running, mut responses) = (JoinSet::new(), Vec::new());
-    for (at, item) in items.into_iter().enumerate() {
-        if running.len() >= MAX_IN_FLIGHT {
-            responses.extend(running.join_next().await);
-        }
-        let pending = send(item);
-        running.spawn(async move { (at, pending.await) });
-    }
-    while let Some(response) = running.join_next().await {
-        responses.push(response);
-    }
-    // The tasks are never canceled.
-    let mut responses: Vec<(usize, A)> = responses.into_iter().flatten().collect();
-    responses.sort_by_key(|(at, _)| *at);
-    responses.into_iter().map(|(_, response)| response).collect()
 }
 
 /// `None` if the group does not exist.
@@ -125,14 +82,7 @@ fn is_other_type(error: &ClientError) -> bool {
 }
 
 async fn describe_consumer(group: &Group) -> Result<GroupView, ClientError> {
-    let request =
-        |_| ConsumerGroupDescribeRequest { group_ids: vec![group.id().into()], ..Default::default() };
-    let first_code = |response: &consumer::ConsumerGroupDescribeResponse| {
-        response.groups.first().map_or(0, |group| group.error_code)
-    };
-    let response = group.call(request, i16::MAX, first_code).await?;
-    let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
-    BrokerError::check(found.error_code, || about(group), found.error_message.as_deref())?;
+    let found = group.describe_consumer().await?;
     Ok(GroupView {
         group: group.id().to_owned(),
         kind: "consumer",
@@ -150,8 +100,8 @@ fn consumer_member(member: &consumer::Member) -> MemberView {
         let topics = assignment.topic_partitions.iter();
         topics.map(|topic| (topic.topic_name.to_string(), topic.partitions.clone())).collect()
     };
-    let (assignment, target): (BTreeMap<String, Vec<i32>>, BTreeMap<String, Vec<i32>>) =
-        (by_topic(&member.assignment), by_topic(&member.target_assignment));
+    let assignment: BTreeMap<String, Vec<i32>> = by_topic(&member.assignment);
+    let target = by_topic(&member.target_assignment);
     MemberView {
         member: member.member_id.to_string(),
         instance: member.instance_id.as_ref().map(ToString::to_string),
@@ -169,11 +119,7 @@ fn consumer_member(member: &consumer::Member) -> MemberView {
 }
 
 async fn describe_share(group: &Group) -> Result<GroupView, ClientError> {
-    let request = |_| ShareGroupDescribeRequest { group_ids: vec![group.id().into()], ..Default::default() };
-    let response =
-        group.call(request, i16::MAX, |all| all.groups.first().map_or(0, |one| one.error_code)).await?;
-    let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
-    BrokerError::check(found.error_code, || about(group), found.error_message.as_deref())?;
+    let found = group.describe_share().await?;
     Ok(GroupView {
         group: group.id().to_owned(),
         kind: "share",
@@ -201,19 +147,14 @@ fn share_member(member: &share::Member) -> MemberView {
 }
 
 async fn describe_classic(group: &Group) -> Result<Option<GroupView>, ClientError> {
-    let request = |_| DescribeGroupsRequest { groups: vec![group.id().into()], ..Default::default() };
-    let first_code = |response: &classic::DescribeGroupsResponse| {
-        response.groups.first().map_or(0, |group| group.error_code)
-    };
-    let response = group.call(request, i16::MAX, first_code).await?;
-    let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
-    let message = found.error_message.as_deref();
-    match BrokerError::check(found.error_code, || about(group), message) {
-        Err(error) if error.code == ErrorCode::GroupIdNotFound && !is_of_foreign_type(message) => {
+    let found = match group.describe_classic().await {
+        Err(ClientError::Broker(error))
+            if error.code == ErrorCode::GroupIdNotFound && !is_of_foreign_type(error.message.as_deref()) =>
+        {
             return Ok(None);
         }
-        checked => checked?,
-    }
+        found => found?,
+    };
     // Before version 6, a missing group is reported as `Dead`.
     if &*found.group_state == "Dead" {
         return Ok(None);
@@ -251,15 +192,6 @@ fn classic_member(protocol_type: &str, member: &classic::DescribedGroupMember) -
         }
     }
     view
-}
-
-pub(super) fn about(group: &Group) -> String {
-    format!("group {}", group.id())
-}
-
-pub(super) fn missing_from_response(group: &Group) -> ClientError {
-    let message = Some("missing from the coordinator's response".to_owned());
-    BrokerError { code: ErrorCode::UnknownServerError, about: about(group), message }.into()
 }
 
 #[cfg(test)]

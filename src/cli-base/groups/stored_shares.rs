@@ -2,6 +2,7 @@
 
 use anyhow::Context as _;
 use klamm_client::ShareOffset;
+use klamm_client::admin::LATEST;
 use klamm_coordinator::share::state::{Shard, replay};
 use klamm_coordinator::share::{Progress, ShareKey};
 use klamm_protocol::in_flight::{InFlight, Unfinished};
@@ -9,7 +10,6 @@ use klamm_types::TopicPartition;
 
 use super::stored::{READ_BYTES, StoredGroups};
 use crate::directory::{Directory, Finding};
-use crate::queries::LATEST;
 
 const STATE_TOPIC: &str = "__share_group_state";
 

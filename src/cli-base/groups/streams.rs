@@ -2,12 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_client::{BrokerError, ClientError, Group};
+use klamm_client::{ClientError, Group};
 use klamm_protocol::Str;
-use klamm_protocol::messages::streams_group_describe_request::StreamsGroupDescribeRequest;
 use klamm_protocol::messages::streams_group_describe_response::{Member, TaskIds};
 
-use super::requests::{about, missing_from_response};
 use super::view::{GroupView, MemberView, StreamsMember, Tasks};
 
 /// The source and repartition topics that each subtopology reads.
@@ -36,12 +34,7 @@ impl Inputs {
 }
 
 pub(super) async fn describe(group: &Group) -> Result<GroupView, ClientError> {
-    let request =
-        |_| StreamsGroupDescribeRequest { group_ids: vec![group.id().into()], ..Default::default() };
-    let response =
-        group.call(request, i16::MAX, |all| all.groups.first().map_or(0, |one| one.error_code)).await?;
-    let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
-    BrokerError::check(found.error_code, || about(group), found.error_message.as_deref())?;
+    let found = group.describe_streams().await?;
     let mut inputs = Inputs::default();
     for one in found.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten()) {
         let repartitioned = one.repartition_source_topics.iter().map(|topic| &topic.name);

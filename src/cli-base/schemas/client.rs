@@ -5,21 +5,18 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_client::admin::ConfigResource;
 use klamm_client::{ClientConfig, Cluster, HttpRequest, HttpResponse, TlsClient, Url};
 use klamm_config::REGISTRY_URL;
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use klamm_types::Clock;
 use serde_json::Value;
 
 use crate::args::{Connection, Target};
 use crate::exit::usage;
 use crate::output::Output;
-use crate::queries::configs;
 
 /// Used if no registry is specified.
 pub(crate) const DEFAULT_REGISTRY: &str = "http://localhost:8081";
-/// The broker resource type of DescribeConfigs.
-const BROKER: i8 = 4;
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
 /// The schema registry's URL and credentials.
@@ -120,17 +117,12 @@ impl RegistryArgs {
 /// The registry URL in the brokers' configuration.
 async fn advertised_url(cluster: &Cluster) -> anyhow::Result<Option<String>> {
     for (broker, about) in &cluster.latest().brokers {
-        let resource = DescribeConfigsResource {
-            resource_type: BROKER,
-            resource_name: broker.to_string().into(),
-            configuration_keys: Some(vec![REGISTRY_URL.into()]),
-            ..Default::default()
-        };
-        let results = configs(cluster, Some(*broker), vec![resource], false).await?;
-        let config_entry =
-            results.into_iter().flat_map(|result| result.configs).find(|it| &*it.name == REGISTRY_URL);
-        if let Some(url) = config_entry.and_then(|config| config.value).filter(|url| !url.is_empty()) {
-            return Ok(Some(at_host(&url, &about.host)));
+        let resource = ConfigResource::broker(*broker).only(&[REGISTRY_URL]);
+        let described = cluster.describe_configs(Some(*broker), &[resource]).await?;
+        if let Some(url) =
+            described.iter().find_map(|configs| configs.value(REGISTRY_URL)).filter(|url| !url.is_empty())
+        {
+            return Ok(Some(at_host(url, &about.host)));
         }
     }
     Ok(None)

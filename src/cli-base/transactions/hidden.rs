@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_client::admin::LATEST;
 use klamm_client::{Cluster, IsolationLevel};
 use klamm_types::TopicPartition;
-
-use crate::queries::{LATEST, offsets_within};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -21,7 +20,7 @@ impl HighWatermarks {
         if isolation != IsolationLevel::ReadCommitted {
             return Self::default();
         }
-        Self(end_offsets(cluster, partitions, 0).await)
+        Self(end_offsets(cluster, partitions, IsolationLevel::ReadUncommitted).await)
     }
 
     /// The partitions that have records at or after their entry of `ends`, each with that offset.
@@ -42,7 +41,7 @@ pub async fn now(
 ) -> Vec<(TopicPartition, i64)> {
     let look_up = async {
         let written = HighWatermarks::of(cluster, partitions, isolation).await;
-        written.hidden(&end_offsets(cluster, partitions, 1).await)
+        written.hidden(&end_offsets(cluster, partitions, IsolationLevel::ReadCommitted).await)
     };
     tokio::select! {
         hidden = look_up => hidden,
@@ -53,9 +52,9 @@ pub async fn now(
 async fn end_offsets(
     cluster: &Cluster,
     partitions: &[TopicPartition],
-    isolation: i8,
+    isolation: IsolationLevel,
 ) -> BTreeMap<TopicPartition, i64> {
-    let found = offsets_within(cluster, partitions, (LATEST, isolation), LOOKUP_TIMEOUT).await.into_iter();
+    let found = cluster.offsets_within(partitions, LATEST, isolation, LOOKUP_TIMEOUT).await.into_iter();
     found.filter_map(|(partition, found)| Some((partition, found.ok()?.offset?.0))).collect()
 }
 

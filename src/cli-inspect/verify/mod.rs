@@ -7,7 +7,6 @@
 mod against;
 mod compacted;
 mod comparison;
-mod fetch;
 pub(crate) mod metadata;
 mod pass;
 pub(crate) mod paths;
@@ -123,7 +122,7 @@ pub struct Args {
     #[arg(short = 'j', long, value_name = "N")]
     threads: Option<usize>,
 
-    /// With -b, fail if no broker responds within this time
+    /// With -b, fail if a broker does not respond for this long, retries included
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     timeout: Duration,
 

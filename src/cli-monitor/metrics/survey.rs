@@ -8,19 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::queries::{EARLIEST, LATEST, Offsets, configs, offsets_within};
-use klamm_client::admin::CoordinatedGroup;
-use klamm_client::{ClientError, Cluster, ClusterMetadata, Position, TopicMetadata, Topics, Unread};
-use klamm_metadata::ConfigResourceType;
+use klamm_client::admin::{ConfigResource, CoordinatedGroup, EARLIEST, LATEST, Offsets};
+use klamm_client::{
+    ClientError, Cluster, ClusterMetadata, IsolationLevel, Position, TopicMetadata, Topics, Unread,
+};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use klamm_types::{BrokerId, TopicName, TopicPartition};
 use tokio::task::JoinSet;
 
 use super::Chosen;
-
-/// Topics per DescribeConfigs request.
-const TOPICS_MAX: usize = 500;
 
 #[derive(Debug, Default)]
 pub(super) struct Survey {
@@ -99,7 +95,14 @@ impl Survey {
             let cluster = cluster.clone();
             running.spawn(async move {
                 // A zero timeout looks up the current leader once and does not retry.
-                let at = |point| offsets_within(&cluster, &partitions, (point, 0), Duration::ZERO);
+                let at = |point| {
+                    cluster.offsets_within(
+                        &partitions,
+                        point,
+                        IsolationLevel::ReadUncommitted,
+                        Duration::ZERO,
+                    )
+                };
                 tokio::join!(at(EARLIEST), at(LATEST))
             });
         }
@@ -126,35 +129,19 @@ impl Survey {
     }
 
     async fn query_configs(&mut self, cluster: &Cluster, keys: &[String]) {
-        for topics in self.topics.chunks(TOPICS_MAX) {
-            let resources = topics.iter().map(|topic| DescribeConfigsResource {
-                resource_type: ConfigResourceType::Topic.id(),
-                resource_name: topic.name.as_str().into(),
-                configuration_keys: Some(keys.iter().map(|key| key.as_str().into()).collect()),
-                ..Default::default()
-            });
-            let described = match configs(cluster, None, resources.collect(), false).await {
-                Ok(described) => described,
-                Err(error) => {
-                    self.troubles.insert(error.to_string());
-                    continue;
-                }
-            };
-            for topic in described {
-                let name = topic.resource_name.to_string();
-                if let Err(error) = klamm_client::BrokerError::check(
-                    topic.error_code,
-                    || format!("the configuration of topic {name}"),
-                    topic.error_message.as_deref(),
-                ) {
-                    self.troubles.insert(error.to_string());
-                }
-                let known = topic.configs.into_iter().filter_map(|config| {
-                    let value = config.value.filter(|value| !value.is_empty())?;
-                    Some((name.clone(), config.name.to_string(), value.to_string()))
-                });
-                self.configs.extend(known);
+        let resources: Vec<_> =
+            self.topics.iter().map(|topic| ConfigResource::topic(&topic.name).only(keys)).collect();
+        let described = match cluster.describe_configs(None, &resources).await {
+            Ok(described) => described,
+            Err(error) => return self.troubles.extend([error.to_string()]),
+        };
+        for configs in described {
+            let name = &configs.name;
+            if let Err(error) = configs.check(format_args!("the configuration of topic {name}")) {
+                self.troubles.insert(error.to_string());
             }
+            let known = configs.values().filter(|(_, value)| !value.is_empty());
+            self.configs.extend(known.map(|(key, value)| (name.clone(), key.to_owned(), value.to_owned())));
         }
     }
 

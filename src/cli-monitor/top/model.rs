@@ -6,11 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::groups::MemberView;
-use klamm_cli_base::queries::LogDir;
+use klamm_client::admin::{ListedGroup, LogDir, Offsets};
 use klamm_client::{ClusterMetadata, PartitionMetadata, Position, ShareOffsets, TopicMetadata};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::list_groups_response::ListedGroup;
-use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::broker_metrics::BrokerMetrics;
@@ -333,23 +331,22 @@ impl Model {
         led.all(|(_, figures)| figures.end.rate().is_some())
     }
 
-    pub fn update_end_offsets(&mut self, at: Duration, response: &ListOffsetsResponse) {
-        self.update_offsets(response, |figures, offset| figures.end.observe(at, offset));
+    pub fn update_end_offsets(&mut self, at: Duration, offsets: &Offsets) {
+        self.update_offsets(offsets, |figures, offset| figures.end.observe(at, offset));
     }
 
-    pub fn update_start_offsets(&mut self, response: &ListOffsetsResponse) {
-        self.update_offsets(response, |figures, offset| figures.start = Some(offset));
+    pub fn update_start_offsets(&mut self, offsets: &Offsets) {
+        self.update_offsets(offsets, |figures, offset| figures.start = Some(offset));
     }
 
-    fn update_offsets(&mut self, response: &ListOffsetsResponse, take: impl Fn(&mut PartitionStats, i64)) {
-        for of_topic in &response.topics {
-            let Some(topic) = self.topics.get_mut(&*of_topic.name) else { continue };
-            for found in of_topic.partitions.iter().filter(|found| found.error_code == 0 && found.offset >= 0)
+    fn update_offsets(&mut self, offsets: &Offsets, take: impl Fn(&mut PartitionStats, i64)) {
+        for (partition, found) in offsets {
+            let Some(offset) = found.as_ref().ok().and_then(|found| found.offset) else { continue };
+            let Some(topic) = self.topics.get_mut(partition.topic.as_str()) else { continue };
+            if let Some(figures) =
+                topic.figures.get_mut(usize::try_from(partition.partition).unwrap_or(usize::MAX))
             {
-                let at = usize::try_from(found.partition_index).unwrap_or(usize::MAX);
-                if let Some(figures) = topic.figures.get_mut(at) {
-                    take(figures, found.offset);
-                }
+                take(figures, offset.0);
             }
         }
     }
@@ -434,16 +431,16 @@ impl Model {
             known.partition(|(_, group)| group.coordinator == Some(coordinator));
         for one in listed {
             // A group that has moved to this coordinator keeps its statistics.
-            let known = before.remove(&*one.group_id).or_else(|| groups.remove(&*one.group_id));
+            let known = before.remove(&one.name).or_else(|| groups.remove(&one.name));
             let mut group = known.unwrap_or_default();
-            group.state = one.group_state.to_string();
+            group.state = one.state.clone();
             group.coordinator = Some(coordinator);
-            let kind = one.group_type.to_ascii_lowercase();
+            let kind = one.kind();
             // Kafka Connect workers and similar clients also form groups, but commit no offsets in them.
-            group.has_offsets = matches!(kind.as_str(), "" | "classic" | "consumer" | "streams")
+            group.has_offsets = matches!(kind, "classic" | "consumer" | "streams")
                 && matches!(&*one.protocol_type, "" | "consumer" | "streams");
             group.is_share = kind == "share";
-            groups.insert(one.group_id.to_string(), group);
+            groups.insert(one.name.clone(), group);
         }
         self.groups = groups;
     }

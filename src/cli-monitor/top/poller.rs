@@ -10,18 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::groups;
-use klamm_cli_base::queries::{self, EARLIEST, LATEST};
-use klamm_client::{ClientError, Cluster, Position, Topics, Url};
+use klamm_client::admin::{ConfigResource, EARLIEST, LATEST, Offsets};
+use klamm_client::{ClientError, Cluster, IsolationLevel, Position, Topics, Url};
 use klamm_config::METRICS_LISTENER;
-use klamm_metadata::ConfigResourceType;
 use klamm_protocol::Str;
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
-use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
-use klamm_protocol::messages::list_offsets_request::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
-use klamm_types::{BrokerId, Clock};
+use klamm_types::{BrokerId, Clock, TopicName, TopicPartition};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -29,7 +22,6 @@ use tokio::task::JoinSet;
 use super::broker_metrics::BrokerMetrics;
 use super::model::{Model, Outage};
 
-const METADATA_LOG: &str = "__cluster_metadata";
 /// A round continues without its Metadata response after this time, or after `LATE_TIMES` the previous latency if that
 /// is longer.
 const LATE: Duration = Duration::from_millis(500);
@@ -135,9 +127,9 @@ impl Poller {
             }
             while !running.is_empty() {
                 tokio::select! {
-                    answered = running.join_next() => if let Some(Ok((id, questions))) = answered {
+                    joined = running.join_next() => if let Some(Ok((id, poll))) = joined {
                         busy.remove(&id);
-                        idle.insert(id, questions);
+                        idle.insert(id, poll);
                     },
                     () = self.clock.wait_until(deadline) => break,
                 }
@@ -186,18 +178,12 @@ impl Poller {
 
     /// Uses DescribeQuorum, because the controller id in Metadata is an arbitrary broker that forwards requests.
     async fn poll_controller(&self) {
-        let log = PartitionData::default();
-        let topic =
-            TopicData { topic_name: METADATA_LOG.into(), partitions: vec![log], ..Default::default() };
-        let request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
-        let response = tokio::select! {
-            response = self.cluster.any(&request) => response,
+        let quorum = tokio::select! {
+            quorum = self.cluster.quorum_now() => quorum,
             () = self.clock.wait(FIRST_ROUND) => return,
         };
-        if let Ok(response) = response {
-            let log = response.topics.first().and_then(|topic| topic.partitions.first());
-            let leader = log.filter(|log| log.error_code == 0 && log.leader_id >= 0);
-            self.model.lock().controller = leader.map(|log| BrokerId(log.leader_id));
+        if let Ok(quorum) = allowed(quorum) {
+            self.model.lock().controller = quorum.and_then(|quorum| Some(BrokerId(quorum.leader()?.id)));
         }
     }
 
@@ -327,24 +313,22 @@ impl BrokerPoll {
         let Poller { cluster, clock, model, .. } = poller;
         let begun = clock.elapsed();
         if self.starts.is_due(begun) {
-            let request = led_by(&model.lock(), id, EARLIEST);
-            let response = cluster.send(id, &request).await?;
-            model.lock().update_start_offsets(&response);
+            let offsets = poller.offsets_led_by(id, EARLIEST).await?;
+            model.lock().update_start_offsets(&offsets);
             self.starts.took(begun, clock.elapsed(), STARTS_EVERY);
         }
         let begun = clock.elapsed();
         if self.dirs.is_due(begun) {
-            let dirs = allowed(queries::log_dirs(cluster, id, None).await)?;
+            let dirs = allowed(cluster.log_dirs(id, None).await)?;
             let now = clock.elapsed();
             model.lock().update_log_dirs(now, id, &dirs.unwrap_or_default());
             self.dirs.took(begun, now, every);
         }
         let begun = clock.elapsed();
         if self.ends.is_due(begun) {
-            let request = led_by(&model.lock(), id, LATEST);
-            let response = cluster.send(id, &request).await?;
+            let offsets = poller.offsets_led_by(id, LATEST).await?;
             let now = clock.elapsed();
-            model.lock().update_end_offsets(now, &response);
+            model.lock().update_end_offsets(now, &offsets);
             self.ends.took(begun, now, every);
         }
         let begun = clock.elapsed();
@@ -375,18 +359,10 @@ impl BrokerPoll {
 /// The metrics URL of a klamm broker. Only the port is taken from its configuration, so no host other than the broker's
 /// is contacted.
 async fn metrics_of(cluster: &Cluster, id: BrokerId) -> Result<Option<Url>, ClientError> {
-    let resource = DescribeConfigsResource {
-        resource_type: ConfigResourceType::Broker.id(),
-        resource_name: id.to_string().into(),
-        configuration_keys: Some(vec![METRICS_LISTENER.into()]),
-        ..Default::default()
-    };
-    let results =
-        allowed(queries::configs(cluster, Some(id), vec![resource], false).await)?.unwrap_or_default();
-    let values =
-        results.iter().flat_map(|result| &result.configs).filter(|config| *config.name == *METRICS_LISTENER);
+    let resource = ConfigResource::broker(id).only(&[METRICS_LISTENER]);
+    let configs = allowed(cluster.configs_of(Some(id), resource).await)?.unwrap_or_default();
     let port =
-        values.filter_map(|config| config.value.as_deref()?.rsplit(':').next()?.parse::<u16>().ok()).next();
+        configs.value(METRICS_LISTENER).and_then(|listener| listener.rsplit(':').next()?.parse::<u16>().ok());
     let latest = cluster.latest();
     let host = latest.brokers.get(&id).map(|broker| broker.host.as_str());
     Ok(host.zip(port).and_then(|(host, port)| {
@@ -403,35 +379,29 @@ fn allowed<T>(response: Result<T, ClientError>) -> Result<Option<T>, ClientError
     }
 }
 
-/// A ListOffsets request for the partitions that `leader` leads.
-fn led_by(model: &Model, leader: BrokerId, timestamp: i64) -> ListOffsetsRequest {
-    let topics = model.topics.iter().filter_map(|(name, topic)| {
+/// The partitions that `leader` leads.
+fn led_by(model: &Model, leader: BrokerId) -> Vec<TopicPartition> {
+    let mut partitions = Vec::new();
+    for (name, topic) in &model.topics {
+        let Ok(name) = TopicName::new(name) else { continue };
         let led = topic.known.partitions.iter().filter(|partition| partition.leader == Some(leader));
-        let partition = |partition: i32| ListOffsetsPartition {
-            partition_index: partition,
-            timestamp,
-            ..Default::default()
-        };
-        let partitions: Vec<_> = led.map(|known| partition(known.partition)).collect();
-        (!partitions.is_empty()).then(|| ListOffsetsTopic {
-            name: name.as_str().into(),
-            partitions,
-            ..Default::default()
-        })
-    });
-    ListOffsetsRequest { replica_id: -1, topics: topics.collect(), timeout_ms: 5_000, ..Default::default() }
+        partitions.extend(led.map(|known| TopicPartition::new(name.clone(), known.partition)));
+    }
+    partitions
 }
 
 impl Poller {
+    async fn offsets_led_by(&self, leader: BrokerId, timestamp: i64) -> Result<Offsets, ClientError> {
+        let partitions = led_by(&self.model.lock(), leader);
+        self.cluster.list_offsets(leader, &partitions, timestamp, IsolationLevel::ReadUncommitted).await
+    }
+
     /// Lists a coordinator's groups, and fetches the offsets of some of them.
     async fn poll_groups(&self, id: BrokerId) -> Result<(), ClientError> {
-        let response = self.cluster.send(id, &ListGroupsRequest::default()).await?;
-        if response.error_code != 0 {
-            return Ok(());
-        }
+        let Some(listed) = allowed(self.cluster.list_groups(id, &[]).await)? else { return Ok(()) };
         let (shares, chosen): (Vec<Str>, Vec<Str>) = {
             let mut model = self.model.lock();
-            model.update_groups(id, &response.groups);
+            model.update_groups(id, &listed);
             let is_share = |name: &Str| model.groups.get(&**name).is_some_and(|group| group.is_share);
             choose(&model, id, &self.focus.lock().groups).into_iter().partition(is_share)
         };

@@ -4,14 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::groups::MemberView;
-use klamm_cli_base::queries::{LogDir, ReplicaSize};
+use klamm_client::admin::{FoundOffset, ListedGroup, LogDir, Offsets, ReplicaSize};
 use klamm_client::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::list_groups_response::ListedGroup;
-use klamm_protocol::messages::list_offsets_response::{
-    ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
-};
-use klamm_types::{BrokerId, LeaderEpoch, TopicName, TopicPartition, Uuid};
+use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 use ratatui_core::buffer::Buffer;
 use ratatui_core::layout::Rect;
 use ratatui_core::style::{Color, Modifier};
@@ -61,19 +57,10 @@ fn metadata(brokers: &[i32], in_sync: &[i32]) -> ClusterMetadata {
 }
 
 /// Every partition ends at this offset.
-fn ends(offset: i64) -> ListOffsetsResponse {
-    let topics = TOPICS.iter().map(|&(name, count)| ListOffsetsTopicResponse {
-        name: name.into(),
-        partitions: (0..count)
-            .map(|partition_index| ListOffsetsPartitionResponse {
-                partition_index,
-                offset,
-                ..Default::default()
-            })
-            .collect(),
-        ..Default::default()
-    });
-    ListOffsetsResponse { topics: topics.collect(), ..Default::default() }
+fn ends(offset: i64) -> Offsets {
+    let found = FoundOffset { offset: Some(Offset(offset)), timestamp_ms: None, leader_epoch: None };
+    let partitions = TOPICS.iter().flat_map(|&(name, count)| (0..count).map(move |at| partition(name, at)));
+    partitions.map(|partition| (partition, Ok(found))).collect()
 }
 
 fn partition(topic: &str, partition: i32) -> TopicPartition {
@@ -110,8 +97,8 @@ fn cluster() -> Model {
             model.update_broker_error(BrokerId(id), None);
         }
         let group = |name: &str, state: &str| ListedGroup {
-            group_id: name.into(),
-            group_state: state.into(),
+            name: name.into(),
+            state: state.into(),
             ..Default::default()
         };
         model.update_groups(BrokerId(1), &[group("billing", "Stable"), group("web\x1b[2J漢字", "Empty")]);

@@ -1,8 +1,8 @@
 //! Connects to the other nodes as the node itself would, with the certificate and the login of its file.
 
-use klamm_client::{Address, ClientOptions, ClusterMetadata, Connection, ConnectionError};
+use klamm_client::admin::metadata_at;
+use klamm_client::{Address, ClientOptions, Connection, ConnectionError};
 use klamm_config::{BrokerConfig, ListenAddress};
-use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_types::BrokerId;
 use tokio::task::JoinSet;
 
@@ -51,9 +51,7 @@ fn inter_broker_address(config: &BrokerConfig, survey: &Survey, id: i32) -> Opti
 /// A broker names the others by their listeners of the name on which it is asked.
 async fn brokers_behind(address: &Address, client: &ClientOptions) -> Result<Vec<Address>, ConnectionError> {
     let connection = Connection::connect(address, &client.connection_options()).await?;
-    let request =
-        MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..Default::default() };
-    let metadata = ClusterMetadata::new(&connection.call(&request).await?);
+    let metadata = metadata_at(&connection).await?;
     Ok(metadata.brokers.into_values().filter_map(|broker| broker.address).collect())
 }
 

@@ -4,14 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use klamm_cli_base::queries::{self, LogDir};
-use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_client::admin::{ConfigEntry, ConfigResource, LogDir};
+use klamm_client::{ClientError, Cluster};
 use klamm_config::{
     BrokerConfig, ConfigKey, ConfigSource, Fallback, ListenAddress, Listener, METRICS_LISTENER,
     SecurityProtocol, broker_key,
 };
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use klamm_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use klamm_types::{BrokerId, plural};
 
 use super::NodeReview;
@@ -19,7 +17,6 @@ use crate::check::report::Finding;
 use crate::cluster::survey::Survey;
 
 const STEP: &str = "running";
-const BROKER_RESOURCE: i8 = 4;
 const REMEDY: &str = "correct the file, or give the node's overrides as --set KEY=VALUE; if the change is intended, \
     first restart the node with it";
 const LISTENERS: &str = "listeners";
@@ -53,24 +50,18 @@ const DATA: &[&str] = &[
     "offsets.retention.minutes",
 ];
 
-pub(super) type Settings = BTreeMap<String, DescribeConfigsResourceResult>;
+pub(super) type Settings = BTreeMap<String, ConfigEntry>;
 
 /// The cluster's defaults and, over them, the settings of the node if it is a running broker.
 pub(super) async fn settings(cluster: &Cluster, broker: Option<BrokerId>) -> Result<Settings, ClientError> {
-    let names = [String::new()].into_iter().chain(broker.map(|id| id.to_string()));
-    let resources = names.map(|name| DescribeConfigsResource {
-        resource_type: BROKER_RESOURCE,
-        resource_name: name.as_str().into(),
-        configuration_keys: None,
-        ..Default::default()
-    });
-    let mut results = queries::configs(cluster, broker, resources.collect(), false).await?;
-    results.sort_by_key(|result| result.resource_name.len());
+    let resources: Vec<_> =
+        [ConfigResource::all_brokers()].into_iter().chain(broker.map(ConfigResource::broker)).collect();
+    let mut described = cluster.describe_configs(broker, &resources).await?;
+    described.sort_by_key(|configs| configs.name.len());
     let mut settings = BTreeMap::new();
-    for result in results {
-        let about = || "the brokers' configuration".to_owned();
-        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
-        settings.extend(result.configs.into_iter().map(|setting| (setting.name.to_string(), setting)));
+    for configs in described {
+        configs.check("the brokers' configuration")?;
+        settings.extend(configs.entries.into_iter().map(|entry| (entry.name.to_string(), entry)));
     }
     Ok(settings)
 }

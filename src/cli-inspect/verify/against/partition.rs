@@ -9,8 +9,8 @@ use klamm_types::TopicPartition;
 use crate::verify::against::reader::{Reader, Unread};
 use crate::verify::against::side::Side;
 use crate::verify::comparison::Comparison;
+use crate::verify::comparison::PartitionRef;
 use crate::verify::comparison::read::{Checked, Finding, Kind, Read};
-use crate::verify::fetch::PartitionRef;
 
 /// The ids of the two sides in a [`Finding`].
 const IDS: [i32; 2] = [0, 1];

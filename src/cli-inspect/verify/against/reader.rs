@@ -12,8 +12,8 @@ use klamm_storage::StorageError;
 use klamm_types::Offset;
 
 use crate::verify::against::side::Store;
+use crate::verify::comparison::PartitionRef;
 use crate::verify::comparison::read::Checked;
-use crate::verify::fetch::{self, FetchResult, PartitionRef};
 
 /// A broker returns the first batch whole even if it is larger.
 const READ_BYTES: i32 = 1 << 20;
@@ -109,20 +109,20 @@ async fn from_leader(
 ) -> Result<Bytes, Unread> {
     let attempt = async || {
         let (leader, _) = cluster.leader_now(&partition.partition).await?;
-        let fetched = fetch::fetch_once(cluster, leader, partition, position, READ_BYTES).await;
+        let fetched = cluster.fetch_partition(leader, partition.at(position, READ_BYTES)).await;
         fetched.inspect_err(|_| cluster.forget_topic(partition.partition.topic.as_str()))
     };
     let deadline = cluster.clock().elapsed() + cluster.options().api_timeout;
     let mut was_empty = false;
     while cluster.clock().elapsed() < deadline {
         match cluster.retrying(attempt).await {
-            Ok(FetchResult::Bytes(bytes, _)) if !bytes.is_empty() => return Ok(bytes),
+            Ok(Some(fetched)) if !fetched.bytes.is_empty() => return Ok(fetched.bytes),
             // A new leader's high watermark may still be rising.
-            Ok(FetchResult::Bytes(_, high_watermark)) if high_watermark < end => {}
-            Ok(FetchResult::Bytes(bytes, _)) if was_empty => return Ok(bytes),
-            Ok(FetchResult::Bytes(..)) => was_empty = true,
-            Ok(FetchResult::Nothing) => {}
-            Ok(FetchResult::OutOfRange) => {
+            Ok(Some(fetched)) if fetched.high_watermark < end => {}
+            Ok(Some(fetched)) if was_empty => return Ok(fetched.bytes),
+            Ok(Some(_)) => was_empty = true,
+            Ok(None) => {}
+            Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
                 return Err(Unread::Failed(
                     "the offset was deleted during the comparison; run it again".to_owned(),
                 ));

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::backup::Backup;
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::queries::{self, EARLIEST, LATEST};
+use klamm_client::admin::{EARLIEST, FoundOffset, LATEST};
 use klamm_client::{BrokerError, Cluster, ClusterMetadata, Topics};
 use klamm_log_reader::CleanupPolicy;
+use klamm_log_reader::backup::Backup;
 use klamm_protocol::ErrorCode;
 use klamm_storage::RealDisk;
 use klamm_types::{TopicName, TopicPartition, Uuid};
@@ -92,12 +92,12 @@ impl Side {
     }
 
     pub(super) async fn ranges(&self, partitions: &[TopicPartition]) -> Ranges {
-        let range = |(start, end): (queries::FoundOffset, queries::FoundOffset)| {
+        let range = |(start, end): (FoundOffset, FoundOffset)| {
             start.offset.map_or(0, |start| start.0)..end.offset.map_or(0, |end| end.0)
         };
         match &self.store {
             Store::Cluster(cluster) => {
-                let found = queries::bounds_of(cluster, partitions).await.into_iter();
+                let found = cluster.bounds_of(partitions).await.into_iter();
                 found
                     .map(|(one, bounds)| (one, bounds.map(range).map_err(|error| error.to_string())))
                     .collect()
@@ -119,8 +119,9 @@ async fn topics_of_cluster(
     output: &mut Output,
 ) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
     let names: Vec<&str> = named.iter().copied().collect();
-    let wanted = if names.is_empty() { Topics::All } else { Topics::Named { names: &names, create: false } };
-    let metadata = cluster.metadata(wanted).await?;
+    let requested =
+        if names.is_empty() { Topics::All } else { Topics::Named { names: &names, create: false } };
+    let metadata = cluster.metadata(requested).await?;
     let mut existing = Vec::new();
     for topic in metadata.topics.values().filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition) {
         BrokerError::check(topic.error.code(), || format!("topic {}", topic.name), None)?;
@@ -145,7 +146,7 @@ fn topics_of_directory(
     // A backup keeps what its source has replaced or deleted, which no other side is expected to have.
     let is_history = |name: &str| {
         let listed = backup.as_ref().and_then(|backup| backup.catalog.topics.get(name));
-        listed.is_some_and(|topic| topic.old_line.is_some() || topic.deleted_ms.is_some())
+        listed.is_some_and(|topic| !topic.is_current())
     };
     for view in directory.topics()?.into_iter().filter(|view| !named.is_empty() || !is_history(&view.topic)) {
         let name = TopicName::new(&view.topic)?;

@@ -12,7 +12,7 @@ use crate::verify::against::copy::Copies;
 use crate::verify::against::partition::Pair;
 use crate::verify::against::report::Report;
 use crate::verify::against::side::{Side, Store, Topic};
-use crate::verify::fetch::PartitionRef;
+use crate::verify::comparison::PartitionRef;
 
 /// The interval between looks at a cluster that is behind the other side.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -5,6 +5,8 @@ pub(super) mod read;
 mod records;
 
 use batches::Batches;
+use klamm_client::fetch::FetchPosition;
+use klamm_types::{TopicPartition, Uuid};
 use read::{Finding, Read};
 use records::Records;
 
@@ -53,5 +55,18 @@ impl Comparison {
             Self::Batches(_) => 0,
             Self::Records(records) => records.untracked,
         }
+    }
+}
+
+/// A partition of one incarnation of a topic.
+#[derive(Debug, Clone)]
+pub(super) struct PartitionRef {
+    pub(super) partition: TopicPartition,
+    pub(super) topic_id: Uuid,
+}
+
+impl PartitionRef {
+    pub(super) fn at(&self, offset: i64, bytes_max: i32) -> FetchPosition<'_> {
+        FetchPosition::new(&self.partition, self.topic_id, offset, bytes_max)
     }
 }

@@ -5,19 +5,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use klamm_client::{ClientError, Cluster, up_convert};
+use klamm_client::fetch::RawBatches;
+use klamm_client::{ClientError, Cluster, Retry, up_convert};
 use klamm_protocol::ErrorCode;
 use klamm_record::{Batch, BatchError};
 use klamm_types::{BrokerId, Clock};
 
 use crate::verify::comparison::Comparison;
+use crate::verify::comparison::PartitionRef;
 use crate::verify::comparison::read::{Checked, Finding, Kind, Read};
-use crate::verify::fetch::{self, FetchResult, PartitionRef};
 
 /// The initial fetch size, raised if a single batch is larger.
 const FETCH_BYTES: i32 = 1 << 20;
 /// A batch that claims to be larger than this is considered corrupt.
 const FETCH_BYTES_MAX: i32 = 128 << 20;
+/// How long a failed fetch is retried, before the other replicas are compared without this one.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(6);
 /// The interval between fetches from a replica that is lagging.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The delay before rereading replicas that differ, since one may have been truncating its log.
@@ -147,7 +150,7 @@ impl Partition {
 
     /// Fetches from every replica that has no buffered batches.
     async fn read_on(&mut self) {
-        let mut asked = tokio::task::JoinSet::new();
+        let mut running = tokio::task::JoinSet::new();
         for (index, replica) in self.copies.iter().enumerate() {
             let read = &self.reads[index];
             if read.is_lost || read.is_at_end || !read.batches.is_empty() {
@@ -160,28 +163,29 @@ impl Partition {
                 self.reads[index].is_at_end = true;
                 continue;
             }
-            asked.spawn(async move {
-                (index, position, fetch::fetch(&cluster, broker, &partition_ref, position, bytes_max).await)
+            running.spawn(async move {
+                let fetch = || cluster.fetch_partition(broker, partition_ref.at(position, bytes_max));
+                (index, position, Retry::within(cluster.options(), RETRY_TIMEOUT).run(fetch).await)
             });
         }
-        let mut stands_still = !asked.is_empty();
-        while let Some(answered) = asked.join_next().await {
-            let Ok((index, asked_at, answer)) = answered else { continue };
+        let mut stands_still = !running.is_empty();
+        while let Some(joined) = running.join_next().await {
+            let Ok((index, position, response)) = joined else { continue };
             // The position moves if another replica's log start advanced meanwhile; then this response is stale.
-            if self.copies[index].position == asked_at {
-                self.take(index, answer).await;
+            if self.copies[index].position == position {
+                self.take(index, response).await;
             }
             let read = &self.reads[index];
-            stands_still &= asked_at == self.copies[index].position && !read.is_lost && !read.is_at_end;
+            stands_still &= position == self.copies[index].position && !read.is_lost && !read.is_at_end;
         }
         if stands_still {
             self.clock.wait(POLL_INTERVAL).await;
         }
     }
 
-    async fn take(&mut self, index: usize, answer: Result<FetchResult, ClientError>) {
-        match answer {
-            Ok(FetchResult::Bytes(bytes, high_watermark)) => {
+    async fn take(&mut self, index: usize, response: Result<Option<RawBatches>, ClientError>) {
+        match response {
+            Ok(Some(RawBatches { bytes, high_watermark, .. })) => {
                 let before = std::mem::replace(&mut self.copies[index].high_watermark, high_watermark);
                 if !self.is_led && before < 0 {
                     // Without a leader, compare up to the lowest high watermark.
@@ -193,8 +197,8 @@ impl Partition {
                     self.end_or_begin_later(index).await;
                 }
             }
-            Ok(FetchResult::OutOfRange) => self.find_start(index).await,
-            Ok(FetchResult::Nothing) => {}
+            Ok(None) => {}
+            Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => self.find_start(index).await,
             Err(error) if error.code() == Some(ErrorCode::CorruptMessage) => {
                 self.break_off(index, "the broker reports it as corrupt".to_owned());
             }
@@ -278,8 +282,8 @@ impl Partition {
     }
 
     async fn start_of(&self, index: usize) -> Result<i64, String> {
-        let asked = [self.partition_ref.partition.clone()];
-        let starts = fetch::starts(&self.cluster, self.copies[index].broker, &asked).await;
+        let partitions = std::slice::from_ref(&self.partition_ref.partition);
+        let starts = self.cluster.local_start_offsets(self.copies[index].broker, partitions).await;
         let start = starts.map_err(|error| error.to_string())?.into_values().next();
         let start = start.unwrap_or(Err(ErrorCode::UnknownServerError));
         start.map_err(|code| format!("{} ({})", code.message(), code.name()))

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::no_such_topic;
-use klamm_cli_base::queries::{self, EARLIEST, LATEST};
-use klamm_client::{Cluster, PartitionMetadata, TopicMetadata, Topics};
+use klamm_client::admin::{EARLIEST, FoundOffset, LATEST};
+use klamm_client::{Cluster, IsolationLevel, PartitionMetadata, TopicMetadata, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, TopicName, TopicPartition};
 
 use crate::verify::compacted::compacted;
-use crate::verify::fetch::{self, PartitionRef, ReplicaStarts};
+use crate::verify::comparison::PartitionRef;
 use crate::verify::replicas::partition::Task;
 
 /// The timeout for a broker's start offsets, which the whole comparison waits for.
@@ -111,12 +111,14 @@ async fn offsets(
         .filter(|(_, _, one)| one.leader.is_some())
         .map(|(partition, ..)| partition.clone())
         .collect();
-    let found = queries::offsets_at(cluster, &led, point, 0).await;
-    let end = |(partition, outcome): (TopicPartition, Result<queries::FoundOffset, _>)| {
+    let found = cluster.offsets_at(&led, point, IsolationLevel::ReadUncommitted).await;
+    let end = |(partition, outcome): (TopicPartition, Result<FoundOffset, _>)| {
         Some((partition, outcome.ok()?.offset?.0))
     };
     found.into_iter().filter_map(end).collect()
 }
+
+type ReplicaStarts = BTreeMap<TopicPartition, Result<i64, ErrorCode>>;
 
 /// The start offsets of each broker's replicas, or the broker's error.
 struct Starts {
@@ -144,7 +146,7 @@ impl Starts {
             asked.spawn(async move {
                 let clock = Arc::clone(&cluster.options().clock);
                 let starts = tokio::select! {
-                    starts = fetch::starts(&cluster, broker, &partitions) => {
+                    starts = cluster.local_start_offsets(broker, &partitions) => {
                         starts.map_err(|error| error.to_string())
                     }
                     () = clock.wait(RESPONSE_TIMEOUT) => Err("the broker does not answer".to_owned()),
