@@ -24,6 +24,9 @@ use crate::{providers, text_file};
 /// Used if neither a flag nor the environment selects a target.
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
 
+/// A shorter `--timeout`, as for `verify --against` without waiting for a mirror, would give up on a healthy broker.
+const UNRESPONSIVE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
 /// Help heading of the connection flags.
 pub const CONNECTION_HEADING: &str = "Connection";
 
@@ -38,7 +41,7 @@ pub struct Connection {
     #[arg(short, long, value_name = "DIR", help_heading = CONNECTION_HEADING)]
     pub dir: Option<PathBuf>,
 
-    /// Fail if the brokers, or the process that holds the directory lock, do not respond within this time
+    /// Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = TimeoutParser,
           help_heading = CONNECTION_HEADING)]
     pub timeout: Timeout,
@@ -167,7 +170,8 @@ impl ClientProperties {
         let mut named = cluster.map(|cluster| cluster.pairs.clone()).unwrap_or_default();
         let file = self.file(|name| variable(name).filter(|_| cluster.is_none()))?;
         let mut file = file.map(|file| file.pairs.clone()).unwrap_or_default();
-        let (mut flags, java) = (self.x.clone(), JavaOptions::from_environment());
+        let mut flags = self.x.clone();
+        let java = JavaOptions::from_environment();
         let mut notes = providers::resolve([&mut named, &mut file, &mut flags], &java).map_err(bad_file)?;
         if let Some(cluster) = cluster {
             let outcome = config.set_all(pairs(&named));
@@ -238,11 +242,13 @@ impl Connection {
         self.properties.config_over(self.named_cluster()?.as_ref(), self.timeout.time, connects, output)
     }
 
-    /// Client options for a short-lived command. An explicit `--timeout` limits every wait. Otherwise Kafka's client
-    /// defaults apply, except that the wait for a partition leader is short, because there may never be one.
+    /// Client options for a short-lived command. `--timeout` limits the wait for an unresponsive broker, and for a
+    /// partition leader, because there may never be one. If it is explicit, it also limits each call to a broker that is
+    /// only slow; otherwise Kafka's client defaults do.
     fn options(&self, output: &mut Output) -> anyhow::Result<ClientOptions> {
         let mut options = self.client_config(output)?.client;
         options.leader_timeout.get_or_insert(self.timeout.time);
+        options.unresponsive_timeout = Some(self.timeout.time.max(UNRESPONSIVE_TIMEOUT_MIN));
         if self.timeout.is_given {
             options.limit(self.timeout.time);
         }
@@ -292,7 +298,7 @@ impl Connection {
     {
         let threads = if matches!(self.target()?, Target::Dir(_)) { 2 } else { 0 };
         block_on(threads, async {
-            let (cluster, embedded) = self.open(output).await?;
+            let (cluster, embedded) = self.connect(self.options_of_target(output)?).await?;
             let outcome = work(cluster, output).await;
             // The changes must be on disk before the command reports success.
             if let Some(embedded) = embedded {
@@ -302,13 +308,16 @@ impl Connection {
         })
     }
 
-    /// Connects to the cluster, or to the embedded broker of the directory.
+    /// Connects to the cluster, or to the embedded broker of the directory, for a command that outlasts a broker's restart.
     pub async fn open(&self, output: &mut Output) -> anyhow::Result<(Cluster, Option<Embedded>)> {
-        let options = match self.target()? {
-            Target::Cluster(_) => self.options(output)?,
-            Target::Dir(_) => self.client_config(output)?.client,
-        };
-        self.connect(options).await
+        self.connect(ClientOptions { unresponsive_timeout: None, ..self.options_of_target(output)? }).await
+    }
+
+    fn options_of_target(&self, output: &mut Output) -> anyhow::Result<ClientOptions> {
+        match self.target()? {
+            Target::Cluster(_) => self.options(output),
+            Target::Dir(_) => Ok(self.client_config(output)?.client),
+        }
     }
 
     /// Like [`Self::open`], with the given `options`. The caller must stop the [`Embedded`] broker before it exits.

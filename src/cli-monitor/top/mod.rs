@@ -76,6 +76,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster_with(output, |options| {
             options.liveness_timeout = BROKER_TIMEOUT;
+            // Every round tries every broker again.
+            options.unresponsive_timeout = None;
             options.limit(args.connection.timeout.time);
         });
         let poller = Poller::new(cluster.await?, args.interval);

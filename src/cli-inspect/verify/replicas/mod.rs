@@ -32,9 +32,8 @@ pub(super) struct CompareOptions<'a> {
 
 pub(super) fn run(options: CompareOptions<'_>, output: &mut Output) -> anyhow::Result<Exit> {
     let connection = Connection::to_cluster(options.bootstrap, options.timeout, options.properties);
-    let config = connection.client_config(output)?;
     block_on(2, async {
-        let (cluster, _) = connection.connect(config.client).await?;
+        let cluster = connection.cluster(output).await?;
         compare(&cluster, options, output).await
     })
 }
