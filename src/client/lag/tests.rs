@@ -1,6 +1,7 @@
 //! Lag lookups against a mock broker that serves an in-memory log by Kafka's rules.
 
 use bytes::Bytes;
+use klamm_protocol::messages::fetch_request::FetchPartition;
 use klamm_protocol::messages::fetch_response::{AbortedTransaction, FetchableTopicResponse};
 use klamm_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
