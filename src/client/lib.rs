@@ -16,6 +16,7 @@
 
 mod address;
 pub mod admin;
+mod assignor;
 mod cluster;
 mod config;
 mod connection_check;
@@ -36,14 +37,13 @@ mod options;
 mod outages;
 mod partitioner;
 mod producer;
-mod properties;
 mod retry;
-mod sasl;
-mod security;
 mod share;
 pub mod transaction_versions;
 
 pub use address::Bootstrap;
+pub use admin::{ShareOffset, ShareOffsets};
+pub use assignor::Assignor;
 pub use cluster::{Channel, Cluster};
 pub use config::{
     Acks, ClientConfig, ConfigError, ConsumerOptions, GroupOptions, GroupProtocol, IsolationLevel,
@@ -63,8 +63,8 @@ pub use klamm_net::outgoing::{
 pub use klamm_net::tls::{BlockingTlsStream, TlsClient};
 pub use lag::{Position, Unread};
 pub use membership::{
-    Assignor, Committed, CommittedOffsets, ConsumerGroupMetadata, Group, Membership, MembershipError,
-    MembershipEvent, Subscription, read_assignment, read_subscribed_topics,
+    Committed, CommittedOffsets, ConsumerGroupMetadata, Group, Membership, MembershipError, MembershipEvent,
+    Subscription, read_assignment, read_subscribed_topics,
 };
 pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
 pub use options::{Backoff, ClientOptions};
@@ -74,6 +74,4 @@ pub use producer::{
     TransactionError, init_producer_id,
 };
 pub use retry::Retry;
-pub use share::{
-    AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent, ShareOffset, ShareOffsets,
-};
+pub use share::{AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent};

@@ -11,12 +11,12 @@ use klamm_protocol::messages::streams_group_describe_request::StreamsGroupDescri
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition};
 
+use super::ShareOffsets;
 use crate::cluster::{Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::membership::group::{
     CommittedOffsets, FETCH_ALL_FROM, FETCH_SEVERAL_FROM, NAMES_UP_TO, committed_of,
 };
-use crate::share::ShareOffsets;
 
 /// The maximum number of groups in one request.
 const GROUPS_MAX: usize = 200;

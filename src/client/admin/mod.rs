@@ -19,6 +19,7 @@ mod quorum;
 mod quota_entity;
 mod quotas;
 mod reassignments;
+mod share_offsets;
 mod topic_changes;
 mod topics;
 mod transactions;
@@ -41,6 +42,7 @@ pub use quorum::{Quorum, QuorumMember, VoterEndpoint};
 pub use quota_entity::QuotaEntity;
 pub use quotas::Quotas;
 pub use reassignments::{Election, Reassignment};
+pub use share_offsets::{ShareOffset, ShareOffsets};
 use tokio::task::JoinSet;
 pub use topics::{CreatedTopic, NewTopic, TopicResults};
 pub use transactions::{

@@ -13,9 +13,9 @@ use klamm_types::{Clock, TopicName, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::assignor::{PartitionCounts, PartitionKey};
 use super::protocol::{Call, LeaveRequest, Notification, Protocol, Response, Step};
 use super::{ConsumerGroupMetadata, Group, MembershipEvent, Subscription};
+use crate::assignor::{PartitionCounts, PartitionKey};
 use crate::cluster::Channel;
 use crate::error::ClientError;
 use crate::metadata::{ClusterMetadata, Topics};

@@ -9,7 +9,6 @@
 //! [`Membership::released`]. They are not reassigned before that, provided it takes less than `max.poll.interval.ms`.
 //! Partitions in [`MembershipEvent::Lost`] have already been reassigned, and commits for them are rejected.
 
-mod assignor;
 mod classic;
 mod driver;
 pub(crate) mod group;
@@ -24,7 +23,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-pub use assignor::Assignor;
 pub use group::{Committed, CommittedOffsets, Group};
 use klamm_protocol::Str;
 use klamm_types::{TopicPartition, task};

@@ -16,8 +16,8 @@ use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_types::Uuid;
 
-use super::assignor::{PartitionCounts, PartitionKey};
 use super::{ConsumerGroupMetadata, MembershipError};
+use crate::assignor::{PartitionCounts, PartitionKey};
 use crate::error::ClientError;
 use crate::options::Backoff;
 

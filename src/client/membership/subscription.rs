@@ -19,7 +19,7 @@ use klamm_protocol::messages::consumer_protocol_subscription::{
 };
 use klamm_protocol::{Decoder, Message, encode_to_bytes};
 
-use super::assignor::{Assignor, PartitionKey, Subscriber};
+use crate::assignor::{Assignor, PartitionKey, Subscriber};
 
 /// The newest version of both messages.
 const VERSION: i16 = 3;

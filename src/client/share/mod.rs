@@ -9,7 +9,6 @@ mod acquired;
 mod exchange;
 mod locks;
 mod member;
-mod offsets;
 mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -25,7 +24,6 @@ use klamm_types::{BrokerId, Clock, Uuid, random};
 pub use locks::{AcknowledgeType, OffsetRange};
 use locks::{Locks, Unconfirmed};
 use member::{JOIN, LEAVE, Member};
-pub use offsets::{ShareOffset, ShareOffsets};
 use sessions::Session;
 use tokio::task::JoinSet;
 

@@ -22,10 +22,10 @@ use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRe
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::assignor::{Assignor, PartitionCounts, PartitionKey, Subscriber};
 use super::protocol::{Call, Common, LeaveRequest, Notification, Protocol, Response, Step};
 use super::subscription::{MemberSubscription, encode_assignment, read_assignment, read_subscription};
 use super::{ConsumerGroupMetadata, MembershipError};
+use crate::assignor::{Assignor, PartitionCounts, PartitionKey, Subscriber};
 use crate::config::GroupOptions;
 use crate::error::{BrokerError, ClientError};
 use crate::options::Backoff;

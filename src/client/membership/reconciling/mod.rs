@@ -18,8 +18,8 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
 use super::ConsumerGroupMetadata;
-use super::assignor::{PartitionCounts, PartitionKey};
 use super::protocol::{Call, Common, LeaveRequest, Notification, Protocol, Response, Step};
+use crate::assignor::{PartitionCounts, PartitionKey};
 use crate::config::GroupOptions;
 use crate::error::{BrokerError, ClientError};
 use crate::options::Backoff;

@@ -3,18 +3,22 @@
 //! Each known property is applied, ignored with a warning, or rejected because ignoring it would change a guarantee. An
 //! unknown name is an error that suggests the closest match.
 
+mod properties;
+mod sasl;
+mod security;
+
 use std::time::Duration;
 
 use klamm_config::properties::shortened;
 use klamm_record::{Codec, Compression};
 use thiserror::Error;
 
-use crate::membership::Assignor;
+use self::properties::{PROPERTIES, Property};
+use self::sasl::{SASL_PROPERTIES, SaslOptions};
+use self::security::{SECURITY_PROPERTIES, SecurityOptions};
+use crate::assignor::Assignor;
 use crate::options::{Backoff, ClientOptions};
 use crate::partitioner::Partitioner;
-use crate::properties::{PROPERTIES, Property};
-use crate::sasl::{SASL_PROPERTIES, SaslOptions};
-use crate::security::{SECURITY_PROPERTIES, SecurityOptions};
 
 /// Everything that `-X` can set.
 #[derive(Debug, Clone, Default)]

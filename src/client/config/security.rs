@@ -7,9 +7,9 @@ use std::sync::Arc;
 use klamm_config::{KeyStore, Password, SecurityProtocol, ServerVerification, Source, TlsSettings};
 use klamm_net::tls::{TlsClient, trusted_as_pem};
 
-use crate::config::{ClientConfig, ConfigError};
-use crate::properties::Property::{self, Ignored, Sets, Unsupported};
-use crate::properties::boolean;
+use super::properties::Property::{self, Ignored, Sets, Unsupported};
+use super::properties::boolean;
+use super::{ClientConfig, ConfigError};
 
 const BUILT_IN_TLS: &str = "klamm uses its built-in TLS implementation";
 

@@ -16,9 +16,12 @@ use klamm_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup,
 };
 use klamm_protocol::{ErrorCode, Str};
-use klamm_types::{BrokerId, TopicName, TopicPartition};
+use klamm_types::{BrokerId, TopicPartition};
 
-use crate::{BrokerError, ClientError, Cluster, Group};
+use super::{known, named};
+use crate::cluster::Cluster;
+use crate::error::{BrokerError, ClientError};
+use crate::membership::Group;
 
 /// A share group's progress in one partition. Both fields are unknown until the leader first writes the share state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -33,11 +36,11 @@ pub type ShareOffsets = BTreeMap<TopicPartition, Result<ShareOffset, ErrorCode>>
 
 impl Group {
     pub async fn share_offsets(&self) -> Result<ShareOffsets, ClientError> {
-        let code = |answer: &DescribeShareGroupOffsetsResponse| {
-            answer.groups.first().map_or(0, |one| one.error_code)
+        let code = |response: &DescribeShareGroupOffsetsResponse| {
+            response.groups.first().map_or(0, |one| one.error_code)
         };
-        let answer = self.call(|_| describe(&[self.id().into()]), i16::MAX, code).await?;
-        Ok(answer.groups.first().map(offsets_of).transpose()?.unwrap_or_default())
+        let response = self.call(|_| describe(&[self.id().into()]), i16::MAX, code).await?;
+        Ok(response.groups.first().map(offsets_of).transpose()?.unwrap_or_default())
     }
 
     /// Sets the start offsets of an empty share group, creating it if necessary. `starts` must be sorted.
@@ -60,14 +63,10 @@ impl Group {
             topics: starts.chunk_by(|(a, _), (b, _)| a.topic == b.topic).map(topic).collect(),
             ..Default::default()
         };
-        let answer = self.call(request, i16::MAX, |answer| answer.error_code).await?;
-        BrokerError::check(
-            answer.error_code,
-            || format!("group {}", self.id()),
-            answer.error_message.as_deref(),
-        )?;
+        let response = self.call(request, i16::MAX, |response| response.error_code).await?;
+        BrokerError::check(response.error_code, || self.about(), response.error_message.as_deref())?;
         let mut outcomes = BTreeMap::new();
-        for topic in &answer.responses {
+        for topic in &response.responses {
             for one in &topic.partitions {
                 let code = ErrorCode::from_wire(one.error_code);
                 outcomes.extend(named(&topic.topic_name, one.partition_index).map(|one| (one, code)));
@@ -86,21 +85,18 @@ impl Group {
             }],
             ..Default::default()
         };
-        let answer = self.call(request, i16::MAX, |answer| answer.error_code).await?;
-        BrokerError::check(
-            answer.error_code,
-            || format!("group {}", self.id()),
-            answer.error_message.as_deref(),
-        )?;
-        Ok(ErrorCode::from_wire(answer.responses.first().map_or(0, |topic| topic.error_code)))
+        let response = self.call(request, i16::MAX, |response| response.error_code).await?;
+        BrokerError::check(response.error_code, || self.about(), response.error_message.as_deref())?;
+        Ok(ErrorCode::from_wire(response.responses.first().map_or(0, |topic| topic.error_code)))
     }
 
     /// The share group's in-flight records on all brokers. Apache Kafka does not report them.
     pub async fn in_flight(&self) -> Result<Vec<InFlight>, ClientError> {
-        let (request, mut all) = (in_flight::request(self.id()), Vec::new());
+        let request = in_flight::request(self.id());
+        let mut all = Vec::new();
         for &broker in self.cluster().latest().brokers.keys() {
-            let answer = self.cluster().send(broker, &request).await?;
-            all.extend(answer.groups.iter().flat_map(|group| in_flight::decode(&group.unknown_tags)));
+            let response = self.cluster().send(broker, &request).await?;
+            all.extend(response.groups.iter().flat_map(|group| in_flight::decode(&group.unknown_tags)));
         }
         Ok(all)
     }
@@ -116,8 +112,8 @@ impl Cluster {
         if names.is_empty() {
             return Ok(Vec::new());
         }
-        let answer = self.send(coordinator, &describe(names)).await?;
-        Ok(answer.groups.iter().map(|group| (group.group_id.to_string(), offsets_of(group))).collect())
+        let response = self.send(coordinator, &describe(names)).await?;
+        Ok(response.groups.iter().map(|group| (group.group_id.to_string(), offsets_of(group))).collect())
     }
 }
 
@@ -136,7 +132,7 @@ fn offsets_of(group: &DescribeShareGroupOffsetsResponseGroup) -> Result<ShareOff
         || format!("group {}", group.group_id),
         group.error_message.as_deref(),
     )?;
-    let (known, mut offsets) = (|number: i64| (number >= 0).then_some(number), ShareOffsets::new());
+    let mut offsets = ShareOffsets::new();
     for topic in &group.topics {
         for one in &topic.partitions {
             let found = match ErrorCode::from_wire(one.error_code) {
@@ -147,8 +143,4 @@ fn offsets_of(group: &DescribeShareGroupOffsetsResponseGroup) -> Result<ShareOff
         }
     }
     Ok(offsets)
-}
-
-fn named(topic: &str, partition: i32) -> Option<TopicPartition> {
-    Some(TopicPartition::new(TopicName::new(topic).ok()?, partition))
 }

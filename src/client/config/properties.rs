@@ -1,12 +1,12 @@
 //! The table of client properties: every name from Kafka's Java clients and librdkafka that a user may bring, and its
-//! effect. Security and SASL properties are in [`crate::security`] and [`crate::sasl`].
+//! effect. Security and SASL properties are in [`super::security`] and [`super::sasl`].
 
 use std::time::Duration;
 
 use klamm_record::Codec;
 
-use crate::config::{Acks, ClientConfig, GroupProtocol, IsolationLevel, OffsetReset};
-use crate::membership::Assignor;
+use super::{Acks, ClientConfig, GroupProtocol, IsolationLevel, OffsetReset};
+use crate::assignor::Assignor;
 use crate::partitioner::Partitioner;
 
 pub(crate) enum Property {

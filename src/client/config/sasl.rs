@@ -10,8 +10,8 @@ use klamm_security::client::ClientCredentials;
 use klamm_security::jaas::{self, Entry, Module};
 use klamm_security::{Mechanism, Secret, plain};
 
-use crate::config::{ClientConfig, ConfigError};
-use crate::properties::{Property, boolean};
+use super::properties::{Property, boolean};
+use super::{ClientConfig, ConfigError};
 
 const KERBEROS: &str = "klamm does not support Kerberos (GSSAPI)";
 const NO_TOKEN_REFRESH: &str = "klamm reads tokens from a file and does not refresh them";
@@ -33,7 +33,7 @@ pub(crate) struct SaslOptions {
     extensions: Vec<(String, String)>,
 }
 
-/// See [`crate::properties`].
+/// See [`super::properties`].
 pub(crate) const SASL_PROPERTIES: &[(&[&str], Property)] = &[
     (&["sasl.mechanism", "sasl.mechanisms"], Sets(|c, v| mechanism(v).map(|m| c.login.mechanism = Some(m)))),
     (
