@@ -25,7 +25,8 @@ pub fn find(
     disk: &dyn Disk,
     reader: &LogReader,
     offsets: &Range<Offset>,
-    (topic, partition): (&Topic, i32),
+    topic: &Topic,
+    partition: i32,
 ) -> anyhow::Result<Vec<Range<i64>>> {
     let mut lost = repaired(disk, reader, offsets, topic)?;
     // A repair covers adjacent damaged batches with one empty batch.
@@ -59,7 +60,8 @@ fn repaired(
     if is_compacted && kept.is_empty() {
         return Ok(Vec::new());
     }
-    let (segments, mut lost) = (reader.segments()?, Vec::new());
+    let segments = reader.segments()?;
+    let mut lost = Vec::new();
     for (at, segment) in segments.iter().enumerate() {
         let is_tiny = segment.bytes <= FILLED_SEGMENT_BYTES_MAX;
         let is_filled = is_tiny && segment.bytes.is_multiple_of(BATCH_HEADER_SIZE as u64);
@@ -73,7 +75,8 @@ fn repaired(
 
 /// Damage that is not repaired yet ends the search. It is reported by whatever reads the records.
 fn fillers(reader: &LogReader, offsets: Range<Offset>) -> Result<Vec<Range<i64>>, StorageError> {
-    let (mut cursor, mut found) = (reader.cursor(offsets.start), Vec::new());
+    let mut cursor = reader.cursor(offsets.start);
+    let mut found = Vec::new();
     while cursor.next_offset() < offsets.end {
         match cursor.read(READ_BYTES, offsets.end) {
             Ok(Some(bytes)) => {

@@ -74,7 +74,8 @@ impl FastPath {
 
 /// The last of equal keys counts, as in jq.
 fn find_members<'a>(object: &'a [u8], names: &[String]) -> Option<Members<'a>> {
-    let (mut members, mut has_escaped_key) = (Members::default(), false);
+    let mut members = Members::default();
+    let mut has_escaped_key = false;
     scan::members(object, SMALL_DEPTH_MAX - 1, |key, value| {
         has_escaped_key |= key.has_escapes;
         if let Some(index) = names.iter().position(|name| name.as_bytes() == key.text) {

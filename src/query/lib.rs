@@ -174,7 +174,8 @@ fn variables(topic: &str, record: &RecordRef<'_>) -> [Val; 5] {
     let optional = |bytes: Option<&[u8]>| bytes.map_or(Val::Null, text);
     let headers = record.headers.iter().map(|header| (text(header.key), optional(header.value)));
     let headers = Val::obj(headers.collect::<Map>());
-    let (offset, timestamp) = (number(record.offset.0), number(record.timestamp_ms));
+    let offset = number(record.offset.0);
+    let timestamp = number(record.timestamp_ms);
     [topic.to_owned().into(), optional(record.key), offset, timestamp, headers]
 }
 

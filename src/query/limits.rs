@@ -95,7 +95,8 @@ pub(crate) fn is_deeper(text: &[u8], depth_max: usize) -> bool {
     if text.len() <= depth_max {
         return false;
     }
-    let (mut bytes, mut depth) = (text.iter(), 0usize);
+    let mut bytes = text.iter();
+    let mut depth = 0usize;
     while let Some(byte) = bytes.next() {
         match byte {
             b'[' | b'{' | b'(' if depth == depth_max => return true,

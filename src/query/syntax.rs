@@ -8,7 +8,8 @@ pub(crate) type Term<'s> = parse::Term<&'s str>;
 
 /// The names of the input's members that `term` can see; `None` if it may see the input as a whole.
 pub(crate) fn named_members(term: &mut Term<'_>) -> Option<Vec<String>> {
-    let (mut names, mut open) = (Vec::new(), vec![term]);
+    let mut names = Vec::new();
+    let mut open = vec![term];
     while let Some(term) = open.pop() {
         match term {
             Term::Path(start, path) if matches!(**start, Term::Id) => {

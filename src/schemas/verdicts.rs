@@ -14,7 +14,8 @@ fn every_kind_of_change_has_its_verdict() {
             panic!("{line}")
         };
         let read = |text| Parsed::read(Kind::of_name(kind).unwrap(), text, &[], true).unwrap();
-        let (old, new) = (read(old), read(new));
+        let old = read(old);
+        let new = read(new);
         for (expected, reader, writer) in [(backward, &new, &old), (forward, &old, &new)] {
             let found = reader.differences(writer, sides);
             if (expected == "yes") != found.is_empty() {

@@ -77,9 +77,10 @@ pub struct Args {
 
 /// Elsewhere a bare number is seconds, but here it would more likely be meant as days.
 fn parse_keep(text: &str) -> Result<Duration, String> {
-    match text.trim().ends_with(char::is_alphabetic) {
-        true => parse_duration(text).map_err(|error| error.to_string()),
-        false => Err("it needs a unit, as in 90d or 12h".to_owned()),
+    if text.trim().ends_with(char::is_alphabetic) {
+        parse_duration(text).map_err(|error| error.to_string())
+    } else {
+        Err("it needs a unit, as in 90d or 12h".to_owned())
     }
 }
 

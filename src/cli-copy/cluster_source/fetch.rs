@@ -129,10 +129,12 @@ impl ClusterSource {
         open: &Open<'_>,
         outcomes: &mut [Option<Outcome>],
     ) -> Result<(), ClientError> {
-        let (mut asked, mut topics) = (HashMap::new(), HashMap::<&str, Vec<OffsetForLeaderPartition>>::new());
+        let mut asked = HashMap::new();
+        let mut topics = HashMap::<&str, Vec<OffsetForLeaderPartition>>::new();
         for &(at, cursor, current_leader_epoch) in open.iter().filter(|(_, cursor, _)| !cursor.is_continued) {
             let Some(copied) = cursor.copied.filter(|copied| copied.epoch >= 0) else { continue };
-            let (topic, partition) = (cursor.partition.topic.as_str(), cursor.partition.partition);
+            let topic = cursor.partition.topic.as_str();
+            let partition = cursor.partition.partition;
             asked.insert((topic, partition), (at, cursor, copied, current_leader_epoch));
             let leader_epoch = copied.epoch;
             let one = OffsetForLeaderPartition {
@@ -191,7 +193,8 @@ impl ClusterSource {
             let key = if has_ids { &topic.topic_id.0[..] } else { topic.topic.as_bytes() };
             by_partition.extend(topic.partitions.iter().map(|data| ((key, data.partition_index), data)));
         }
-        let (mut has_room, mut out_of_range) = (true, Vec::new());
+        let mut has_room = true;
+        let mut out_of_range = Vec::new();
         for &(at, cursor, _) in open {
             let id = cursor.topic_id.unwrap_or_default();
             let key = if has_ids { &id.0[..] } else { cursor.partition.topic.as_str().as_bytes() };
@@ -254,7 +257,8 @@ impl ClusterSource {
             cursors.iter().map(|(_, cursor)| cursor.partition.clone()).collect();
         let look_up =
             |time| queries::offsets_within(&self.cluster, &partitions, (time, 0), std::time::Duration::ZERO);
-        let (starts, ends) = (look_up(EARLIEST).await, look_up(LATEST).await);
+        let starts = look_up(EARLIEST).await;
+        let ends = look_up(LATEST).await;
         for &(at, cursor) in cursors {
             let offset = |all: &queries::Offsets| Some(all.get(&cursor.partition)?.as_ref().ok()?.offset?.0);
             outcomes[at] = Some(match offset(&starts).zip(offset(&ends)) {

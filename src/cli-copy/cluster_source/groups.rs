@@ -44,7 +44,8 @@ struct Attempt {
 
 /// The groups that have offsets in `topics`, which are sorted.
 pub(super) async fn read(cluster: &Cluster, topics: &[Topic], omissions: &mut Vec<Omission>) -> Vec<Group> {
-    let (clock, mut failures) = (cluster.clock(), 0);
+    let clock = cluster.clock();
+    let mut failures = 0;
     let deadline = clock.elapsed() + COORDINATOR_WAIT.min(cluster.options().api_timeout);
     let attempt = loop {
         let mut attempt = Attempt::default();

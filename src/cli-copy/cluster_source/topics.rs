@@ -139,7 +139,8 @@ fn take_settings(
     }
     let mut own = BTreeMap::new();
     for config in &result.configs {
-        let (key, is_own) = (config.name.to_string(), config.config_source == FROM_TOPIC);
+        let key = config.name.to_string();
+        let is_own = config.config_source == FROM_TOPIC;
         // Kafka calls a value that comes from `log.retention.hours` or `log.retention.minutes` a default.
         let from_broker = FROM_BROKER.contains(&config.config_source)
             || (key == "retention.ms" && config.value.as_deref() != Some(RETENTION_MS_DEFAULT));

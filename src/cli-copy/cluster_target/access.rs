@@ -108,9 +108,11 @@ impl Access {
         let by_entity = |quotas: &[Quota]| -> std::collections::BTreeMap<_, _> {
             quotas.iter().map(|it| (QuotaEntity::new(it.entity.clone()), it.values.clone())).collect()
         };
-        let (wanted, earlier) = (by_entity(&self.quotas), by_entity(&earlier.quotas));
+        let wanted = by_entity(&self.quotas);
+        let earlier = by_entity(&earlier.quotas);
         for entity in wanted.keys().chain(earlier.keys()).collect::<BTreeSet<_>>() {
-            let (wanted, earlier) = (wanted.get(entity), earlier.get(entity));
+            let wanted = wanted.get(entity);
+            let earlier = earlier.get(entity);
             if wanted != earlier {
                 let keys: BTreeSet<&String> =
                     wanted.into_iter().chain(earlier).flat_map(|it| it.keys()).collect();

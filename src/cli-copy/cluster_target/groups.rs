@@ -50,7 +50,8 @@ fn omission(group: &Group, error: &ClientError, existing: Existing) -> Omission 
     use ErrorCode::{
         IllegalGeneration, NonEmptyGroup, RebalanceInProgress, StaleMemberEpoch, UnknownMemberId,
     };
-    let (kind, name) = (OmissionKind::Group, &group.name);
+    let kind = OmissionKind::Group;
+    let name = &group.name;
     let has_members = matches!(
         error.code(),
         Some(UnknownMemberId | IllegalGeneration | RebalanceInProgress | StaleMemberEpoch | NonEmptyGroup)

@@ -64,8 +64,13 @@ pub struct TargetOptions {
 
 impl TargetOptions {
     pub fn mirror(replication_factor: Option<i16>, access: Scope) -> Self {
-        let (settings, source_names) = Default::default();
-        Self { mode: Mode::Mirror, replication_factor, access, settings, source_names }
+        Self {
+            mode: Mode::Mirror,
+            replication_factor,
+            access,
+            settings: Settings::new(),
+            source_names: BTreeMap::new(),
+        }
     }
 }
 
@@ -78,8 +83,10 @@ pub struct ClusterTarget {
     /// The groups as they were last stored.
     groups: BTreeMap<String, Group>,
     groups_checked_at: Duration,
-    /// The ACLs and quotas as they were last stored, and what the target did not take.
-    access: (Access, Vec<Omission>),
+    /// The ACLs and quotas as they were last stored.
+    access: Access,
+    /// What the target did not take of them.
+    access_omissions: Vec<Omission>,
     /// The ACLs and quotas that only the target had in the first round. Later removals follow the source.
     surplus: Option<Vec<Omission>>,
 }
@@ -96,7 +103,8 @@ impl ClusterTarget {
             logs: BTreeMap::new(),
             leader_epochs: BTreeMap::new(),
             groups: BTreeMap::new(),
-            access: Default::default(),
+            access: Access::default(),
+            access_omissions: Vec::new(),
             surplus: None,
         })
     }
@@ -122,7 +130,7 @@ impl ClusterTarget {
         });
         let outcomes = concurrently(work.collect::<Vec<_>>(), |(topic, source, present, known)| {
             let topics = self.topics.clone();
-            async move { (topics.prepare((&topic, &source), present.as_ref(), known).await, topic.name) }
+            async move { (topics.prepare(&topic, &source, present.as_ref(), known).await, topic.name) }
         });
         let mut prepared = Prepared::default();
         for (outcome, name) in outcomes.await {
@@ -172,7 +180,8 @@ impl ClusterTarget {
         let logs = self.send(partitions.iter().map(nothing).collect()).await;
         let last_offsets = partitions.iter().zip(&logs).filter_map(|(partition, log)| {
             let log = log.as_ref().ok().filter(|log| log.start < log.end)?;
-            let (topic_id, end) = (self.id_of(&partition.topic), log.end.0);
+            let topic_id = self.id_of(&partition.topic);
+            let end = log.end.0;
             Some(Assignment {
                 partition: partition.clone(),
                 topic_id,
@@ -183,7 +192,8 @@ impl ClusterTarget {
         });
         let mut lasts = last_batches::fetch(&self.topics.cluster, last_offsets.collect()).await;
         let position = |(partition, log): (&TopicPartition, Result<MirrorLog, Fault>)| {
-            let (log, last) = (log?, lasts.remove(partition).transpose()?);
+            let log = log?;
+            let last = lasts.remove(partition).transpose()?;
             Ok(Position { start: log.start.0, end: log.end.0, last, complete_at_ms: None })
         };
         partitions.iter().zip(logs).map(position).collect()
@@ -255,7 +265,9 @@ impl ClusterTarget {
     }
 
     async fn store_access(&mut self, description: &Description) -> anyhow::Result<Vec<Omission>> {
-        let (scope, (earlier, omissions)) = (self.topics.options.access, &mut self.access);
+        let scope = self.topics.options.access;
+        let earlier = &mut self.access;
+        let omissions = &mut self.access_omissions;
         if self.surplus.is_none() {
             self.surplus = Some(surplus::find(&self.topics.cluster, description, scope).await?);
         }

@@ -84,7 +84,8 @@ fn acl_text(acl: &Acl) -> String {
 }
 
 async fn quotas(target: &Cluster, wanted: &Access) -> anyhow::Result<Vec<String>> {
-    let (present, mut names) = (read_quotas(target).await?, Vec::new());
+    let present = read_quotas(target).await?;
+    let mut names = Vec::new();
     let wanted: BTreeSet<_> = wanted
         .quotas
         .iter()

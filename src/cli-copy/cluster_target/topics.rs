@@ -32,9 +32,10 @@ pub(super) struct Copy {
 
 /// Whether `present` is or was a copy of `source`. Without an ID, only the cluster and the name identify a topic.
 pub fn is_copy_of(present: &MirrorTopic, source: &MirrorSource) -> bool {
-    match source.topic_id.is_zero() || present.source.topic_id.is_zero() {
-        true => (&present.source.cluster_id, &present.source.topic) == (&source.cluster_id, &source.topic),
-        false => present.source.topic_id == source.topic_id,
+    if source.topic_id.is_zero() || present.source.topic_id.is_zero() {
+        (&present.source.cluster_id, &present.source.topic) == (&source.cluster_id, &source.topic)
+    } else {
+        present.source.topic_id == source.topic_id
     }
 }
 
@@ -71,7 +72,8 @@ impl Topics {
     /// `known` is the result of the previous round.
     pub(super) async fn prepare(
         &self,
-        (topic, source): (&Topic, &MirrorSource),
+        topic: &Topic,
+        source: &MirrorSource,
         present: Option<&MirrorTopic>,
         known: Option<Copy>,
     ) -> Result<Copy, Fault> {

@@ -78,14 +78,16 @@ impl Fetchers {
         bytes_per_second: Option<u64>,
     ) -> (Self, mpsc::UnboundedReceiver<Delivery>) {
         let (deliveries, receiver) = mpsc::unbounded_channel();
-        let (routes, throttle) = (AtomicUsize::new(0), Throttle::new(bytes_per_second));
+        let routes = AtomicUsize::new(0);
+        let throttle = Throttle::new(bytes_per_second);
         let shared = Arc::new(Shared { source, clock, deliveries, routes, throttle });
         (Self { shared, inboxes: BTreeMap::new(), tasks: JoinSet::new(), unsent: BTreeMap::new() }, receiver)
     }
 
     /// The partition is read from the next [`Self::start`] on.
     pub(super) fn assign(&mut self, reading: Reading) -> Ticket {
-        let (ticket, route) = (Ticket::default(), self.shared.source.route(reading.partition()));
+        let ticket = Ticket::default();
+        let route = self.shared.source.route(reading.partition());
         let assigned = Assigned { reading, ticket: Arc::downgrade(&ticket), partial_reads: 0 };
         self.unsent.entry(route).or_default().push(assigned);
         ticket
@@ -115,7 +117,9 @@ impl Shared {
 
 async fn fetch(shared: Arc<Shared>, route: i32, mut inbox: mpsc::UnboundedReceiver<Vec<Assigned>>) {
     let room = Arc::new(Semaphore::new(READS_PER_ROUTE));
-    let (mut all, mut answered_at, mut was_empty) = (Vec::<Assigned>::new(), shared.clock.elapsed(), false);
+    let mut all = Vec::<Assigned>::new();
+    let mut answered_at = shared.clock.elapsed();
+    let mut was_empty = false;
     while let Ok(permit) = Arc::clone(&room).acquire_owned().await {
         while let Ok(more) = inbox.try_recv() {
             all.extend(more);
@@ -123,7 +127,8 @@ async fn fetch(shared: Arc<Shared>, route: i32, mut inbox: mpsc::UnboundedReceiv
         all.retain(|one| one.ticket.strong_count() > 0);
         if all.is_empty() {
             let Some(more) = inbox.recv().await else { return };
-            (all, answered_at) = (more, shared.clock.elapsed());
+            all = more;
+            answered_at = shared.clock.elapsed();
         }
         let read_at = shared.clock.elapsed();
         if read_at.saturating_sub(answered_at) > UNWATCHED_MAX {
@@ -165,7 +170,8 @@ fn run_length(update: &Update) -> usize {
 fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, Fault>>, now_ms: i64) -> Vec<Update> {
     let has_batch = |read: &Result<Read, Fault>| matches!(read, Ok(Read::Batches { bytes, .. }) if klamm_record::BatchRef::first(bytes).is_ok());
     let has_any_batch = reads.iter().any(has_batch);
-    let (mut updates, mut served) = (Vec::new(), Vec::new());
+    let mut updates = Vec::new();
+    let mut served = Vec::new();
     for (mut one, read) in std::mem::take(all).into_iter().zip(reads) {
         let is_served = has_batch(&read);
         one.partial_reads = if length(&read) > 0 && !has_any_batch { one.partial_reads + 1 } else { 0 };

@@ -96,7 +96,8 @@ impl Partition {
         if position.last.is_none() {
             self.tombstones = Tombstones::IgnoredUntilComplete;
         }
-        (self.is_emptied, self.is_verified) = (false, false);
+        self.is_emptied = false;
+        self.is_verified = false;
         self.copied = Some(Bounds { start: position.start, end: position.end });
         self.last_timestamp_ms = position.last.map(|last| last.max_timestamp_ms).filter(|&ms| ms >= 0);
         self.complete_at_ms = self.complete_at_ms.max(position.complete_at_ms);
@@ -111,17 +112,21 @@ impl Partition {
     }
 
     pub(super) fn begin_again(&mut self) {
-        (self.first_offset, self.complete_at_ms, self.is_emptied) = (None, None, true);
+        self.first_offset = None;
+        self.complete_at_ms = None;
+        self.is_emptied = true;
     }
 
     /// Stops reading, and forgets what the source has confirmed.
     pub(super) fn set_state(&mut self, state: State) {
-        (self.state, self.is_verified) = (state, false);
+        self.state = state;
+        self.is_verified = false;
     }
 
     /// Records a step whose run, if any, has been written.
     pub(super) fn advance(&mut self, progress: &Progress, follows_start: bool, now_ms: i64) {
-        (self.is_verified, self.source_end) = (true, Some(progress.source_end));
+        self.is_verified = true;
+        self.source_end = Some(progress.source_end);
         self.records += progress.records;
         self.last_timestamp_ms = progress.last_timestamp_ms.or(self.last_timestamp_ms);
         if let (Some(run), Some(copied)) = (&progress.run, &mut self.copied) {
@@ -133,11 +138,14 @@ impl Partition {
         }
         let has_caught_up = self.copied.is_some_and(|copied| copied.end >= progress.source_end);
         if has_caught_up {
-            (self.complete_at_ms, self.tombstones) = (Some(now_ms), Tombstones::Watched);
+            self.complete_at_ms = Some(now_ms);
+            self.tombstones = Tombstones::Watched;
         }
         // A read that only confirms the last batch does not show that writing works again.
         if has_caught_up || progress.run.is_some() {
-            (self.failures, self.failing_since, self.has_warned) = (0, None, false);
+            self.failures = 0;
+            self.failing_since = None;
+            self.has_warned = false;
         }
     }
 

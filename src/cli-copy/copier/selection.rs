@@ -19,9 +19,10 @@ impl Selection {
     #[must_use]
     pub fn includes(&self, topic: &TopicName) -> bool {
         let name = topic.as_str();
-        let is_wanted = match self.topics.is_empty() {
-            true => !name.starts_with(RESERVED_PREFIX),
-            false => name == SCHEMAS_TOPIC || self.names(topic),
+        let is_wanted = if self.topics.is_empty() {
+            !name.starts_with(RESERVED_PREFIX)
+        } else {
+            name == SCHEMAS_TOPIC || self.names(topic)
         };
         is_wanted && !topic.is_internal() && !self.excludes(topic)
     }

@@ -87,7 +87,8 @@ impl<'a> Screen<'a> {
         self.bytes_per_second += (rate - self.bytes_per_second) * passed.as_secs_f64().min(1.0);
         self.drawn_at = status.elapsed;
         self.drawn_bytes = status.bytes;
-        let (mut by_topic, mut lag_ms) = (BTreeMap::<&TopicName, (u64, u64)>::new(), 0);
+        let mut by_topic = BTreeMap::<&TopicName, (u64, u64)>::new();
+        let mut lag_ms = 0;
         for (name, partition) in status.partitions() {
             let (done, left) = by_topic.entry(&name.topic).or_default();
             *done += partition.offsets;
@@ -95,7 +96,8 @@ impl<'a> Screen<'a> {
             lag_ms = lag_ms.max(partition.lag_ms.unwrap_or(0));
         }
         let (done, left) = by_topic.values().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
-        let (size, rate) = (ByteSize(status.bytes), ByteSize(self.bytes_per_second as u64));
+        let size = ByteSize(status.bytes);
+        let rate = ByteSize(self.bytes_per_second as u64);
         show(&self.total, done, left, format!("{size}, {rate}/s, lag {left} ({})", lag_text(lag_ms)));
         let mut behind: Vec<_> = by_topic.into_iter().filter(|(_, (_, left))| *left > 0).collect();
         behind.sort_by_key(|(_, (done, left))| std::cmp::Reverse(done + left));

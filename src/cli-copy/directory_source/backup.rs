@@ -130,7 +130,8 @@ impl Reader<'_> {
         };
         lines.retain(|(line, ..)| line.found_ms > until_ms);
         lines.sort_by_key(|(line, ..)| std::cmp::Reverse(line.number));
-        let (mut taken, mut passed) = (Vec::new(), Vec::new());
+        let mut taken = Vec::new();
+        let mut passed = Vec::new();
         for (line, line_name, listed) in lines {
             let line_name = TopicName::new(line_name)?;
             match &line.cut {
@@ -147,7 +148,7 @@ impl Reader<'_> {
                 Some(cut) if listed.losses.first().is_some_and(|lost| lost.start == cut.offset) => {
                     passed.push(passed_over(line_name.as_str()));
                 }
-                Some(cut) if self.undo_cut(&mut stored, (&line_name, line, cut), until_ms)? => {
+                Some(cut) if self.undo_cut(&mut stored, &line_name, line, cut, until_ms)? => {
                     taken.push(format!(
                         "{name}-{} was cut after that time, so its records from offset {} on are those of {line_name}",
                         cut.partition, cut.offset
@@ -164,7 +165,9 @@ impl Reader<'_> {
     fn undo_cut(
         &self,
         stored: &mut StoredTopic,
-        (line_name, line, cut): (&TopicName, &lists::OldLine, &lists::Cut),
+        line_name: &TopicName,
+        line: &lists::OldLine,
+        cut: &lists::Cut,
         until_ms: i64,
     ) -> anyhow::Result<bool> {
         let offset = Offset(cut.offset);
@@ -185,7 +188,8 @@ impl Reader<'_> {
             for it in
                 group.offsets.iter_mut().filter(|it| it.partition == cut.partition && it.offset >= cut.offset)
             {
-                (it.offset, it.leader_epoch) = (earlier.map_or(cut.offset, |then| then.offset), None);
+                it.offset = earlier.map_or(cut.offset, |then| then.offset);
+                it.leader_epoch = None;
             }
         }
         Ok(true)
@@ -211,14 +215,15 @@ impl Reader<'_> {
     }
 
     fn losses(&self, stored: &StoredTopic) -> anyhow::Result<Vec<String>> {
-        let (disk, mut found) = (RealDisk::new(), Vec::new());
+        let disk = RealDisk::new();
+        let mut found = Vec::new();
         for (partition, log) in stored.partitions() {
             for (reader, offsets) in log.parts() {
                 let holder = PartitionDir::parse(reader.dir());
                 let holder =
                     holder.and_then(|it| self.backup.catalog.topics.get(it.partition.topic.as_str()));
                 let Some(holder) = holder else { continue };
-                let lost = losses::find(&*disk, reader, &offsets, (holder, partition.partition))?;
+                let lost = losses::find(&*disk, reader, &offsets, holder, partition.partition)?;
                 found.extend(
                     lost.iter().map(|lost| format!("in the backup, {}", losses::describe(&partition, lost))),
                 );
@@ -273,8 +278,8 @@ impl Reader<'_> {
 
     fn reader(&self, partition: &TopicPartition) -> anyhow::Result<LogReader> {
         self.directory.log(partition)?.ok_or_else(|| {
-            let (dir, unknown) =
-                (self.directory.path().join(partition.to_string()), Offset::ZERO..Offset::ZERO);
+            let dir = self.directory.path().join(partition.to_string());
+            let unknown = Offset::ZERO..Offset::ZERO;
             StorageError::from(Damage::new(DamageKind::Missing, &dir, unknown, "the directory is missing"))
                 .into()
         })
@@ -296,7 +301,8 @@ impl Reader<'_> {
             }
             reader => reader?,
         };
-        let (start, end) = (reader.log_start_offset()?, reader.log_end_offset()?);
+        let start = reader.log_start_offset()?;
+        let end = reader.log_end_offset()?;
         let offsets = listed.map_or(start..end, |listed| {
             self.kept_from(partition, listed.start)..end.max(Offset(listed.end))
         });
@@ -309,7 +315,8 @@ impl Reader<'_> {
 
     fn log_of_run(&self, name: &TopicName, id: Uuid, number: i32) -> anyhow::Result<StoredLog> {
         let listed = self.run.offsets_of(name.as_str(), number).unwrap_or_default();
-        let (mut pieces, mut start) = (Vec::new(), Offset(listed.end));
+        let mut pieces = Vec::new();
+        let mut start = Offset(listed.end);
         for piece in self.backup.pieces(self.run, name.as_str(), number) {
             let partition =
                 piece.dir.file_name().and_then(|name| TopicPartition::from_dir_name(name.to_str()?));

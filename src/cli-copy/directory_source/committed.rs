@@ -91,13 +91,15 @@ impl CommittedRecords {
                 continue;
             }
             let Some(batch) = self.next_committed_batch()? else { break };
-            let (header, records) = (batch.header, i64::from(batch.header.record_count));
+            let header = batch.header;
+            let records = i64::from(batch.header.record_count);
             let is_whole = header.base_offset >= self.batches.log().offsets.start
                 && self.count + records <= number
                 && self.wanted.first().is_none_or(|wanted| *wanted > header.last_offset());
-            match is_whole {
-                true => self.count += records,
-                false => self.enter(&batch)?,
+            if is_whole {
+                self.count += records;
+            } else {
+                self.enter(&batch)?
             }
         }
         Ok(())
@@ -130,7 +132,8 @@ impl CommittedRecords {
     }
 
     fn enter(&mut self, batch: &Batch) -> Result<(), ReadError> {
-        let (log, offset) = (self.batches.log(), batch.header.base_offset);
+        let log = self.batches.log();
+        let offset = batch.header.base_offset;
         let error = |why| log.batch_error(offset, why);
         self.codec = batch.header.codec().map_err(error)?;
         self.records = Some((batch.records(&DecompressionLimits::default()).map_err(error)?, offset));
@@ -174,9 +177,11 @@ mod tests {
     /// Each word is a batch: `-` has two plain records, `1` two of that producer's transaction, `1c` commits it and `1a`
     /// aborts it.
     fn log_of(dir: &std::path::Path, words: &str, start: i64) -> StoredLog {
-        let (mut file, mut end) = (Vec::new(), Offset::ZERO);
+        let mut file = Vec::new();
+        let mut end = Offset::ZERO;
         for word in words.split(' ') {
-            let (id, epoch) = (word[..1].parse().map(ProducerId), ProducerEpoch(0));
+            let id = word[..1].parse().map(ProducerId);
+            let epoch = ProducerEpoch(0);
             let producer = id.map(|id| ProducerState { id, epoch, base_sequence: 0, is_transactional: true });
             let producer = producer.unwrap_or(ProducerState::NONE);
             let mut builder = BatchBuilder::new(Compression::NONE).by(producer);

@@ -106,7 +106,8 @@ impl StoredLog {
             later = later.or(found.map(|it| it.offset.max(offsets.start)).filter(|it| *it < offsets.end));
         }
         if let Some(header) = later.map(|offset| self.header_at(offset)).transpose()?.flatten() {
-            (self.offsets.end, self.is_whole) = (header.base_offset.max(self.offsets.start), false);
+            self.offsets.end = header.base_offset.max(self.offsets.start);
+            self.is_whole = false;
             self.is_cut = true;
         }
         self.until_ms = Some(until_ms);
@@ -209,7 +210,10 @@ impl Batches {
                     let at = std::mem::replace(&mut self.next, cursor.next_offset());
                     return self.check(at, &bytes).map(|()| Some(bytes));
                 }
-                Ok(None) => (self.next, self.cursor) = (*end, None),
+                Ok(None) => {
+                    self.next = *end;
+                    self.cursor = None;
+                }
                 // Compaction explains the former.
                 Err(StorageError::Damaged(it))
                     if it.kind == DamageKind::Possible || it.offsets.start >= *end => {}

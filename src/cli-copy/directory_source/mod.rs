@@ -166,7 +166,8 @@ impl StoredTopic {
                 let Some(Bounds { start, end }) = bounds_of(it.partition) else { return false };
                 if !(start..=end).contains(&it.offset) {
                     // The epoch was that of the record before the old offset.
-                    (it.offset, it.leader_epoch) = (it.offset.min(end).max(start), None);
+                    it.offset = it.offset.min(end).max(start);
+                    it.leader_epoch = None;
                 }
                 true
             });

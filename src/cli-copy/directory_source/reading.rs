@@ -58,7 +58,8 @@ impl Source for DirectorySource {
         cursors: &'a [Cursor],
         limits: ReadLimits,
     ) -> Boxed<'a, Vec<Result<Read, Fault>>> {
-        let (logs, owned) = (Arc::clone(&self.logs), cursors.to_vec());
+        let logs = Arc::clone(&self.logs);
+        let owned = cursors.to_vec();
         Box::pin(async move {
             let reads = tokio::task::spawn_blocking(move || logs.read_all(&owned, limits.bytes_max)).await;
             reads.unwrap_or_else(|error| vec![Err(Fault::Permanent(error.to_string())); cursors.len()])
@@ -94,7 +95,8 @@ impl Logs {
         if bytes_max == 0 || cursor.offset >= bounds.end {
             return Ok(Read::Batches { bytes: Bytes::new(), bounds });
         }
-        let (offset, kept) = (Offset(cursor.offset), self.readers.lock().remove(&cursor.partition));
+        let offset = Offset(cursor.offset);
+        let kept = self.readers.lock().remove(&cursor.partition);
         let mut reader =
             kept.filter(|it| it.next_offset() == offset).unwrap_or_else(|| log.read_from(offset));
         let Some(bytes) = reader.next_chunk(bytes_max)? else {

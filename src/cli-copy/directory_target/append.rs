@@ -38,10 +38,13 @@ impl Store {
 
     pub(super) fn write(&mut self, runs: &[Run]) -> anyhow::Result<()> {
         self.store_gaps(runs)?;
-        let (mut producer_id, mut leader_epoch, mut with_holes) = (0, 0, Vec::new());
+        let mut producer_id = 0;
+        let mut leader_epoch = 0;
+        let mut with_holes = Vec::new();
         let mut empty = Vec::new();
         for run in runs {
-            let (mut next, mut has_holes) = (Offset(run.from.max(run.source_start)), false);
+            let mut next = Offset(run.from.max(run.source_start));
+            let mut has_holes = false;
             for batch in batches(&run.batches) {
                 let header = batch?.header;
                 producer_id = producer_id.max(header.producer_id.0);

@@ -139,7 +139,8 @@ impl CoordinatorLogs {
     }
 
     fn read(&self, slot: &Slot) -> anyhow::Result<HashMap<u64, u64>> {
-        let (mut found, mut scratch) = (HashMap::new(), Scratch::new());
+        let mut found = HashMap::new();
+        let mut scratch = Scratch::new();
         let mut cursor = slot.reader().cursor(slot.start());
         while let Some(bytes) = cursor.read(BATCH_BYTES, slot.log.log_end_offset())? {
             for batch in batches(&bytes) {
@@ -158,7 +159,8 @@ impl CoordinatorLogs {
 }
 
 fn append<'a>(slot: &mut Slot, records: impl Iterator<Item = &'a Record>, now_ms: i64) -> anyhow::Result<()> {
-    let (mut batch, mut records) = (BatchBuilder::new(Compression::NONE), records.peekable());
+    let mut batch = BatchBuilder::new(Compression::NONE);
+    let mut records = records.peekable();
     while let Some((key, value)) = records.next() {
         batch.append(now_ms, Some(key), Some(value), []);
         if batch.size_estimate() >= BATCH_BYTES || records.peek().is_none() {

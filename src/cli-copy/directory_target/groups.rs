@@ -86,7 +86,8 @@ impl Groups {
     fn clamp_named(&mut self, topic: &str, partition: i32, end: i64) {
         for offset in self.0.values_mut().flat_map(|group| &mut group.offsets) {
             if offset.partition == partition && offset.offset > end && offset.topic == topic {
-                (offset.offset, offset.leader_epoch) = (end, -1);
+                offset.offset = end;
+                offset.leader_epoch = -1;
             }
         }
     }

@@ -198,7 +198,8 @@ impl Logs {
             cleaner_point: point.cleaner_point,
             topic_id: None,
         };
-        let (partition, context) = (point.partition.clone(), self.directory.context());
+        let partition = point.partition.clone();
+        let context = self.directory.context();
         let dir = self.directory.path().join(partition.to_string());
         let (mut log, _) = Log::open(context, &dir, partition.clone(), self.options, hints, now_ms)?;
         log.set_cleaner_point(point.cleaner_point);
@@ -232,7 +233,8 @@ fn topic_ids(catalog: &Catalog) -> anyhow::Result<BTreeMap<TopicPartition, Uuid>
 
 /// Recovery would go on after lost records, and the run would end as if the backup were whole.
 fn check_intact(directory: &LogDirectory, ids: &BTreeMap<TopicPartition, Uuid>) -> anyhow::Result<()> {
-    let (disk, path) = (&directory.context().disk, directory.path());
+    let disk = &directory.context().disk;
+    let path = directory.path();
     let reader = DirectoryReader::open(Arc::clone(disk), path)?;
     for folder in reader.dirs()?.into_iter().filter(|it| it.kind == klamm_storage::DirKind::Current) {
         ensure!(

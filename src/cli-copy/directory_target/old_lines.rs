@@ -54,7 +54,8 @@ impl Store {
             number += 1;
             let name: String = format!("old.{number}.{topic}").chars().take(TOPIC_NAME_BYTES_MAX).collect();
             if !self.catalog.topics.contains_key(&name) {
-                let (topic, last_run) = (topic.to_owned(), self.runs.last_number());
+                let topic = topic.to_owned();
+                let last_run = self.runs.last_number();
                 return (name, OldLine { number, topic, found_ms: self.now_ms, last_run, cut });
             }
         }
@@ -67,7 +68,9 @@ impl Store {
         self.write_groups()?;
         self.logs.sync(self.now_ms)?;
         let new_name = to.as_ref().map(|(name, _)| TopicName::new(name)).transpose()?;
-        let (mut renames, mut points, mut moved) = (Vec::new(), Vec::new(), Vec::new());
+        let mut renames = Vec::new();
+        let mut points = Vec::new();
+        let mut moved = Vec::new();
         for partition in partitions_of(name, self.topic(name)?)? {
             let (mut point, complete_ms) = self.logs.take(&partition)?;
             points.push(point.clone());
@@ -113,7 +116,8 @@ impl Store {
             (NEXT_CATALOG.into(), CATALOG_FILE.into()),
             (NEXT_METADATA.into(), metadata::snapshot_path()),
         ]);
-        let (disk, path) = (&*self.directory.context().disk, self.directory.path());
+        let disk = &*self.directory.context().disk;
+        let path = self.directory.path();
         self.marker.renames = renames;
         self.marker.write(disk, path)?;
         self.marker.finish_renames(disk, path)?;
@@ -123,7 +127,8 @@ impl Store {
 
     pub(super) fn cut(&mut self, cut: &Cut) -> anyhow::Result<()> {
         self.logs.sync(self.now_ms)?;
-        let (partition, name) = (&cut.partition, cut.partition.topic.as_str());
+        let partition = &cut.partition;
+        let name = cut.partition.topic.as_str();
         let slot = self.logs.get_mut(partition)?;
         let offset = slot.end_after(cut)?;
         if offset >= slot.log.log_end_offset() {
@@ -132,7 +137,8 @@ impl Store {
         if slot.is_empty() {
             return slot.restart_at(offset, self.now_ms);
         }
-        let (topic, mut lost) = (self.topic(name)?, self.losses(partition)?);
+        let topic = self.topic(name)?;
+        let mut lost = self.losses(partition)?;
         lost.retain(|it| it.end > offset.0);
         let loss = |it: Range<i64>| lists::Gap {
             partition: partition.partition,
@@ -171,7 +177,9 @@ impl Store {
         for (old_name, name, cut) in unfinished.collect::<Vec<_>>() {
             let [from, to] = [&name, &old_name]
                 .map(|name| TopicName::new(name).map(|it| TopicPartition::new(it, cut.partition)));
-            let (from, to, offset) = (from?, to?, Offset(cut.offset));
+            let from = from?;
+            let to = to?;
+            let offset = Offset(cut.offset);
             self.copy_end(&from, &to, offset)?;
             self.groups.clamp(&from, offset.0);
             self.write_groups()?;
@@ -194,9 +202,11 @@ impl Store {
 
     fn copy_end(&mut self, from: &TopicPartition, to: &TopicPartition, offset: Offset) -> anyhow::Result<()> {
         let source = self.logs.get(from)?;
-        let (reader, start, end) = (source.reader(), source.start(), source.log.log_end_offset());
-        let (first, is_compacted) =
-            (offset.max(source.log.first_segment_base_offset()), source.log.cleaner_point().is_some());
+        let reader = source.reader();
+        let start = source.start();
+        let end = source.log.log_end_offset();
+        let first = offset.max(source.log.first_segment_base_offset());
+        let is_compacted = source.log.cleaner_point().is_some();
         let target = self.logs.get_mut(to)?;
         if target.is_empty() && first > target.log.log_end_offset() {
             target.restart_at(first, self.now_ms)?;
@@ -216,8 +226,8 @@ impl Store {
     /// The segment that is shortened is first replaced by a copy, so that a hard link to it keeps its records.
     fn truncate(&mut self, partition: &TopicPartition, offset: Offset) -> anyhow::Result<()> {
         let log = &self.logs.get(partition)?.log;
-        let (holder, dir) =
-            (log.segment_base_offsets().filter(|base| *base <= offset).last(), log.dir().to_owned());
+        let holder = log.segment_base_offsets().filter(|base| *base <= offset).last();
+        let dir = log.dir().to_owned();
         let (point, complete_ms) = self.logs.take(partition)?;
         for suffix in [Suffix::Log, Suffix::OffsetIndex, Suffix::TimeIndex, Suffix::TransactionIndex] {
             let Some(path) = holder.map(|base| dir.join(file_name(base, suffix))) else { break };
@@ -238,7 +248,8 @@ impl Store {
         }
         let mut draft = path.as_os_str().to_owned();
         draft.push(".tmp");
-        let (from, to) = (disk.open(path, Access::Read)?, disk.open(draft.as_ref(), Access::Replace)?);
+        let from = disk.open(path, Access::Read)?;
+        let to = disk.open(draft.as_ref(), Access::Replace)?;
         klamm_storage::backup::copy_range(&*from, 0..from.len()?, &*to, 0)?;
         to.sync()?;
         disk.rename(draft.as_ref(), path)?;

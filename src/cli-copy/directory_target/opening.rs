@@ -23,7 +23,8 @@ use crate::copier::Gap;
 
 /// Returns the marker, or `None` for a directory that is missing or empty.
 pub(super) fn check(shared: &Arc<dyn Disk>, path: &Path) -> anyhow::Result<Option<Marker>> {
-    let (disk, dir) = (&**shared, path.display());
+    let disk = &**shared;
+    let dir = path.display();
     let entries = match disk.list(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         entries => entries.with_context(|| format!("cannot read {dir}"))?,
@@ -73,7 +74,8 @@ impl Store {
         let marker = claim(&directory, cluster_id)?;
         let backup = Backup::open(Arc::clone(disk), path)?.context("the marker has disappeared")?;
         let last_run = backup.last_run()?.unwrap_or_default();
-        let (runs, catalog) = (Runs::list(&**disk, path, &backup.run_numbers()?)?, backup.catalog);
+        let runs = Runs::list(&**disk, path, &backup.run_numbers()?)?;
+        let catalog = backup.catalog;
         let mut logs = Logs::open(&directory, &catalog, &settings, now_ms)?;
         logs.recall_completion(&last_run, &catalog);
         let mut store = Self {
@@ -114,7 +116,8 @@ fn take_back(disk: &Arc<dyn Disk>, path: &Path, cluster_id: &str) -> anyhow::Res
 
 /// Checks the directory again now that it is locked, and writes the files that identify it.
 fn claim(directory: &LogDirectory, cluster_id: &str) -> anyhow::Result<Marker> {
-    let (disk, path) = (&*directory.context().disk, directory.path());
+    let disk = &*directory.context().disk;
+    let path = directory.path();
     let found = check(&directory.context().disk, path)?;
     let mut marker = found.clone().unwrap_or_else(|| Marker::new(cluster_id.to_owned()));
     check_source(&marker, path, cluster_id)?;

@@ -41,6 +41,6 @@ impl Store {
         let Some(topic) = self.catalog.topics.get(partition.topic.as_str()) else { return Ok(Vec::new()) };
         let slot = self.logs.get(partition)?;
         let offsets = slot.start()..slot.log.log_end_offset();
-        losses::find(self.disk(), &slot.reader(), &offsets, (topic, partition.partition))
+        losses::find(self.disk(), &slot.reader(), &offsets, topic, partition.partition)
     }
 }

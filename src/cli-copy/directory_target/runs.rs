@@ -27,7 +27,8 @@ impl Runs {
     pub(super) fn list(disk: &dyn Disk, dir: &Path, numbers: &[u64]) -> anyhow::Result<Self> {
         let mut runs = Self::default();
         for &number in numbers {
-            let (path, mut head) = (dir.join(run_file_name(number)), [0; 128]);
+            let path = dir.join(run_file_name(number));
+            let mut head = [0; 128];
             let read = disk.open(&path, Access::Read).and_then(|file| file.read_at(&mut head, 0));
             let head = String::from_utf8_lossy(&head[..read.with_context(|| path.display().to_string())?]);
             let time = head
@@ -44,7 +45,8 @@ impl Runs {
 
     /// Removes and returns the runs whose lists are no longer kept.
     fn thin(&mut self, now_ms: i64, keep_ms: Option<i64>) -> Vec<u64> {
-        let (mut dropped, mut newer) = (Vec::new(), None);
+        let mut dropped = Vec::new();
+        let mut newer = None;
         for (place, (&number, &time_ms)) in
             self.0.iter().rev().enumerate().filter(|(_, (_, time))| **time < i64::MAX)
         {
@@ -119,7 +121,8 @@ mod tests {
 
     #[test]
     fn a_year_of_runs_leaves_few_lists_that_reach_back_to_its_first_month() {
-        let (mut runs, step_ms) = (Runs::default(), 20 * 60_000);
+        let mut runs = Runs::default();
+        let step_ms = 20 * 60_000;
         let last = 365 * DAY_MS / step_ms;
         for number in 1..=last {
             runs.0.insert(number.unsigned_abs(), number * step_ms);

@@ -21,13 +21,15 @@ const READ_BYTES: usize = 1 << 20;
 
 pub(super) fn is_unchanged(disk: &Arc<dyn Disk>, path: &Path) -> anyhow::Result<bool> {
     let backup = Backup::open(Arc::clone(disk), path)?.context("the marker has disappeared")?;
-    let (catalog, run) = (&backup.catalog, backup.last_run()?.unwrap_or_default());
+    let catalog = &backup.catalog;
+    let run = backup.last_run()?.unwrap_or_default();
     if !has_unchanged_metadata(disk, path, catalog)? {
         return Ok(false);
     }
     let directory = DirectoryReader::open(Arc::clone(disk), path)?;
     for folder in directory.dirs()?.into_iter().filter(|it| !it.path.ends_with(metadata::folder())) {
-        let (name, number) = (folder.partition.topic.as_str(), folder.partition.partition);
+        let name = folder.partition.topic.as_str();
+        let number = folder.partition.partition;
         let Some(log) = directory.log(&folder.partition)?.filter(|_| folder.kind == DirKind::Current) else {
             return Ok(false);
         };
@@ -61,8 +63,10 @@ fn has_unchanged_metadata(disk: &Arc<dyn Disk>, path: &Path, catalog: &Catalog) 
     if first > Offset(1) {
         return Ok(false);
     }
-    let (mut cursor, end) = (log.cursor(first), log.log_end_offset()?);
-    let (mut scratch, mut created) = (Scratch::new(), BTreeSet::new());
+    let mut cursor = log.cursor(first);
+    let end = log.log_end_offset()?;
+    let mut scratch = Scratch::new();
+    let mut created = BTreeSet::new();
     while let Some(bytes) = cursor.read(READ_BYTES, end)? {
         for batch in batches(&bytes) {
             let batch = batch?;

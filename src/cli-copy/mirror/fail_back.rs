@@ -54,12 +54,13 @@ struct Row {
 impl FailBack {
     /// Changes nothing.
     pub(super) async fn plan(
-        (target, source): (&Cluster, &Cluster),
+        target: &Cluster,
+        source: &Cluster,
         selection: &Selection,
     ) -> anyhow::Result<Self> {
         let in_source = survey(source, selection).await?;
         let mut plan = Self::default();
-        plan.find_topics((target, source), &in_source).await?;
+        plan.find_topics(target, source, &in_source).await?;
         if plan.topics.is_empty() {
             return Ok(plan);
         }
@@ -94,7 +95,8 @@ impl FailBack {
 
     async fn find_topics(
         &mut self,
-        (target, source): (&Cluster, &Cluster),
+        target: &Cluster,
+        source: &Cluster,
         description: &Description,
     ) -> anyhow::Result<()> {
         let names = || description.topics.iter().map(|topic| &topic.name);
@@ -227,7 +229,8 @@ mod tests {
             leader_epoch: LeaderEpoch(99),
             promotions: promotions.iter().map(promotion).collect(),
         });
-        let (state, source) = (MirrorState::Promoted, MirrorSource::default());
+        let state = MirrorState::Promoted;
+        let source = MirrorSource::default();
         MirrorTopic { name: "t".to_owned(), id: Uuid::ONE, state, source, partitions: partitions.collect() }
     }
 

@@ -87,11 +87,14 @@ impl Clusters {
         let source = connection.cluster(output).await.map_err(|error| {
             let is_insecure = matches!(
                 error.downcast_ref(),
-                Some(ClientError::Connection(ConnectionError::Login { .. } | ConnectionError::Security { .. }))
+                Some(ClientError::Connection(
+                    ConnectionError::Login { .. } | ConnectionError::Security { .. }
+                ))
             );
-            error.context(match is_insecure && !from.starts_with('@') {
-                true => "cannot connect to the source, whose client properties come only from '--from-config FILE'",
-                false => "cannot connect to the source",
+            error.context(if is_insecure && !from.starts_with('@') {
+                "cannot connect to the source, whose client properties come only from '--from-config FILE'"
+            } else {
+                "cannot connect to the source"
             })
         })?;
         match source.latest().cluster_id.clone() {

@@ -127,7 +127,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         };
         let topics = promotable(copies(&target, source.as_ref(), &args.selection()).await?, args)?;
         if !args.execute {
-            return plan(args, (&target, source.as_ref()), &topics, output).await;
+            return plan(args, &target, source.as_ref(), &topics, output).await;
         }
         let promotion = Promotion::new(args, target, source, topics);
         promotion.execute(output).await
@@ -143,9 +143,10 @@ async fn ensure_one_source(target: &Cluster, selection: &Selection) -> Result<()
     let mut sources =
         topics.iter().filter(|(_, it)| it.state == MirrorState::Mirror).map(|(_, it)| &it.source.cluster_id);
     let first = sources.next();
-    match selection.topics.is_empty() && sources.any(|source| Some(source) != first) {
-        true => Err("the target has mirrors of several clusters".to_owned()),
-        false => Ok(()),
+    if selection.topics.is_empty() && sources.any(|source| Some(source) != first) {
+        Err("the target has mirrors of several clusters".to_owned())
+    } else {
+        Ok(())
     }
 }
 
@@ -177,7 +178,8 @@ fn mirrors_of(topics: &Topics) -> Option<Selection> {
 /// Prints the topics and the groups that would be left behind. Returns whether they prevent the promotion.
 async fn report_left_behind(
     args: &Args,
-    (target, source): (&Cluster, Option<&Cluster>),
+    target: &Cluster,
+    source: Option<&Cluster>,
     topics: &Topics,
     output: &mut Output,
 ) -> anyhow::Result<bool> {
@@ -186,7 +188,7 @@ async fn report_left_behind(
         let mut messages = unmirrored(target, source, &args.selection()).await?;
         // A forced promotion does not wait for coordinators. Its copy lists the groups that it cannot store.
         if let Some(mirrors) = mirrors_of(topics).filter(|_| !args.force) {
-            messages.extend(stranded_groups((target, source), &mirrors).await?);
+            messages.extend(stranded_groups(target, source, &mirrors).await?);
         }
         anyhow::Ok(messages)
     };
@@ -195,9 +197,10 @@ async fn report_left_behind(
         found => found?,
     };
     for message in &messages {
-        match args.force {
-            true => output.warn(message),
-            false => output.error(message),
+        if args.force {
+            output.warn(message);
+        } else {
+            output.error(message);
         }
     }
     Ok(!args.force && !messages.is_empty())
@@ -205,12 +208,13 @@ async fn report_left_behind(
 
 async fn plan(
     args: &Args,
-    (target, source): (&Cluster, Option<&Cluster>),
+    target: &Cluster,
+    source: Option<&Cluster>,
     topics: &Topics,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let (statuses, mut open) =
-        (statuses(target, source, topics).await?, open_transactions(target, topics).await?);
+    let statuses = statuses(target, source, topics).await?;
+    let mut open = open_transactions(target, topics).await?;
     let rows = statuses.iter().map(|status| Row {
         topic: status.topic.clone(),
         state: status.state,
@@ -221,12 +225,13 @@ async fn plan(
     });
     print(&rows.collect::<Vec<_>>(), args, output)?;
     let has_errors = report_errors(&statuses, output);
-    if report_left_behind(args, (target, source), topics, output).await? {
+    if report_left_behind(args, target, source, topics, output).await? {
         bail!(INCOMPLETE);
     }
-    output.info(match topics.iter().any(|(_, topic)| topic.state.is_read_only()) {
-        true => "nothing was changed: add --execute to promote these topics",
-        false => "these topics are promoted already; --execute checks that the source has no further records",
+    output.info(if topics.iter().any(|(_, topic)| topic.state.is_read_only()) {
+        "nothing was changed: add --execute to promote these topics"
+    } else {
+        "these topics are promoted already; --execute checks that the source has no further records"
     });
     Ok(Exit::failed_if(has_errors && !args.force))
 }
@@ -298,8 +303,9 @@ impl<'a> Promotion<'a> {
     }
 
     async fn ensure_nothing_is_left(&self, output: &mut Output) -> anyhow::Result<()> {
-        let clusters = (&self.target, self.source_cluster.as_ref());
-        if report_left_behind(self.args, clusters, &self.topics, output).await? {
+        if report_left_behind(self.args, &self.target, self.source_cluster.as_ref(), &self.topics, output)
+            .await?
+        {
             bail!(INCOMPLETE);
         }
         Ok(())
@@ -323,7 +329,9 @@ impl<'a> Promotion<'a> {
         }
         let mirrors = Mirrors::new(self.target.clone());
         let outcomes = concurrently(&self.topics, |(name, topic)| {
-            let (mirrors, name, id) = (mirrors.clone(), name.clone(), topic.id);
+            let mirrors = mirrors.clone();
+            let name = name.clone();
+            let id = topic.id;
             async move { mirrors.promote(&name, id).await }
         });
         let mut promoted = Vec::new();
@@ -382,8 +390,11 @@ impl<'a> Promotion<'a> {
 
     /// Copies until two rounds end at the same offsets with no transaction open. Any other result is an error.
     async fn catch_up(&mut self, source: &Arc<ClusterSource>, output: &mut Output) -> anyhow::Result<Exit> {
-        let (clock, mut exit) = (Arc::clone(self.target.clock()), Exit::Done);
-        let (mut previous, mut deadline, mut told) = (None, None, None);
+        let clock = Arc::clone(self.target.clock());
+        let mut exit = Exit::Done;
+        let mut previous = None;
+        let mut deadline = None;
+        let mut told = None;
         loop {
             let report = self.copy(source, self.target.options().api_timeout, output).await?;
             // A mirror that follows only warns of a group that has members in the target.

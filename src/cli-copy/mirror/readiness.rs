@@ -9,10 +9,12 @@ use crate::copier::{Description, Group, GroupOffset, Omission, Selection};
 
 /// A message for each group whose offsets in `mirrors` cannot be copied.
 pub(super) async fn stranded_groups(
-    (target, source): (&Cluster, &Cluster),
+    target: &Cluster,
+    source: &Cluster,
     mirrors: &Selection,
 ) -> anyhow::Result<Vec<String>> {
-    let (in_target, in_source) = (survey(target, mirrors).await?, survey(source, mirrors).await?);
+    let in_target = survey(target, mirrors).await?;
+    let in_source = survey(source, mirrors).await?;
     let mut messages = with_members(target, &in_target, &in_source).await?;
     if in_source.omissions.iter().any(Omission::is_of_hidden_groups) {
         messages.extend(hidden(source, &in_target, &in_source).await?);

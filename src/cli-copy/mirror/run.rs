@@ -109,9 +109,10 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             }
             output.warn(message);
         }
-        let fail_back = match args.fail_back {
-            true => FailBack::plan((&target, &source), &selection).await?,
-            false => FailBack::default(),
+        let fail_back = if args.fail_back {
+            FailBack::plan(&target, &source, &selection).await?
+        } else {
+            FailBack::default()
         };
         if fail_back.needs_consent() && !args.execute {
             fail_back.print(args.copy.json, output)?;

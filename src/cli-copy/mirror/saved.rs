@@ -97,7 +97,8 @@ impl SaveDirectory {
             }
         }
         let directory = self.unused_for(GROUPS_FILE)?;
-        let (disk, file) = (self.disk.as_ref(), directory.join(GROUPS_FILE));
+        let disk = self.disk.as_ref();
+        let file = directory.join(GROUPS_FILE);
         create_dir_durably(disk, &directory)
             .and_then(|()| replace_file(disk, &file, lines.concat().as_bytes()))
             .with_context(|| format!("nothing is failed back: cannot write {}", file.display()))?;
@@ -119,7 +120,8 @@ impl SaveDirectory {
             offset_reset: OffsetReset::Earliest,
             ..ConsumerOptions::default()
         };
-        let (mut consumer, mut segment) = (Consumer::start(cluster, &options, vec![assignment]), None);
+        let mut consumer = Consumer::start(cluster, &options, vec![assignment]);
+        let mut segment = None;
         let written =
             |outcome: io::Result<()>| outcome.with_context(|| format!("cannot write {}", folder.display()));
         while let Some(event) = consumer.next().await {
@@ -127,12 +129,10 @@ impl SaveDirectory {
                 ConsumerEvent::Data(fetched) => {
                     for batch in batches(&fetched.batches).map_while(Result::ok) {
                         let header = &batch.header;
-                        let bytes = match is_wanted(&batch) {
-                            true => Cow::Borrowed(batch.bytes),
-                            false => {
-                                gap_batches(header.base_offset, header.next_offset(), header.leader_epoch)
-                                    .into()
-                            }
+                        let bytes = if is_wanted(&batch) {
+                            Cow::Borrowed(batch.bytes)
+                        } else {
+                            gap_batches(header.base_offset, header.next_offset(), header.leader_epoch).into()
                         };
                         written(self.append(&folder, &mut segment, header, &bytes))?;
                     }
@@ -148,7 +148,8 @@ impl SaveDirectory {
 
     /// A partition that is cut again gets another directory, because its offsets may repeat.
     fn unused_for(&self, entry: &str) -> anyhow::Result<PathBuf> {
-        let (mut directory, mut number) = (self.parent.join(&self.name), 1);
+        let mut directory = self.parent.join(&self.name);
+        let mut number = 1;
         let exists = |path: PathBuf| {
             self.disk.stat(&path).with_context(|| format!("cannot access {}", path.display()))
         };

@@ -176,7 +176,7 @@ pub(super) async fn statuses(
         }
     }
     let available = bounds(source, &partitions).await;
-    for partition in diverged([(target, &copied), (source, &available)]).await {
+    for partition in diverged(target, &copied, source, &available).await {
         let Ok(at) = statuses.binary_search_by(|it| it.topic.as_str().cmp(partition.topic.as_str())) else {
             continue;
         };
@@ -190,10 +190,14 @@ pub(super) async fn statuses(
 /// The partitions that seem to be behind, but whose last batch the source has replaced. Compaction keeps a batch's offsets
 /// and its epoch.
 async fn diverged(
-    [(target, copied), (source, available)]: [(&Cluster, &AllBounds); 2],
+    target: &Cluster,
+    copied: &AllBounds,
+    source: &Cluster,
+    available: &AllBounds,
 ) -> Vec<TopicPartition> {
     let last_offset = |(partition, in_source): (&TopicPartition, &Result<Bounds, String>)| {
-        let (copy, in_source) = (copied.get(partition)?.as_ref().ok()?, in_source.as_ref().ok()?);
+        let copy = copied.get(partition)?.as_ref().ok()?;
+        let in_source = in_source.as_ref().ok()?;
         (copy.start.max(in_source.start) < copy.end && copy.end < in_source.end).then(|| Assignment {
             partition: partition.clone(),
             topic_id: Uuid::ZERO,
@@ -237,7 +241,8 @@ async fn bounds(cluster: &Cluster, partitions: &[TopicPartition]) -> AllBounds {
 }
 
 fn in_target(name: &TopicName, topic: &MirrorTopic, copied: &AllBounds) -> TopicStatus {
-    let (mut partitions, mut error) = (Vec::new(), None);
+    let mut partitions = Vec::new();
+    let mut error = None;
     for (partition, described) in partitions_of(name, topic.partitions.len()).zip(&topic.partitions) {
         let found = copied.get(&partition);
         error = error.or_else(|| Some(format!("in the target, {}", found?.as_ref().err()?)));
@@ -262,12 +267,14 @@ fn in_target(name: &TopicName, topic: &MirrorTopic, copied: &AllBounds) -> Topic
 }
 
 async fn add_lags(source: &Cluster, available: AllBounds, statuses: &mut [TopicStatus]) {
-    let (mut places, mut positions) = (Vec::new(), Vec::new());
+    let mut places = Vec::new();
+    let mut positions = Vec::new();
     for (partition, found) in available {
         let Ok(at) = statuses.binary_search_by(|it| it.topic.as_str().cmp(partition.topic.as_str())) else {
             continue;
         };
-        let (status, number) = (&mut statuses[at], usize::try_from(partition.partition).unwrap_or(0));
+        let status = &mut statuses[at];
+        let number = usize::try_from(partition.partition).unwrap_or(0);
         if number >= status.partitions.len() {
             status
                 .partitions
@@ -281,11 +288,15 @@ async fn add_lags(source: &Cluster, available: AllBounds, statuses: &mut [TopicS
             (found, _) => status.error = found.err().map(|error| format!("in the source, {error}")),
         }
     }
-    let (unread, now_ms) = (source.unread(&positions).await, source.clock().now_ms());
+    let unread = source.unread(&positions).await;
+    let now_ms = source.clock().now_ms();
     for (((at, number), position), unread) in places.into_iter().zip(&positions).zip(unread) {
-        let (status, name, end) = (&mut statuses[at], &position.partition, position.end);
+        let status = &mut statuses[at];
+        let name = &position.partition;
+        let end = position.end;
         let one = &mut status.partitions[number];
-        (one.source_end_offset, one.lag) = (Some(end), position.lag());
+        one.source_end_offset = Some(end);
+        one.lag = position.lag();
         one.lag_ms = match unread {
             Unread::Nothing => Some(0),
             Unread::Since(written_ms) => Some((now_ms - written_ms).max(0)),

@@ -220,7 +220,8 @@ impl MirrorTarget {
         let Some((log, directory)) = log.filter(|log| log.end.0 > offset).zip(self.saved.as_ref()) else {
             return Ok(None);
         };
-        let (start, end) = (offset.max(log.start.0), log.end.0);
+        let start = offset.max(log.start.0);
+        let end = log.end.0;
         let assignment =
             Assignment { partition: partition.clone(), topic_id, start, start_epoch: None, end: Some(end) };
         let saved = directory.save(&self.cluster, assignment).await;

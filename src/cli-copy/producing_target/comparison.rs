@@ -50,7 +50,8 @@ impl From<(i64, BatchError)> for Failure {
 /// `offsets` are those of the target. If the ledger has an `entry` for the same log, the last record vouches for the
 /// others by its sequence number; otherwise all are compared.
 pub(super) async fn compare(
-    (cluster, partition): (&Cluster, &TopicPartition),
+    cluster: &Cluster,
+    partition: &TopicPartition,
     offsets: Range<i64>,
     log: &StoredLog,
     entry: Option<&Entry>,
@@ -58,12 +59,12 @@ pub(super) async fn compare(
     let base = entry.map(|entry| entry.base).or((offsets.start == 0).then_some(0));
     if entry.is_some_and(|entry| entry.source == log.identity()) && !offsets.is_empty() {
         let last = offsets.end - 1..offsets.end;
-        let holding = Comparison::new(log, entry, base).run((cluster, partition), last).await?;
+        let holding = Comparison::new(log, entry, base).run(cluster, partition, last).await?;
         if holding.equal > 0 {
             return Ok(holding);
         }
     }
-    Comparison::new(log, None, base).run((cluster, partition), offsets).await
+    Comparison::new(log, None, base).run(cluster, partition, offsets).await
 }
 
 impl<'a> Comparison<'a> {
@@ -74,11 +75,12 @@ impl<'a> Comparison<'a> {
 
     async fn run(
         mut self,
-        (cluster, partition): (&Cluster, &TopicPartition),
+        cluster: &Cluster,
+        partition: &TopicPartition,
         offsets: Range<i64>,
     ) -> anyhow::Result<Holding> {
         if !offsets.is_empty() {
-            self.read((cluster, partition), &offsets).await.with_context(|| partition.to_string())?;
+            self.read(cluster, partition, &offsets).await.with_context(|| partition.to_string())?;
         }
         let base = self.base.unwrap_or(0);
         if self.holding.other_at.is_none() {
@@ -91,7 +93,8 @@ impl<'a> Comparison<'a> {
 
     async fn read(
         &mut self,
-        (cluster, partition): (&Cluster, &TopicPartition),
+        cluster: &Cluster,
+        partition: &TopicPartition,
         offsets: &Range<i64>,
     ) -> anyhow::Result<()> {
         let assignment = Assignment {
@@ -102,8 +105,8 @@ impl<'a> Comparison<'a> {
             end: Some(offsets.end),
         };
         let options = ConsumerOptions { isolation: IsolationLevel::ReadUncommitted, ..Default::default() };
-        let (mut consumer, mut state) =
-            (Consumer::start(cluster, &options, vec![assignment]), ReadState::default());
+        let mut consumer = Consumer::start(cluster, &options, vec![assignment]);
+        let mut state = ReadState::default();
         state.shows_control = true;
         while let Some(event) = consumer.next().await {
             match event {

@@ -131,7 +131,7 @@ impl ProducingTarget {
                 None if is_empty => Holding { base: offsets.end, end: offsets.end, ..Holding::default() },
                 _ => {
                     let _turn = self.turns.acquire().await?;
-                    compare((&self.cluster, &partition), offsets.clone(), log, entry).await?
+                    compare(&self.cluster, &partition, offsets.clone(), log, entry).await?
                 }
             });
         }
@@ -150,18 +150,19 @@ impl ProducingTarget {
         replicas: i16,
         settings: &Settings,
     ) -> Result<(), ClientError> {
-        self.request_creation(stored, (replicas, settings), true).await
+        self.request_creation(stored, replicas, settings, true).await
     }
 
     /// Creates a topic without settings, of which the target may reject some.
     pub async fn create(&self, stored: &StoredTopic, replicas: i16) -> Result<(), ClientError> {
-        self.request_creation(stored, (replicas, &Settings::new()), false).await
+        self.request_creation(stored, replicas, &Settings::new(), false).await
     }
 
     async fn request_creation(
         &self,
         stored: &StoredTopic,
-        (replication_factor, settings): (i16, &Settings),
+        replication_factor: i16,
+        settings: &Settings,
         validate_only: bool,
     ) -> Result<(), ClientError> {
         let config = |(key, value): (&String, &String)| CreatableTopicConfig {
@@ -192,10 +193,12 @@ impl ProducingTarget {
     pub async fn produce(
         &self,
         stored: &StoredTopic,
-        (inspection, wanted): (&Inspection, &Settings),
+        inspection: &Inspection,
+        wanted: &Settings,
         meter: &Arc<Meter>,
     ) -> anyhow::Result<Produced> {
-        let (cluster, resource) = (&self.cluster, settings::topic(stored.name().as_str()));
+        let cluster = &self.cluster;
+        let resource = settings::topic(stored.name().as_str());
         let suspended = SUSPENDED.iter().map(|(key, _)| *key).chain([MAX_MESSAGE_BYTES]);
         let last_settings: Changes =
             suspended.map(|key| (key.to_owned(), wanted.get(key).cloned())).collect();
@@ -229,7 +232,8 @@ impl ProducingTarget {
                 }
             });
         let totals = concurrently(writers.collect::<Vec<_>>(), |writer| {
-            let (turns, partition) = (Arc::clone(&self.turns), writer.partition.clone());
+            let turns = Arc::clone(&self.turns);
+            let partition = writer.partition.clone();
             async move {
                 let _turn = turns.acquire().await?;
                 writer.run().await.with_context(|| format!("partition {}", partition.partition))

@@ -69,14 +69,14 @@ impl Writer {
             self.cluster.clock().wait(self.cluster.options().backoff.after(restarts)).await;
             let offsets = self.offset_at(queries::EARLIEST).await?..self.offset_at(queries::LATEST).await?;
             let holding =
-                compare((&self.cluster, &self.partition), offsets, &self.log, Some(&self.entry)).await?;
+                compare(&self.cluster, &self.partition, offsets, &self.log, Some(&self.entry)).await?;
             if let Some(offset) = holding.other_at {
                 return Err(other_producer(offset));
             }
             self.end = holding.end;
             if matches!(sent, Sent::ProducerUnknown) {
-                (self.entry.producer, self.entry.sequence_base) =
-                    (Producer::new(&self.cluster).await?, self.end);
+                self.entry.producer = Producer::new(&self.cluster).await?;
+                self.entry.sequence_base = self.end;
                 self.ledger.write(&BTreeMap::from([(self.partition.partition, self.entry.clone())])).await?;
             }
         }
@@ -91,7 +91,9 @@ impl Writer {
         let mut records = CommittedRecords::new(&self.log, self.wanted.clone());
         let mut built: Option<Built> = None;
         loop {
-            let (entry, end, bytes_max) = (self.entry.clone(), self.end, self.batch_bytes_max);
+            let entry = self.entry.clone();
+            let end = self.end;
+            let bytes_max = self.batch_bytes_max;
             let building = tokio::task::spawn_blocking(move || {
                 let skipped = records.skip_to(end - entry.base).map_err(anyhow::Error::from);
                 (skipped.and_then(|()| build(&mut records, &entry, bytes_max)), records)
@@ -116,8 +118,10 @@ impl Writer {
     }
 
     async fn send(&self, batch: &Built) -> anyhow::Result<Sent> {
-        let (clock, options) = (self.cluster.clock(), self.cluster.options());
-        let (deadline, mut failures) = (clock.elapsed() + options.api_timeout, 0);
+        let clock = self.cluster.clock();
+        let options = self.cluster.options();
+        let deadline = clock.elapsed() + options.api_timeout;
+        let mut failures = 0;
         loop {
             let error = match self.attempt(batch, failures > 0).await {
                 Ok(Some(answer)) => return check_place(batch, &answer).map(|()| Sent::Written),
@@ -239,7 +243,8 @@ fn build(records: &mut CommittedRecords, entry: &Entry, bytes_max: usize) -> any
         builder.append(record.timestamp_ms, record.key.as_deref(), record.value.as_deref(), headers);
         records.advance();
     }
-    let (offsets, uncompressed_bytes) = (first..entry.base + records.count(), builder.size_estimate());
+    let offsets = first..entry.base + records.count();
+    let uncompressed_bytes = builder.size_estimate();
     Ok(Some(Built { bytes: builder.build_with(Vec::new())?.into(), offsets, uncompressed_bytes }))
 }
 

@@ -81,9 +81,10 @@ impl<'a> Execution<'a> {
 
     fn omit(&mut self, omissions: Vec<Omission>) {
         for omission in omissions {
-            match omission.is_failure {
-                true => self.output.error(&omission),
-                false => self.output.warn(&omission),
+            if omission.is_failure {
+                self.output.error(&omission);
+            } else {
+                self.output.warn(&omission);
             }
             self.outcome.omissions.push(omission);
         }
@@ -176,9 +177,11 @@ impl<'a> Execution<'a> {
         };
         let report = copying::copy(source.clone(), &mut target, &options, false, self.output).await?;
         let outcome = &mut self.outcome;
-        (outcome.records, outcome.bytes, outcome.is_interrupted) =
-            (report.records, report.bytes, report.interrupted);
-        (outcome.omissions, outcome.is_damaged) = (report.omissions, source.is_damaged());
+        outcome.records = report.records;
+        outcome.bytes = report.bytes;
+        outcome.is_interrupted = report.interrupted;
+        outcome.omissions = report.omissions;
+        outcome.is_damaged = source.is_damaged();
         for gap in report.gaps {
             let error = format!("the backup has deleted records since the restore began: {gap}");
             outcome.errors.insert(gap.topic, error);
@@ -251,13 +254,14 @@ impl<'a> Execution<'a> {
                 move |bytes| bar.inc(bytes)
             });
         let outcomes = concurrently(steps.into_iter().cloned(), |step| {
-            let (target, meter) = (target.clone(), Arc::clone(&meter));
+            let target = target.clone();
+            let meter = Arc::clone(&meter);
             async move {
                 let produced = async {
                     if step.action == Action::Create {
                         target.create(&step.stored, step.replication_factor).await?;
                     }
-                    target.produce(&step.stored, (&step.inspection, &step.settings), &meter).await
+                    target.produce(&step.stored, &step.inspection, &step.settings, &meter).await
                 };
                 (produced.await, step.stored.name().clone())
             }

@@ -128,9 +128,10 @@ async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     summary::announce(&plan, output);
     if !args.execute || plan.is_refused() {
         summary::print(&plan, None, args.copy.json, output)?;
-        match plan.is_refused() {
-            true => output.info("nothing was restored"),
-            false => output.info("nothing was restored: add --execute to restore"),
+        if plan.is_refused() {
+            output.info("nothing was restored");
+        } else {
+            output.info("nothing was restored: add --execute to restore");
         }
         return Ok(Exit::failed_if(plan.is_refused()));
     }

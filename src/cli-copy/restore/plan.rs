@@ -90,9 +90,10 @@ impl Plan {
             settings: args.config.iter().cloned().collect(),
             source_names: renamed.map(|stored| (stored.name().clone(), stored.source_name.clone())).collect(),
         };
-        let obstacle = match args.produce {
-            true => Some("'--produce' is given".to_owned()),
-            false => Mirrors::new(cluster.clone()).obstacle().await?,
+        let obstacle = if args.produce {
+            Some("'--produce' is given".to_owned())
+        } else {
+            Mirrors::new(cluster.clone()).obstacle().await?
         };
         let mut plan = Self {
             obstacle,

@@ -65,7 +65,8 @@ impl Plan {
         let present =
             klamm_client::Group::new(&self.cluster, &group.name).committed(None, false).await.ok()?;
         group.offsets.iter().find_map(|it| {
-            let (name, partition) = (&group.name, it.topic_partition());
+let name = &group.name;
+let partition = it.topic_partition();
             let offset = present.get(&partition)?.as_ref().ok()?.offset;
             (offset > it.offset).then(|| {
                 format!(

@@ -38,7 +38,8 @@ pub(super) fn check(
     if !value(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete")) {
         return Ok(Vec::new());
     }
-    let (name, mut warnings) = (step.stored.name(), Vec::new());
+    let name = step.stored.name();
+    let mut warnings = Vec::new();
     if let Some(limit) = limit(RETENTION_BYTES).map(i64::unsigned_abs)
         && step.bytes > limit.saturating_mul(step.stored.logs.len() as u64)
     {
@@ -49,13 +50,16 @@ pub(super) fn check(
         ));
     }
     let Some(limit_ms) = limit(RETENTION_MS) else { return Ok(warnings) };
-    let (mut oldest, mut newest) = (i64::MAX, None);
+    let mut oldest = i64::MAX;
+    let mut newest = None;
     for log in &step.stored.logs {
         if let Some((first, last)) = log.timestamps()? {
-            (oldest, newest) = (oldest.min(first), newest.max(Some(last)));
+            oldest = oldest.min(first);
+            newest = newest.max(Some(last));
         }
     }
-    let (horizon_ms, retention) = (now_ms.saturating_sub(limit_ms), print_duration(duration_of_ms(limit_ms)));
+    let horizon_ms = now_ms.saturating_sub(limit_ms);
+    let retention = print_duration(duration_of_ms(limit_ms));
     if may_lift && newest.is_some_and(|newest| newest < horizon_ms) {
         warnings.push(format!(
             "all records of topic {name} are older than its retention of {retention}, so it gets {RETENTION_MS}=-1; \

@@ -146,7 +146,8 @@ impl Present {
 
 impl Survey {
     pub(super) async fn step(&self, stored: StoredTopic) -> anyhow::Result<Step> {
-        let (name, present) = (stored.name().clone(), self.present.get(stored.name()));
+        let name = stored.name().clone();
+        let present = self.present.get(stored.name());
         let in_source = stored.topic.replication_factor;
         let mut step = Step {
             action: Action::Refuse,
@@ -199,7 +200,8 @@ impl Survey {
             let resource = format!("topic:{}", stored.name());
             return Ok(Err(denial::not_authorized_message(self.cluster.options(), "write", &resource)));
         }
-        let (has, needs) = (present.offsets.len(), stored.logs.len());
+        let has = present.offsets.len();
+        let needs = stored.logs.len();
         let verdict = match (&self.verbatim, &present.mirror) {
             (Some(topics), Some(mirror)) => {
                 let source = topics.source_of(self.cluster_id.as_deref(), &stored.topic);

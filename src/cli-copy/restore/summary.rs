@@ -42,8 +42,8 @@ pub(super) fn print(
         output.table(&table_of(plan, outcome))?;
     }
     let Some(outcome) = outcome else {
-        let (acls, quotas) =
-            (plural(plan.access.acls.len(), "ACL"), plural(plan.access.quotas.len(), "quota"));
+        let acls = plural(plan.access.acls.len(), "ACL");
+        let quotas = plural(plan.access.quotas.len(), "quota");
         output.info(format_args!(
             "the plan includes {}, {acls} and {quotas}",
             plural(group_names(plan).len(), "group")
@@ -60,7 +60,8 @@ pub(super) fn print(
             open.partition, open.producer_id, open.first_offset
         ));
     }
-    let (topics, records) = (plural(outcome.finished.len(), "topic"), plural(outcome.records, "record"));
+    let topics = plural(outcome.finished.len(), "topic");
+    let records = plural(outcome.records, "record");
     output.info(format_args!("restored {topics}; wrote {records}, {}", ByteSize(outcome.bytes)));
     if !outcome.errors.is_empty() {
         let unfinished = plural(outcome.errors.len(), "topic");
@@ -115,7 +116,8 @@ fn table_of(plan: &Plan, outcome: Option<&Outcome>) -> Table {
 
 fn json_of(plan: &Plan, outcome: Option<&Outcome>) -> Value {
     let topic = |step: &Step| {
-        let (stored, name) = (&step.stored, step.stored.name());
+        let stored = &step.stored;
+        let name = step.stored.name();
         let partitions = stored.partitions().map(|(it, log)| {
             json!({"partition": it.partition, "start_offset": log.offsets.start.0, "end_offset": log.offsets.end.0})
         });

@@ -89,7 +89,8 @@ impl Backup {
         });
         let mut cuts: Vec<_> = later_cuts.collect();
         cuts.sort_unstable();
-        let (mut pieces, mut end) = (Vec::new(), offsets.end);
+        let mut pieces = Vec::new();
+        let mut end = offsets.end;
         for (_, offset, name) in cuts {
             let from = offset.max(offsets.start);
             if from < end {

@@ -31,10 +31,12 @@ pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Di
         budget: Budget::new(STEPS_MAX),
     };
     check.schemas(&reader.root, &writer.root);
-    let limit = match check.is_too_deep {
-        true => format!("{TYPE_DEPTH_MAX} levels of nested types"),
-        false if check.budget.is_exceeded() => format!("{STEPS_MAX} pairs of types"),
-        false => return check.found,
+    let limit = if check.is_too_deep {
+        format!("{TYPE_DEPTH_MAX} levels of nested types")
+    } else if check.budget.is_exceeded() {
+        format!("{STEPS_MAX} pairs of types")
+    } else {
+        return check.found;
     };
     let what = format!("The schemas cannot be compared within the limit of {limit}");
     vec![Difference::avro("TYPE_MISMATCH", what, limit)]
@@ -180,7 +182,8 @@ impl Check<'_> {
     }
 
     fn has_branch(&mut self, branches: &[Schema], writer: &Schema) -> bool {
-        let (document, budget) = (self.reader, &mut self.budget);
+        let document = self.reader;
+        let budget = &mut self.budget;
         let known = self.unions.entry(branches.as_ptr());
         let known = Rc::clone(known.or_insert_with(|| Rc::new(Branches::of(document, branches, budget))));
         self.budget.spend(self.writer.type_name(writer).len() / 256);
@@ -240,13 +243,15 @@ impl Check<'_> {
     }
 
     fn has_same_name(&mut self, reader: usize, writer: usize) -> bool {
-        let (one, other) = (&self.reader.types[reader], &self.writer.types[writer]);
+        let one = &self.reader.types[reader];
+        let other = &self.writer.types[writer];
         self.budget.spend(one.aliases.len() / 16 + (one.name.len() + other.name.len()) / 256);
         one.short_name() == other.short_name() || one.aliases.contains(&other.name)
     }
 
     fn definitions(&mut self, reader: usize, writer: usize) {
-        let (one, other) = (&self.reader.types[reader], &self.writer.types[writer]);
+        let one = &self.reader.types[reader];
+        let other = &self.writer.types[writer];
         if std::mem::discriminant(&one.body) != std::mem::discriminant(&other.body) {
             let of = |at| Schema::plain(Shape::Named(at));
             return self.mismatch(&of(reader), &of(writer));

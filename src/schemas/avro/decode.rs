@@ -178,7 +178,8 @@ impl<'a> Reader<'a> {
     /// The bytes of a `big-decimal` hold the unscaled value as `bytes`, and then the scale.
     fn big_decimal(&mut self, bytes: &'_ [u8]) -> Option<String> {
         let mut inner = Reader { rest: bytes, length: bytes.len(), out: Vec::new(), ..*self };
-        let (unscaled, scale) = (inner.bytes().ok()?, inner.long().ok()?);
+        let unscaled = inner.bytes().ok()?;
+        let scale = inner.long().ok()?;
         Some(format!("{}e{}", self.decimal(unscaled, 0).ok()?, scale.checked_neg()?))
     }
 

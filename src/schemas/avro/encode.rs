@@ -264,9 +264,10 @@ impl Writer<'_> {
                 }
             });
         }
-        match is_double {
-            true => self.bytes.extend(wide.to_le_bytes()),
-            false => self.bytes.extend(narrow.to_le_bytes()),
+        if is_double {
+            self.bytes.extend(wide.to_le_bytes())
+        } else {
+            self.bytes.extend(narrow.to_le_bytes())
         }
         Ok(())
     }
@@ -343,7 +344,8 @@ impl Writer<'_> {
         attempts: &[Attempt<'_>],
         place: &ValuePath<'_>,
     ) -> Result<usize, Unwritable> {
-        let (start, before) = (self.bytes.len(), self.change);
+        let start = self.bytes.len();
+        let before = self.change;
         let (mut best, mut why): (Option<(u64, usize, Vec<u8>)>, _) = (None, None);
         for (number, attempt) in attempts.iter().enumerate() {
             self.change = 0;

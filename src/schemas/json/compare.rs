@@ -75,7 +75,8 @@ impl<'a> Comparison<'a> {
 
     /// Why `update` rejects values that `original` accepted. The result is void once a limit is exceeded.
     pub(super) fn of(&mut self, original: usize, update: usize) -> Rc<Changes> {
-        let ((original, one), (update, other)) = (self.original.at(original), self.update.at(update));
+        let (original, one) = self.original.at(original);
+        let (update, other) = self.update.at(update);
         let pair = (self.is_turned, self.is_exclusive, original, update);
         self.work.spend(1);
         match self.verdicts.get_mut(&pair) {
@@ -89,7 +90,8 @@ impl<'a> Comparison<'a> {
         self.is_too_deep |= self.depth >= DEPTH_MAX;
         self.steps.spend(1);
         self.work.spend(work(one) + work(other));
-        let (mut changes, earlier) = (Changes::new(self.policy), self.compatible.len());
+        let mut changes = Changes::new(self.policy);
+        let earlier = self.compatible.len();
         if self.is_abandoned() {
             return Rc::new(changes);
         }
@@ -116,10 +118,15 @@ impl<'a> Comparison<'a> {
 
     /// The limit at which the comparison was abandoned.
     pub(super) fn exceeded_limit(&self) -> Option<String> {
-        self.is_abandoned().then(|| match self.is_too_deep {
-            true => format!("{DEPTH_MAX} levels of nested schemas"),
-            false => format!("{STEPS_MIN} pairs of parts, {STEPS_PER_NODE} more for each part, and {WORK_MAX} names and values"),
-        })
+        if !self.is_abandoned() {
+            return None;
+        }
+        if self.is_too_deep {
+            return Some(format!("{DEPTH_MAX} levels of nested schemas"));
+        }
+        Some(format!(
+            "{STEPS_MIN} pairs of parts, {STEPS_PER_NODE} more for each part, and {WORK_MAX} names and values"
+        ))
     }
 
     fn fits(&mut self, original: usize, update: usize) -> bool {
@@ -127,7 +134,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Like [`Self::fits`], where `update` is one of the `count` parts of a combination.
-    fn fits_part(&mut self, original: usize, update: usize, (criterion, count): (Criterion, usize)) -> bool {
+    fn fits_part(&mut self, original: usize, update: usize, criterion: Criterion, count: usize) -> bool {
         let before = self.is_exclusive;
         self.is_exclusive |= criterion == Criterion::One && count > 1;
         let fits = self.fits(original, update);
@@ -136,12 +143,13 @@ impl<'a> Comparison<'a> {
     }
 
     fn nodes(&mut self, original: usize, update: usize, changes: &mut Changes) {
-        let (one, other) = (&self.original.nodes[original], &self.update.nodes[update]);
+        let one = &self.original.nodes[original];
+        let other = &self.update.nodes[update];
         let is_compatible = match (one, other) {
             (Node::Nothing, _) | (_, Node::Anything) => true,
             (Node::Combined(..), Node::Combined(..)) => false,
             (_, Node::Combined(criterion, parts)) if parts.len() == 1 || *criterion != Criterion::All => {
-                parts.iter().any(|part| self.fits_part(original, *part, (*criterion, parts.len())))
+                parts.iter().any(|part| self.fits_part(original, *part, *criterion, parts.len()))
             }
             (Node::Combined(criterion, parts), _) if parts.len() == 1 || *criterion == Criterion::All => {
                 parts.iter().any(|part| self.fits(*part, update))
@@ -212,12 +220,13 @@ impl<'a> Comparison<'a> {
                 .collect::<Vec<_>>()
         });
         let mut fits = |one: usize, two: usize| {
-            let fits = self.fits_part(parts[one], others[two], (other_criterion, others.len()));
+            let fits = self.fits_part(parts[one], others[two], other_criterion, others.len());
             (!self.is_abandoned()).then_some(fits)
         };
-        let is_covered = match parts.len() <= others.len() {
-            true => matching::covers(&ones, &twos, &mut fits),
-            false => matching::covers(&twos, &ones, &mut |two, one| fits(one, two)),
+        let is_covered = if parts.len() <= others.len() {
+            matching::covers(&ones, &twos, &mut fits)
+        } else {
+            matching::covers(&twos, &ones, &mut |two, one| fits(one, two))
         };
         if !is_covered {
             changes.add("", "COMBINED_TYPE_SUBSCHEMAS_CHANGED");
@@ -297,7 +306,8 @@ impl<'a> Comparison<'a> {
         changes: &mut Changes,
     ) {
         let path = &format!("properties/{name}");
-        let (is_required, has_default) = (other.required.contains(name), other.with_default.contains(name));
+        let is_required = other.required.contains(name);
+        let has_default = other.with_default.contains(name);
         match self.rule(one, name) {
             Additional::Allowed if *self.update.at(update).1 == Node::Anything => return,
             Additional::Allowed => {

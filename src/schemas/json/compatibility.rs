@@ -99,7 +99,8 @@ pub fn differences_under(
 
 fn describe(change: &Change, sides: Sides) -> String {
     let Sides { reader, writer } = sides;
-    let (kind, place) = (change.kind, format!("path '#/{}'", change.path));
+    let kind = change.kind;
+    let place = format!("path '#/{}'", change.path);
     let ends = |ends: &[&str]| ends.iter().any(|end| kind.ends_with(end));
     match kind {
         _ if ends(&["_ADDED_TO_OPEN_CONTENT_MODEL"]) => format!(
@@ -161,8 +162,10 @@ mod tests {
         let object = |properties: &str, rest: &str| {
             format!(r#"{{"type":"object","properties":{{{properties}}}{rest}}}"#)
         };
-        let (one, two) = (r#""a":{"type":"string"}"#, r#""a":{"type":"string"},"b":{"type":"integer"}"#);
-        let (open, closed) = ("", r#","additionalProperties":false"#);
+        let one = r#""a":{"type":"string"}"#;
+        let two = r#""a":{"type":"string"},"b":{"type":"integer"}"#;
+        let open = "";
+        let closed = r#","additionalProperties":false"#;
         let partly = r#","additionalProperties":{"type":"number"}"#;
         let elsewise = r#","additionalProperties":{"type":"string"}"#;
         let required = r#","additionalProperties":false,"required":["b"]"#;

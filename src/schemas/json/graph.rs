@@ -60,7 +60,8 @@ impl<'a> Builder<'a> {
     }
 
     fn add_same(&mut self, schema: &'a Value) {
-        let (own, text) = (Node::Schema(schema), |key: &str| schema.get(key).and_then(Value::as_str));
+        let own = Node::Schema(schema);
+        let text = |key: &str| schema.get(key).and_then(Value::as_str);
         for part in applied_in_place(schema) {
             self.link(own, Node::Schema(part));
         }
@@ -90,7 +91,8 @@ impl<'a> Builder<'a> {
         let all = ["items", "contains", "propertyNames"].into_iter().filter_map(single);
         let all = all.chain(members("patternProperties").map(|(_, part)| part));
         let all = all.map(|part| self.number(Node::Schema(part))).collect();
-        (self.graph.nodes[own].to_others, self.graph.nodes[own].to_all) = (others, all);
+        self.graph.nodes[own].to_others = others;
+        self.graph.nodes[own].to_all = all;
     }
 }
 
@@ -98,7 +100,8 @@ impl Graph {
     /// The graph of `root`, which `registry` has at [`BASE`]. Unresolved references are omitted; compiling reports
     /// them.
     pub(super) fn of(registry: &Registry<'_>, root: &Value, draft: Draft) -> Self {
-        let (mut builder, mut seen) = (Builder::default(), HashSet::new());
+        let mut builder = Builder::default();
+        let mut seen = HashSet::new();
         builder.number(Node::Schema(root));
         let resolver = uri::from_str(BASE).ok().map(|base| registry.resolver(base));
         let resolver =
@@ -134,7 +137,8 @@ impl Graph {
 
     /// Whether all paths through the schemas and `value` take at most `steps_max` steps together.
     pub(super) fn has_few_paths(&self, value: &Value, steps_max: usize) -> bool {
-        let (mut open, mut budget) = (vec![(0, value)], Budget::new(steps_max));
+        let mut open = vec![(0, value)];
+        let mut budget = Budget::new(steps_max);
         while let Some((node, value)) = open.pop() {
             let applied = &self.nodes[node];
             open.extend(applied.to_same.iter().map(|node| (*node, value)));
@@ -172,7 +176,8 @@ impl Graph {
     /// The longest chain, and the number of branches in cycles. Chains are peeled off at both ends; what remains are
     /// cycles, in which the validator applies each schema at most once.
     fn measure(&self) -> (usize, usize) {
-        let (count, nodes) = (self.nodes.len(), self.nodes.iter().enumerate());
+        let count = self.nodes.len();
+        let nodes = self.nodes.iter().enumerate();
         let mut edges: Vec<_> =
             nodes.flat_map(|(from, applied)| applied.to_same.iter().map(move |to| (from, *to))).collect();
         let from_ends = peel(&mut edges, count);
@@ -190,7 +195,8 @@ impl Graph {
 
 /// Repeatedly removes the nodes without outgoing edges, and the edges to them. Returns the number of rounds.
 fn peel(edges: &mut Vec<(usize, usize)>, count: usize) -> usize {
-    let (mut leaving, mut sources) = (vec![0_usize; count], vec![Vec::new(); count]);
+    let mut leaving = vec![0_usize; count];
+    let mut sources = vec![Vec::new(); count];
     for &(from, to) in edges.iter() {
         leaving[from] += 1;
         sources[to].push(from);

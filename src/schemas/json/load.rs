@@ -161,7 +161,8 @@ impl Model {
     fn shorten_references(&mut self) {
         let mut met_from = vec![usize::MAX; self.nodes.len()];
         for start in 0..self.nodes.len() {
-            let (mut chain, mut at) = (Vec::new(), start);
+            let mut chain = Vec::new();
+            let mut at = start;
             while let Node::Same(next) = self.nodes[at] {
                 if std::mem::replace(&mut met_from[at], start) == start {
                     self.nodes[at] = Node::Anything;
@@ -292,7 +293,8 @@ impl Loader<'_> {
 
     /// The subschemas of a combination, without repetitions.
     fn distinct(&mut self, listed: &[Json], document: usize, path: &str) -> Result<Vec<usize>, Invalid> {
-        let (mut parts, mut seen) = (Vec::new(), HashSet::new());
+        let mut parts = Vec::new();
+        let mut seen = HashSet::new();
         for (index, value) in listed.iter().enumerate() {
             let fingerprint = self.fingerprint(value);
             if seen.insert(fingerprint) {

@@ -76,9 +76,12 @@ impl<'a> Resolver<'a> {
         let base = id(self.documents[document].1).unwrap_or_default();
         let around =
             if address.is_empty() { Some((document, String::new())) } else { names.place(address, base) };
-        let place = around.and_then(|(document, around)| match is_pointer {
-            true => Some((document, around + &decode_lossy(fragment))),
-            false => Some((document, names.anchors.get(&(document, fragment))?.clone())),
+        let place = around.and_then(|(document, around)| {
+            if is_pointer {
+                Some((document, around + &decode_lossy(fragment)))
+            } else {
+                Some((document, names.anchors.get(&(document, fragment))?.clone()))
+            }
         });
         spend(&mut self.path_bytes, base.len() + place.as_ref().map_or(0, |(_, path)| path.len()))?;
         Ok(place)

@@ -77,7 +77,8 @@ fn rewrite(schema: &mut Json, draft: Draft) {
 /// spells out what Java quotes between `\Q` and `\E`.
 pub(super) fn pattern(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    let (mut characters, mut is_in_brackets) = (text.chars().peekable(), false);
+    let mut characters = text.chars().peekable();
+    let mut is_in_brackets = false;
     while let Some(character) = characters.next() {
         if character == '\\' && characters.next_if_eq(&'Q').is_some() {
             while let Some(quoted) = characters.next() {

@@ -131,7 +131,8 @@ fn references<'a>(all: &'a [(&String, Value)], root: &Value) -> Result<RegistryB
     let id =
         root.get("$id").or_else(|| root.get("id")).and_then(Value::as_str).filter(|id| id.contains("://"));
     let folder = id.and_then(|id| id.rfind('/').map(|end| &id[..=end]));
-    let (mut registry, mut known) = (Registry::new(), HashSet::new());
+    let mut registry = Registry::new();
+    let mut known = HashSet::new();
     for (name, schema) in all {
         for base in std::iter::once(BASE).chain(folder) {
             let address = if name.contains("://") { (*name).clone() } else { format!("{base}{name}") };

@@ -130,13 +130,14 @@ impl<'a> Check<'a> {
     fn messages(&mut self, original: (Id, &Declarations), update: (Id, &Declarations)) {
         let remaining: HashSet<_> = update.1.messages.iter().map(|message| &message.name).collect();
         for one in original.1.messages.iter().filter(|message| message.map_entry().is_none()) {
-            self.within(&one.name, |check| match remaining.contains(&one.name) {
-                false => check.add("MESSAGE_REMOVED"),
-                true => {
+            self.within(&one.name, |check| {
+                if remaining.contains(&one.name) {
                     check.message(
                         check.original.enter(original.0, &one.name),
                         check.update.enter(update.0, &one.name),
                     );
+                } else {
+                    check.add("MESSAGE_REMOVED")
                 }
             });
         }
@@ -147,8 +148,10 @@ impl<'a> Check<'a> {
             return;
         }
         let symbols: (&'a Symbols, &'a Symbols) = (self.original, self.update);
-        let (one, other) = (symbols.0.layout(original), symbols.1.layout(update));
-        let (before, after) = (by_number(one), by_number(other));
+        let one = symbols.0.layout(original);
+        let other = symbols.1.layout(update);
+        let before = by_number(one);
+        let after = by_number(other);
         self.oneofs(other, &before);
         let numbers: BTreeSet<i32> = before.keys().chain(after.keys()).copied().collect();
         // Removing a whole oneof counts only as removing its fields.

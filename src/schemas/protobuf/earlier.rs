@@ -114,7 +114,9 @@ fn fold_maps(message: &mut Message) {
         entries.iter().filter_map(|entry| Some((entry.name.as_str(), entry.map_entry()?))).collect();
     for field in message.fields.iter_mut().filter(|field| field.label == Some(Label::Repeated)) {
         if let Some((key, value)) = field.type_name.rsplit('.').next().and_then(|name| entries.remove(name)) {
-            (field.label, field.key, field.type_name) = (None, Some(key), value.to_owned());
+            field.label = None;
+            field.key = Some(key);
+            field.type_name = value.to_owned();
         }
     }
 }

@@ -48,7 +48,8 @@ impl Document {
         indexes: &[usize],
         child: impl Fn(&tree::Message, usize) -> Option<&Arc<tree::Message>>,
     ) -> Option<Message<'_>> {
-        let ((file, package), (first, rest)) = (self.record_file(), indexes.split_first()?);
+        let (file, package) = self.record_file();
+        let (first, rest) = indexes.split_first()?;
         let mut message = file.declared.messages.get(*first)?;
         let mut id = self.symbols.within(package, &message.name)?;
         for index in rest {

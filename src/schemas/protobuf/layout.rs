@@ -125,12 +125,14 @@ impl Symbols {
     }
 
     fn member(&self, scope: Id, file: usize, field: &Field, oneof: Option<usize>) -> Member {
-        let (mut key, mut type_name) = (field.key, field.type_name.as_str());
+        let mut key = field.key;
+        let mut type_name = field.type_name.as_str();
         let (mut kind, mut target) = self.resolve(scope, type_name);
         if let Some(id) = target.filter(|_| key.is_none() && field.label == Some(Label::Repeated))
             && let Some((entry_key, value)) = &self[id].map_entry
         {
-            (key, type_name) = (Some(*entry_key), value.as_str());
+            key = Some(*entry_key);
+            type_name = value.as_str();
             (kind, target) = self.resolve(id, value);
         }
         let is_proto3 = self.files[file].1.syntax == Some(Syntax::Proto3);

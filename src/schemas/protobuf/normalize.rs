@@ -90,7 +90,8 @@ impl Scope<'_> {
             if let Some(id) = target.filter(|_| field.key.is_none())
                 && let Some((key, value)) = &self.symbols[id].map_entry
             {
-                (field.label, field.key) = (None, Some(*key));
+                field.label = None;
+                field.key = Some(*key);
                 field.type_name.clone_from(value);
                 Self { id, ..self }.qualify(&mut field.type_name);
             } else {
@@ -173,7 +174,10 @@ pub(super) fn merged(values: Vec<Constant>) -> Option<Constant> {
                 last = Some(Constant::Map(IndexMap::new()));
                 entries.into_iter().for_each(|(key, value)| by_key.entry(key).or_default().push(value));
             }
-            other => (last, by_key) = (Some(other), IndexMap::new()),
+            other => {
+                last = Some(other);
+                by_key = IndexMap::new();
+            }
         }
     }
     if let Some(Constant::Map(entries)) = &mut last {

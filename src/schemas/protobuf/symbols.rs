@@ -86,7 +86,8 @@ impl Symbols {
             ));
         }
         for part in name.split('.').filter(|_| !name.is_empty()) {
-            let (new, length) = (Id(self.all.len()), self[scope].length + part.len() + 1);
+            let new = Id(self.all.len());
+            let length = self[scope].length + part.len() + 1;
             let id = *self.all[scope.0].children.entry(part.to_owned()).or_insert(new);
             if id == new {
                 self.all.push(Symbol {
@@ -102,7 +103,8 @@ impl Symbols {
     }
 
     fn declare_type(&mut self, scope: Id, name: &str) -> Result<Id, String> {
-        let (id, file) = (self.declare(scope, name)?, self.files.len());
+        let id = self.declare(scope, name)?;
+        let file = self.files.len();
         let symbol = &mut self.all[id.0];
         let was_type = symbol.message.take().is_some() | symbol.enumeration.take().is_some();
         symbol.is_ambiguous = was_type && symbol.file == file;
@@ -128,7 +130,8 @@ impl Symbols {
         for extend in &declared.extends {
             let extendee = Arc::from(repeatable(&extend.extendee));
             for field in &extend.fields {
-                let (id, file) = (self.declare(scope, &field.name)?, self.files.len());
+                let id = self.declare(scope, &field.name)?;
+                let file = self.files.len();
                 let symbol = &mut self.all[id.0];
                 if symbol.message.is_none() && symbol.enumeration.is_none() {
                     symbol.file = file;
@@ -219,7 +222,8 @@ impl Symbols {
 
     /// The name of a type of the package `google.protobuf`.
     pub(super) fn well_known_name(&self, id: Id) -> Option<&str> {
-        let (package, google) = (self.parent(id), self.parent(self.parent(id)));
+        let package = self.parent(id);
+        let google = self.parent(self.parent(id));
         (self[package].name == "protobuf" && self[google].name == "google" && self.parent(google) == ROOT)
             .then_some(&self[id].name)
     }

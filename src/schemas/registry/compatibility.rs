@@ -23,7 +23,8 @@ fn reserved(metadata: Option<&Value>) -> BTreeSet<&str> {
 
 /// The conflicts of a schema with reserved names. `before` is the previous version's metadata.
 fn conflicts(new: &Candidate, before: Option<&Value>) -> Vec<String> {
-    let (kept, before) = (reserved(new.schema.metadata.as_ref().or(before)), reserved(before));
+    let kept = reserved(new.schema.metadata.as_ref().or(before));
+    let before = reserved(before);
     let freed = before.difference(&kept).map(|name| {
         Difference::new("RESERVED_FIELD_REMOVED", format!("The name '{name}' is no longer reserved"))
     });

@@ -58,7 +58,8 @@ impl<'a> Search<'a> {
 
     /// Whether a client that sends the candidate means this version. It may omit the references.
     fn matches(&self, number: i32, version: &Version) -> bool {
-        let (asked, stored) = (&self.candidate.schema, &version.schema);
+        let asked = &self.candidate.schema;
+        let stored = &version.schema;
         (asked.references.is_empty() || asked.references == stored.references)
             && asked.rule_set == stored.rule_set
             && metadata::finds(asked.metadata.as_ref(), stored.metadata.as_ref(), number)

@@ -59,7 +59,8 @@ impl State {
     /// `GET /subjects`.
     pub(super) fn list_subjects(&self, request: &Request<'_>) -> Value {
         let prefix = request.subject_prefix();
-        let (with_deleted, only_deleted) = (request.is_set("deleted"), request.is_set("deletedOnly"));
+        let with_deleted = request.is_set("deleted");
+        let only_deleted = request.is_set("deletedOnly");
         let is_meant = |all: &BTreeMap<i32, Version>| {
             let is_deleted = all.values().all(|version| version.is_deleted);
             if only_deleted { is_deleted } else { with_deleted || !is_deleted }
@@ -71,15 +72,20 @@ impl State {
     /// `GET /subjects/SUBJECT/versions`.
     pub(super) fn list_versions(&self, subject: &str, request: &Request<'_>) -> Result<Value, ApiError> {
         let subject = Subject::new(subject);
-        let (with_deleted, only_deleted) = (request.is_set("deleted"), request.is_set("deletedOnly"));
+        let with_deleted = request.is_set("deleted");
+        let only_deleted = request.is_set("deletedOnly");
         if self.versions(&subject, with_deleted || only_deleted).next().is_none() {
             return Err(ApiError::no_subject(subject.full()));
         }
         let are_negative = request.is_set("deletedAsNegative");
-        let all = self.versions(&subject, true).filter_map(|(number, version)| match version.is_deleted {
-            true if are_negative => Some(number.wrapping_neg()),
-            true => (with_deleted || only_deleted).then_some(number),
-            false => (are_negative || !only_deleted).then_some(number),
+        let all = self.versions(&subject, true).filter_map(|(number, version)| {
+            if !version.is_deleted {
+                (are_negative || !only_deleted).then_some(number)
+            } else if are_negative {
+                Some(number.wrapping_neg())
+            } else {
+                (with_deleted || only_deleted).then_some(number)
+            }
         });
         Ok(request.page(all.map(Value::from)))
     }
@@ -176,7 +182,8 @@ impl State {
     /// `GET /subjects/SUBJECT/metadata?key=K&value=V`: the latest version whose metadata has these properties.
     pub(super) fn get_by_metadata(&self, subject: &str, request: &Request<'_>) -> Result<Value, ApiError> {
         let subject = Subject::new(subject);
-        let (keys, values) = (request.parameters("key"), request.parameters("value"));
+        let keys = request.parameters("key");
+        let values = request.parameters("value");
         let has_all = |version: &Version| {
             let metadata = version.schema.metadata.as_ref();
             let has = |(key, value): (&String, &String)| metadata::property(metadata, key) == Some(value);
@@ -193,7 +200,8 @@ impl State {
     /// `GET /schemas`.
     pub(super) fn list_schemas(&self, request: &Request<'_>) -> Value {
         let prefix = request.subject_prefix();
-        let (with_deleted, latest) = (request.is_set("deleted"), request.is_set("latestOnly"));
+        let with_deleted = request.is_set("deleted");
+        let latest = request.is_set("latestOnly");
         let aliases = if request.is_set("aliases") { self.aliases(&prefix) } else { HashMap::new() };
         let subjects =
             self.subjects.iter().filter(|(name, _)| has_prefix(name, &prefix) || aliases.contains_key(*name));

@@ -58,7 +58,8 @@ impl State {
         for referrer in self.referrers().filter(|it| is_removed(it.subject.full(), it.number)) {
             let mut staying = self.versions_of(referrer.entry, is_permanent);
             if let Some((name, at, version)) = staying.find(|(name, at, _)| !is_removed(name, *at)) {
-                let (subject, number) = (referrer.subject.full(), referrer.number);
+                let subject = referrer.subject.full();
+                let number = referrer.number;
                 let how = if version.is_deleted { " permanently" } else { "" };
                 let what = format!(
                     "One or more references exist to the schema {{subject={subject}, version={number}}}. \
@@ -72,7 +73,8 @@ impl State {
 
     /// Fails if creating `subject` would redirect references that lead from its context to the default one.
     pub(super) fn check_not_shadowing(&self, subject: &Subject) -> Result<(), ApiError> {
-        let (name, short) = (subject.full(), subject.short());
+        let name = subject.full();
+        let short = subject.short();
         if self.subjects.contains_key(name) || !self.subjects.contains_key(short) {
             return Ok(());
         }

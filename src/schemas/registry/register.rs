@@ -165,7 +165,8 @@ impl<'a> Target<'a> {
     }
 
     fn create(&self, asked: &Registration, candidate: Candidate) -> Result<Decision, ApiError> {
-        let (state, subject) = (self.state, self.subject);
+        let state = self.state;
+        let subject = self.subject;
         let number = match asked.version {
             Wanted::Number(number) if self.is_import => number,
             Wanted::Number(number) if self.next_number() != Ok(number) => {
@@ -180,7 +181,8 @@ impl<'a> Target<'a> {
         let id = self.id_for(asked.id, &candidate)?;
         self.check_replaceable(number, id)?;
         // An id keeps the text with which it was first registered.
-        let (new, known) = (SchemaEntry::new(candidate.schema), state.entry(subject.context(), id));
+        let new = SchemaEntry::new(candidate.schema);
+        let known = state.entry(subject.context(), id);
         let (schema, former_guids) = known.map_or((&new, &[][..]), |it| (&*it.schema, &it.former_guids[..]));
         let mut records: Vec<_> = self.context_record().into_iter().collect();
         records.push(schema_record((subject.full(), number), id, (schema, former_guids), false));
@@ -193,7 +195,8 @@ impl<'a> Target<'a> {
         if found.is_empty() {
             return Ok(());
         }
-        let (name, details) = (self.subject.full(), found.join(", "));
+        let name = self.subject.full();
+        let details = found.join(", ");
         let what = "Schema being registered is incompatible with an earlier schema";
         Err(ApiError::new(409, format!("{what} for subject \"{name}\", details: [{details}]")))
     }

@@ -221,7 +221,8 @@ impl State {
     fn set_config(&self, subject: &Subject, request: &Request<'_>) -> Result<Decision, ApiError> {
         let body = request.object()?;
         let Settings(mut settings) = self.settings.get(&subject.scope()).cloned().unwrap_or_default();
-        let (mut warnings, mut answer) = (Vec::new(), Map::new());
+        let mut warnings = Vec::new();
+        let mut answer = Map::new();
         // A value wins over null where a client sends both names of the level.
         let (cleared, set): (Vec<_>, Vec<_>) = body.iter().partition(|(_, value)| value.is_null());
         for (key, value) in cleared.into_iter().chain(set) {

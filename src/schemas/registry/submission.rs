@@ -53,7 +53,8 @@ impl Stored {
                 )?
             }
         };
-        let (metadata, rule_set) = (member(body, "metadata").cloned(), member(body, "ruleSet").cloned());
+        let metadata = member(body, "metadata").cloned();
+        let rule_set = member(body, "ruleSet").cloned();
         metadata.iter().try_for_each(metadata::check)?;
         rule_set.iter().try_for_each(rules::check)?;
         let text = text("schema")?.to_owned();

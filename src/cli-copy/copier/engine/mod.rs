@@ -188,7 +188,8 @@ impl Engine<'_> {
                 return Ok(());
             }
         };
-        (self.failing_since, self.has_warned) = (None, false);
+        self.failing_since = None;
+        self.has_warned = false;
         self.next_round_at = self.options.follow.map(|interval| self.clock.elapsed() + interval);
         self.report_skipped(&description.omissions);
         self.report_skipped(&prepared.omissions);

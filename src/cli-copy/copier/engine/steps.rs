@@ -47,7 +47,8 @@ impl Engine<'_> {
     /// Handles deliveries in order. Those for different partitions are written together, so that all of the target's
     /// brokers work at the same time.
     pub(super) async fn take(&mut self, deliveries: Vec<Delivery>) -> anyhow::Result<()> {
-        let (mut together, mut taken) = (Vec::new(), BTreeSet::new());
+        let mut together = Vec::new();
+        let mut taken = BTreeSet::new();
         for delivery in deliveries {
             if delivery.updates.iter().any(|update| taken.contains(&update.partition)) {
                 self.take_together(std::mem::take(&mut together)).await?;
@@ -149,7 +150,8 @@ impl Engine<'_> {
             self.observer.event(Event::Skipped(&omission));
             return self.totals.omissions.push(omission);
         }
-        let (offset, cause) = (partition.lowest_start(), CutCause::MissedTombstones);
+        let offset = partition.lowest_start();
+        let cause = CutCause::MissedTombstones;
         match self.target.cut(&Cut { partition: name.clone(), offset, leader_epoch: None, cause }).await {
             Ok(()) => {
                 partition.begin_again();

@@ -156,11 +156,13 @@ impl Reading {
                 if self.may_miss_tombstones(now_ms) && next > self.offset {
                     return Some(Step::MissedTombstones { offset: self.offset });
                 }
-                (self.offset, self.is_verified) = (self.offset.max(next), true);
+                self.offset = self.offset.max(next);
+                self.is_verified = true;
                 self.progress(&Bytes::new(), &Accepted::default(), bounds)
             }
             Read::Deleted { next } => {
-                (self.offset, self.deleted_to) = (self.offset.max(next), self.deleted_to.max(next));
+                self.offset = self.offset.max(next);
+                self.deleted_to = self.deleted_to.max(next);
                 self.is_verified = true;
                 None
             }
@@ -302,7 +304,8 @@ impl Reading {
                 to: missing.end,
             }),
         });
-        (self.start, self.end) = (self.start.max(source_start), next);
+        self.start = self.start.max(source_start);
+        self.end = next;
         self.offset = self.offset.max(next);
         self.last = accepted.last.or(self.last);
         self.reported_end = Some(bounds.end);

@@ -70,7 +70,8 @@ fn a_run_has_neither_the_compared_batch_nor_a_partial_one_nor_any_beyond_the_end
 
 #[test]
 fn another_batch_in_the_same_epoch_is_another_topic_only_without_an_id() {
-    let (last, bounds) = (batch(5, 1, "a"), Bounds { start: 0, end: 9 });
+    let last = batch(5, 1, "a");
+    let bounds = Bounds { start: 0, end: 9 };
     let step = |id, found: &[u8]| take(&mut reading(id, Some(&last), bounds), &[found], 9).unwrap();
     assert_eq!(step(None, &batch(5, 1, "x")), Step::Recreated);
     assert!(
@@ -81,7 +82,9 @@ fn another_batch_in_the_same_epoch_is_another_topic_only_without_an_id() {
 
 #[test]
 fn the_batches_before_an_old_format_or_damage_are_copied_and_its_offset_is_named() {
-    let (good, mut damaged, mut old) = (batch(0, 0, "ab"), batch(2, 0, "c"), batch(2, 0, "c"));
+    let good = batch(0, 0, "ab");
+    let mut damaged = batch(2, 0, "c");
+    let mut old = batch(2, 0, "c");
     *damaged.last_mut().unwrap() ^= 1;
     old[16] = 1;
     for (bad, words) in [(damaged, "offset 2 is corrupt"), (old, "offset 2 has message format v1")] {

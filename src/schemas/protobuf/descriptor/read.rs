@@ -76,9 +76,10 @@ pub(in crate::protobuf) fn read(bytes: &[u8]) -> Result<File, String> {
 pub(in crate::protobuf) fn keeps(option: &NamedOption) -> bool {
     let own =
         [FILE_OPTIONS, MESSAGE_OPTIONS, FIELD_OPTIONS, ENUM_OPTIONS, METHOD_OPTIONS, "default json_name"];
-    match option.is_extension {
-        true => !option.is_custom(),
-        false => own.iter().flat_map(|names| names.split_whitespace()).any(|name| name == option.name),
+    if option.is_extension {
+        !option.is_custom()
+    } else {
+        own.iter().flat_map(|names| names.split_whitespace()).any(|name| name == option.name)
     }
 }
 
@@ -133,7 +134,8 @@ impl Reader {
             ..Message::default()
         };
         for oneof in list(part, "oneofDecl") {
-            let (name, options) = (name(oneof, "name")?, options(oneof, ONEOF_OPTIONS));
+            let name = name(oneof, "name")?;
+            let options = options(oneof, ONEOF_OPTIONS);
             message.oneofs.push(Oneof { name, options, fields: Vec::new() });
         }
         for described in list(part, "field") {
@@ -163,8 +165,9 @@ impl Reader {
             ("", constant) => keyword(constant),
             _ => name(part, "typeName")?,
         };
-        let (name, number, options) =
-            (name(part, "name")?, number(part, "number"), options(part, FIELD_OPTIONS));
+        let name = name(part, "name")?;
+        let number = number(part, "number");
+        let options = options(part, FIELD_OPTIONS);
         let mut field = Field { label, type_name, name, number, options, ..Field::default() };
         let default = part.get("defaultValue").filter(|_| !self.is_proto3);
         for (name, value) in [("default", default), ("json_name", part.get("jsonName"))] {
@@ -190,7 +193,8 @@ fn reserved(part: &Json, beyond: i32) -> Vec<Ranges> {
 
 fn enumeration(part: &Json) -> Result<Arc<Enum>, String> {
     let value = |value: &Json| {
-        let (number, options) = (number(value, "number"), options(value, ENUM_VALUE_OPTIONS));
+        let number = number(value, "number");
+        let options = options(value, ENUM_VALUE_OPTIONS);
         name(value, "name").map(|name| EnumValue { name, number, options })
     };
     Ok(Arc::new(Enum {
@@ -218,7 +222,8 @@ fn service(part: &Json) -> Result<Service, String> {
 }
 
 fn options(part: &Json, names: &str) -> Vec<NamedOption> {
-    let (mut all, Some(options)) = (Vec::new(), part.get("options")) else { return Vec::new() };
+    let Some(options) = part.get("options") else { return Vec::new() };
+    let mut all = Vec::new();
     for name in names.split_whitespace() {
         let is_extension = name.starts_with('(');
         let name = if is_extension {

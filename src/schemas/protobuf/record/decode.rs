@@ -131,7 +131,8 @@ impl Decoder<'_> {
         }
         self.spend(layout.members.len() + layout.oneofs.len())?;
         let Found { known, unknown } = Found::read(layout, parts)?;
-        let (mut members, mut rest) = (Members::new(), &known[..]);
+        let mut members = Members::new();
+        let mut rest = &known[..];
         for (at, member) in layout.members.iter().enumerate() {
             let (own, after) = rest.split_at(rest.iter().take_while(|(of, _)| *of == at).count());
             rest = after;
@@ -160,7 +161,8 @@ impl Decoder<'_> {
         raws: impl Iterator<Item = Raw<'r>>,
         depth: usize,
     ) -> Result<Json, Fault> {
-        let (mut last, mut parts) = (Raw::zero(member.kind), Vec::new());
+        let mut last = Raw::zero(member.kind);
+        let mut parts = Vec::new();
         for raw in raws {
             check_wire_type(member.kind, &raw)?;
             last = raw;
@@ -226,7 +228,9 @@ impl Decoder<'_> {
         for entry in entries {
             check_wire_type(Type::Message, &entry)?;
             self.spend(VALUE_BYTES)?;
-            let (mut key, mut values, mut rest) = (Raw::zero(key_kind), Vec::new(), entry.bytes);
+            let mut key = Raw::zero(key_kind);
+            let mut values = Vec::new();
+            let mut rest = entry.bytes;
             while !rest.is_empty() {
                 match read_field(&mut rest)? {
                     (1, raw) => key = check_wire_type(key_kind, &raw).map(|()| raw)?,
@@ -251,7 +255,8 @@ impl Decoder<'_> {
         let Some(url) = std::str::from_utf8(field(0)).ok().filter(|_| is_plain && unknown.is_empty()) else {
             return self.members(id, parts, depth).map(Json::Object);
         };
-        let (content, mut members) = (field(1), Members::from([(TYPE.to_owned(), url.into())]));
+        let content = field(1);
+        let mut members = Members::from([(TYPE.to_owned(), url.into())]);
         match well_known::packed_type(self.symbols, url) {
             None if url.is_empty() && content.is_empty() => members.clear(),
             None => drop(members.insert(PACKED.to_owned(), Json::String(STANDARD.encode(content)))),

@@ -45,7 +45,8 @@ impl Encoder<'_> {
 
     /// A well-known type whose JSON is that of one of its fields.
     fn only_field(self, id: Id, number: i32, value: &Json, depth: usize) -> Result<Vec<u8>, Fault> {
-        let (layout, mut writer) = (self.symbols.layout(id), Writer::default());
+        let layout = self.symbols.layout(id);
+        let mut writer = Writer::default();
         let at = layout.by_number.get(&number).ok_or_else(|| expected("an object", value))?;
         self.field(&layout.members[*at], value, depth, &mut writer)?;
         Ok(writer.0)
@@ -61,7 +62,8 @@ impl Encoder<'_> {
         if let Some(fault) = &layout.fault {
             return Err(fault.into());
         }
-        let (mut given, mut unknown) = (Vec::new(), Vec::new());
+        let mut given = Vec::new();
+        let mut unknown = Vec::new();
         for (key, value) in members {
             match layout.by_name.get(key) {
                 Some(at) if *value == Json::Null && !self.takes_null(&layout.members[*at]) => {}
@@ -82,7 +84,8 @@ impl Encoder<'_> {
         if let Some(member) = missing.find(|member| !member.is_undefined()) {
             return Err(Fault::from("the field is required").in_key(&member.json_name));
         }
-        let (mut writer, mut chosen) = (Writer::default(), HashMap::new());
+        let mut writer = Writer::default();
+        let mut chosen = HashMap::new();
         for (index, (at, key, value)) in given.iter().enumerate() {
             let member = &layout.members[*at];
             let twin = given[..index].last().filter(|(before, ..)| before == at);
@@ -118,9 +121,10 @@ impl Encoder<'_> {
                 value.as_array().ok_or_else(|| expected("an array", value))?.iter().enumerate()
             {
                 let mut bytes = self.single(member, item, depth).map_err(|fault| fault.in_item(index))?;
-                match member.is_packed {
-                    true => packed.append(&mut bytes),
-                    false => writer.field(member.number, member.kind, &bytes),
+                if member.is_packed {
+                    packed.append(&mut bytes)
+                } else {
+                    writer.field(member.number, member.kind, &bytes)
                 }
             }
             if !packed.is_empty() {

@@ -14,7 +14,8 @@ use crate::protobuf::tree::{Type, keyword};
 
 /// Floating-point numbers that are not finite are strings.
 pub(super) fn scalar_json(kind: Type, raw: Raw<'_>) -> Result<Json, String> {
-    let (wide, narrow) = (raw.bits, raw.bits as u32);
+    let wide = raw.bits;
+    let narrow = raw.bits as u32;
     let number: i128 = match kind {
         Type::String => {
             return std::str::from_utf8(raw.bytes)

@@ -65,7 +65,8 @@ pub(super) fn read_field<'a>(rest: &mut &'a [u8]) -> Result<(i32, Raw<'a>), Faul
     if wire_type != WireType::StartGroup {
         return Ok((number.cast_signed(), read_value(rest, wire_type)?));
     }
-    let (body, mut open) = (*rest, vec![number]);
+    let body = *rest;
+    let mut open = vec![number];
     let mut length = 0;
     while let Some(&innermost) = open.last() {
         length = body.len() - rest.len();

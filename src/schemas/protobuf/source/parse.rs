@@ -38,7 +38,8 @@ impl Parser<'_> {
         self.is_proto3 = file.syntax == Some(Syntax::Proto3);
         let mut names = HashSet::new();
         while self.scanner.peek().is_some() {
-            let (at, keyword) = (self.scanner.position(), self.scanner.peek_word());
+            let at = self.scanner.position();
+            let keyword = self.scanner.peek_word();
             if self.scanner.take_word("package") {
                 file.package = self.scanner.name("the name of the package")?;
                 self.scanner.require(b';')?;
@@ -75,7 +76,8 @@ impl Parser<'_> {
             return Ok(None);
         }
         self.scanner.require(b'=')?;
-        let (at, name) = (self.scanner.position(), self.scanner.string()?);
+        let at = self.scanner.position();
+        let name = self.scanner.string()?;
         let what = || format!("the syntax is {name:?}; klamm reads proto2 and proto3");
         let syntax = Syntax::of_name(&name).ok_or_else(|| SyntaxError { at, what: what() })?;
         self.scanner.require(b';')?;
@@ -90,9 +92,10 @@ impl Parser<'_> {
         } else {
             &mut file.imports
         };
-        let path = match self.scanner.is_at_string() {
-            true => self.scanner.string()?,
-            false => self.scanner.word("the name of a file")?.to_owned(),
+        let path = if self.scanner.is_at_string() {
+            self.scanner.string()?
+        } else {
+            self.scanner.word("the name of a file")?.to_owned()
         };
         imports.push(plain_path(&path));
         self.scanner.require(b';')
@@ -233,10 +236,12 @@ impl Parser<'_> {
                 continue;
             }
             let first = self.scanner.integer()?;
-            items.push(match self.scanner.take_word("to") {
-                true if self.scanner.take_word("max") => Range::Span(first, NUMBER_MAX),
-                true => Range::Span(first, self.scanner.integer()?),
-                false => Range::One(first),
+            items.push(if !self.scanner.take_word("to") {
+                Range::One(first)
+            } else if self.scanner.take_word("max") {
+                Range::Span(first, NUMBER_MAX)
+            } else {
+                Range::Span(first, self.scanner.integer()?)
             });
         }
         let at = self.scanner.position();
@@ -257,7 +262,8 @@ impl Parser<'_> {
         self.block(|parser| {
             let name = parser.identifier("an enum value")?;
             if parser.scanner.take(b'=') {
-                let (number, options) = (parser.scanner.integer()?, parser.scanner.bracketed_options()?);
+                let number = parser.scanner.integer()?;
+                let options = parser.scanner.bracketed_options()?;
                 one.values.push(EnumValue { name, number, options });
                 return parser.scanner.require(b';');
             }

@@ -229,9 +229,10 @@ impl Printer {
     }
 
     fn option(&mut self, option: &NamedOption) {
-        match option.is_extension {
-            true => self.put(&["(", &option.name, ")"]),
-            false => self.put(&[&option.name]),
+        if option.is_extension {
+            self.put(&["(", &option.name, ")"])
+        } else {
+            self.put(&[&option.name])
         }
         if !matches!(option.value, Constant::Part(_)) {
             self.text.push_str(" = ");

@@ -139,7 +139,8 @@ impl<'a> Scanner<'a> {
         }
         let mut text = String::new();
         while self.is_at_string() {
-            let (at, quote) = (self.at, self.next_char());
+            let at = self.at;
+            let quote = self.next_char();
             let unterminated = || SyntaxError { at, what: "the string has no end".to_owned() };
             loop {
                 match self.next_char().ok_or_else(unterminated)? {

@@ -225,7 +225,8 @@ fn named<'a, 's>(
 }
 
 pub(super) fn find(root: &Json, entity: &Entity) -> Option<Route> {
-    let (mut node, mut route) = (root, Route::new());
+    let mut node = root;
+    let mut route = Route::new();
     let mut steps = entity.path.split('.').peekable();
     loop {
         node = match steps.next()? {

@@ -252,7 +252,8 @@ impl State {
         request: &Request<'_>,
     ) -> Result<Decision, ApiError> {
         let place = self.find_version(Subject::valid(subject)?.full(), version, false)?;
-        let (subject, old) = (&place.subject, &place.version.schema.stored);
+        let subject = &place.subject;
+        let old = &place.version.schema.stored;
         let body = request.object()?;
         let changes = Changes::read(&body, ["tagsToAdd", "tagsToRemove"])?;
         let version = Wanted::read(body.get("newVersion"));

@@ -244,8 +244,8 @@ fn a_schema_that_another_registry_wrote_keeps_its_id_and_guid() {
         json!({ "id": 7, "md5": "q6urq6urq6urq6urq6urqw==", "schemaType": "PROTOBUF", "schema": text });
     let key = super::Key::Schema { subject: "a".into(), version: 1 };
     registry.apply(&key.bytes(), Some(value.to_string().as_bytes()));
-    let (body, guid) =
-        (json!({ "schemaType": "PROTOBUF", "schema": text }), "abababab-abab-abab-abab-abababababab");
+    let body = json!({ "schemaType": "PROTOBUF", "schema": text });
+    let guid = "abababab-abab-abab-abab-abababababab";
     assert_eq!(registry.ask("POST /subjects/a", &body).1["id"], 7);
     assert_eq!(
         registry.ask("POST /subjects/a/versions", &body).1,

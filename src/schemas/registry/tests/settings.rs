@@ -122,7 +122,8 @@ fn the_lenient_policy_allows_a_new_property_in_an_open_object() {
 
 #[test]
 fn a_verbose_check_reports_an_invalid_schema_as_incompatible() {
-    let (mut registry, body) = (Registry::default(), json!({ "schema": "{" }));
+    let mut registry = Registry::default();
+    let body = json!({ "schema": "{" });
     let path = "POST /compatibility/subjects/a/versions";
     assert_eq!([registry.code(path, &body), registry.code(&format!("{path}/1"), &body)], [42201, 40402]);
     assert_eq!(registry.must(&format!("{path}?verbose=true"), &body)["is_compatible"], false);
