@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_no_number_is_refused() {
+    fn text_that_is_no_number_is_rejected() {
         for text in ["", "-", ".", "-.", "--1", "1e", "e1", "1.2.3", " 1", "1_0", "NaN", "1e+-1"] {
             assert_eq!(Decimal::parse(text), None, "{text}");
         }

@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_never_run_is_refused() {
+    fn a_query_that_can_never_run_is_rejected() {
         for (query, word) in [
             (r#".a | test("[e")"#, "invalid regular expression \"[e\""),
             (r#".a and any(.b[]; try capture("a", "(" + "b"))"#, "\"(b\""),
@@ -413,8 +413,8 @@ mod tests {
             (".level == error", "quotes"),
             ("halt", "halt"),
         ] {
-            let said = Query::compile(query).unwrap_err();
-            assert!(said.contains(word), "{query}: {said}");
+            let message = Query::compile(query).unwrap_err();
+            assert!(message.contains(word), "{query}: {message}");
         }
         for fine in
             [r#"split("[")"#, r#"test("[\(.a)]")"#, r#"def test(f): f; test("[")"#, r#"test("a #("; .x)"#]
@@ -471,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_read_up_to_the_limit_of_depth_and_refused_beyond() {
+    fn values_are_read_up_to_the_limit_of_depth_and_rejected_beyond() {
         let deepest = nested(DEPTH_MAX);
         let found = Query::compile(".a").unwrap().find(Some(deepest.as_bytes()));
         assert_eq!(found, Ok(Some(nested(DEPTH_MAX - 1).into_bytes())));
@@ -510,12 +510,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_query_is_said() {
+    fn an_invalid_query_is_explained() {
         for (query, word) in
             [(".a ==", "expected"), ("nosuch", "nosuch"), ("$x", "x"), (".a | (", "expected")]
         {
-            let said = Query::compile(query).unwrap_err();
-            assert!(said.contains(word), "{query}: {said}");
+            let message = Query::compile(query).unwrap_err();
+            assert!(message.contains(word), "{query}: {message}");
         }
     }
 }

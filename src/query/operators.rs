@@ -45,8 +45,8 @@ fn is_same_in_jaq(left: &Term<'_>, operator: &BinaryOp<&str>, right: &Term<'_>) 
 
 fn function_of(operator: &BinaryOp<&str>) -> Option<&'static str> {
     match operator {
-        BinaryOp::Cmp(wanted) => COMPARISONS.iter().find(|(known, _)| known == wanted).map(|(_, name)| *name),
-        BinaryOp::Math(wanted) => ARITHMETIC.iter().find(|(known, _)| known == wanted).map(|(_, name)| *name),
+        BinaryOp::Cmp(used) => COMPARISONS.iter().find(|(known, _)| known == used).map(|(_, name)| *name),
+        BinaryOp::Math(used) => ARITHMETIC.iter().find(|(known, _)| known == used).map(|(_, name)| *name),
         _ => None,
     }
 }

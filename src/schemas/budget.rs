@@ -24,7 +24,7 @@ impl Budget {
     }
 
     /// The message for a record that exceeds [`Self::of_record`].
-    pub(crate) fn record_refusal() -> String {
+    pub(crate) fn record_limit_message() -> String {
         format!(
             "the record decodes to more than the limit of {} MiB and {DECODED_BYTES_PER_BYTE} times its size",
             DECODED_BYTES_MIN >> 20

@@ -91,16 +91,16 @@ pub struct Unreadable(pub String);
 
 /// A value that does not match a schema.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{}{why}", if .place.is_empty() { String::new() } else { format!("{}: ", .place) })]
+#[error("{}{why}", if .location.is_empty() { String::new() } else { format!("{}: ", .location) })]
 pub struct Unwritable {
     /// The field in jq syntax; empty for the whole value.
-    pub place: String,
+    pub location: String,
     pub why: String,
 }
 
 impl Unwritable {
-    pub(crate) fn new(place: String, why: String) -> Self {
-        Self { place, why }
+    pub(crate) fn new(location: String, why: String) -> Self {
+        Self { location, why }
     }
 }
 

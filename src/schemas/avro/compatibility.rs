@@ -295,10 +295,11 @@ impl Check<'_> {
     fn fields(&mut self, fields: &[Field], writer: &Named) {
         let Body::Record { fields: written, .. } = &writer.body else { return };
         self.budget.spend(written.len() + fields.iter().map(|field| 1 + field.aliases.len()).sum::<usize>());
-        let places: HashMap<_, _> = written.iter().enumerate().map(|(at, field)| (&field.name, at)).collect();
+        let positions: HashMap<_, _> =
+            written.iter().enumerate().map(|(at, field)| (&field.name, at)).collect();
         for (index, field) in fields.iter().enumerate() {
             let names = std::iter::once(&field.name).chain(&field.aliases);
-            match names.filter_map(|name| places.get(name)).min().map(|at| &written[*at]) {
+            match names.filter_map(|name| positions.get(name)).min().map(|at| &written[*at]) {
                 Some(other) => self.within(index.to_string(), |check| {
                     check.within("type", |check| check.schemas(&field.schema, &other.schema));
                 }),

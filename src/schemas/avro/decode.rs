@@ -55,7 +55,7 @@ pub fn decode(document: &Document, bytes: &[u8], options: &Options) -> Result<De
     }
     match reader.rest.len() {
         0 => Ok(Decoded { json: reader.out, is_comparable: reader.is_comparable }),
-        left => Err(reader.fault(&format!("{left} bytes follow the value"))),
+        left => Err(reader.error(&format!("{left} bytes follow the value"))),
     }
 }
 
@@ -73,17 +73,17 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn fault(&self, what: &str) -> Unreadable {
+    fn error(&self, what: &str) -> Unreadable {
         Unreadable(format!("{what} (at byte {} of the Avro data)", self.length - self.rest.len()))
     }
 
     fn spend(&mut self, bytes: usize) -> Result<(), Unreadable> {
-        if self.budget.spend(bytes) { Ok(()) } else { Err(self.fault(&Budget::record_refusal())) }
+        if self.budget.spend(bytes) { Ok(()) } else { Err(self.error(&Budget::record_limit_message())) }
     }
 
     fn take(&mut self, count: usize) -> Result<&'a [u8], Unreadable> {
         let Some((taken, rest)) = self.rest.split_at_checked(count) else {
-            return Err(self.fault(&format!("{count} bytes are expected, {} are left", self.rest.len())));
+            return Err(self.error(&format!("{count} bytes are expected, {} are left", self.rest.len())));
         };
         self.rest = rest;
         Ok(taken)
@@ -105,18 +105,18 @@ impl<'a> Reader<'a> {
                 return Ok((value >> 1).cast_signed() ^ -(value & 1).cast_signed());
             }
         }
-        Err(self.fault("a number has more than 64 bits"))
+        Err(self.error("a number has more than 64 bits"))
     }
 
     fn bytes(&mut self) -> Result<&'a [u8], Unreadable> {
         let length = self.long()?;
-        let length = usize::try_from(length).map_err(|_| self.fault(&format!("a length of {length}")))?;
+        let length = usize::try_from(length).map_err(|_| self.error(&format!("a length of {length}")))?;
         self.take(length)
     }
 
     fn string(&mut self) -> Result<(), Unreadable> {
         let text =
-            std::str::from_utf8(self.bytes()?).map_err(|_| self.fault("a string that is not UTF-8"))?;
+            std::str::from_utf8(self.bytes()?).map_err(|_| self.error("a string that is not UTF-8"))?;
         self.write(text);
         Ok(())
     }
@@ -168,7 +168,7 @@ impl<'a> Reader<'a> {
     fn decimal(&mut self, bytes: &[u8], scale: u32) -> Result<String, Unreadable> {
         if bytes.len() > DECIMAL_BYTES_MAX {
             return Err(
-                self.fault(&format!("a decimal is longer than the limit of {DECIMAL_DIGITS_MAX} digits"))
+                self.error(&format!("a decimal is longer than the limit of {DECIMAL_DIGITS_MAX} digits"))
             );
         }
         self.spend(scale as usize)?;
@@ -187,14 +187,14 @@ impl<'a> Reader<'a> {
         self.depth += 1;
         if self.depth > VALUE_DEPTH_MAX {
             return Err(
-                self.fault(&format!("values are nested deeper than the limit of {VALUE_DEPTH_MAX} levels"))
+                self.error(&format!("values are nested deeper than the limit of {VALUE_DEPTH_MAX} levels"))
             );
         }
         match &schema.shape {
             Shape::Null => self.write(()),
             Shape::Boolean => match self.array()? {
                 [value @ (0 | 1)] => self.write(value == 1),
-                [other] => return Err(self.fault(&format!("a boolean of {other}"))),
+                [other] => return Err(self.error(&format!("a boolean of {other}"))),
             },
             Shape::Int | Shape::Long => self.long().map(|value| self.write(value))?,
             Shape::Float => self.array().map(|bytes| self.float(f32::from_le_bytes(bytes)))?,
@@ -217,7 +217,7 @@ impl<'a> Reader<'a> {
     fn union(&mut self, branches: &[Schema]) -> Result<(), Unreadable> {
         let index = self.long()?;
         let branch = usize::try_from(index).ok().and_then(|index| branches.get(index));
-        let branch = branch.ok_or_else(|| self.fault(&format!("a union has no branch {index}")))?;
+        let branch = branch.ok_or_else(|| self.error(&format!("a union has no branch {index}")))?;
         if self.form != Form::Branches || branch.shape == Shape::Null {
             return self.value(branch);
         }
@@ -250,7 +250,7 @@ impl<'a> Reader<'a> {
                 let index = self.long()?;
                 let symbol = usize::try_from(index).ok().and_then(|index| symbols.get(index));
                 let symbol = symbol
-                    .ok_or_else(|| self.fault(&format!("enum {} has no symbol {index}", named.name)))?;
+                    .ok_or_else(|| self.error(&format!("enum {} has no symbol {index}", named.name)))?;
                 self.spend(symbol.len())?;
                 self.write(symbol);
             }
@@ -274,7 +274,7 @@ impl<'a> Reader<'a> {
             if count < 0 {
                 // The block's size in bytes, for readers that skip it.
                 self.long()?;
-                count = count.checked_neg().ok_or_else(|| self.fault("a block count that overflows"))?;
+                count = count.checked_neg().ok_or_else(|| self.error("a block count that overflows"))?;
             }
             if count == 0 {
                 self.out.push(close);

@@ -85,8 +85,8 @@ impl std::fmt::Display for ValuePath<'_> {
     }
 }
 
-fn misfit(expected: &str, value: &Json, place: &ValuePath<'_>) -> Unwritable {
-    Unwritable::new(place.to_string(), format!("{expected} is expected, not {}", value.shortened()))
+fn misfit(expected: &str, value: &Json, location: &ValuePath<'_>) -> Unwritable {
+    Unwritable::new(location.to_string(), format!("{expected} is expected, not {}", value.shortened()))
 }
 
 /// A union's branch by its index, and the value to write with it.
@@ -140,14 +140,14 @@ impl Writer<'_> {
         }
     }
 
-    fn value(&mut self, schema: &Schema, value: &Json, place: &ValuePath<'_>) -> Result<(), Unwritable> {
+    fn value(&mut self, schema: &Schema, value: &Json, location: &ValuePath<'_>) -> Result<(), Unwritable> {
         let length = value.as_str().or(value.as_number()).map_or(0, str::len);
         if let Some(why) = self.exceeded_limit(1 + length / ITEMS_PER_STEP) {
-            let place = crate::beginning(&place.to_string(), 100);
-            return Err(self.beyond_limit.insert(Unwritable::new(place, why)).clone());
+            let location = crate::beginning(&location.to_string(), 100);
+            return Err(self.beyond_limit.insert(Unwritable::new(location, why)).clone());
         }
         self.depth += 1;
-        let written = self.shape(schema, value, place);
+        let written = self.shape(schema, value, location);
         self.depth -= 1;
         written
     }
@@ -174,13 +174,13 @@ impl Writer<'_> {
         }
     }
 
-    fn shape(&mut self, schema: &Schema, value: &Json, place: &ValuePath<'_>) -> Result<(), Unwritable> {
+    fn shape(&mut self, schema: &Schema, value: &Json, location: &ValuePath<'_>) -> Result<(), Unwritable> {
         match (&schema.shape, value) {
             (Shape::Array(items), Json::Array(values)) => {
                 if !values.is_empty() {
                     self.count(values.len());
                     for (index, value) in values.iter().enumerate() {
-                        self.value(items, value, &ValuePath::Item(place, index))?;
+                        self.value(items, value, &ValuePath::Item(location, index))?;
                     }
                 }
                 self.bytes.push(0);
@@ -191,15 +191,15 @@ impl Writer<'_> {
                     self.count(values.len());
                     for (key, value) in values {
                         self.counted(key.as_bytes());
-                        self.value(items, value, &ValuePath::Field(place, key))?;
+                        self.value(items, value, &ValuePath::Field(location, key))?;
                     }
                 }
                 self.bytes.push(0);
                 Ok(())
             }
-            (Shape::Union(branches), _) => self.union(branches, value, place),
-            (Shape::Named(at), _) => self.named(*at, value, place),
-            _ => self.primitive(schema, value).map_err(|expected| misfit(&expected, value, place)),
+            (Shape::Union(branches), _) => self.union(branches, value, location),
+            (Shape::Named(at), _) => self.named(*at, value, location),
+            _ => self.primitive(schema, value).map_err(|expected| misfit(&expected, value, location)),
         }
     }
 
@@ -303,7 +303,12 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn union(&mut self, branches: &[Schema], value: &Json, place: &ValuePath<'_>) -> Result<(), Unwritable> {
+    fn union(
+        &mut self,
+        branches: &[Schema],
+        value: &Json,
+        location: &ValuePath<'_>,
+    ) -> Result<(), Unwritable> {
         let attempts = self.attempts(branches, value);
         let key = (branches.as_ptr(), std::ptr::from_ref(value));
         match (&attempts[..], self.choices.get(&key).cloned()) {
@@ -311,13 +316,13 @@ impl Writer<'_> {
                 let names = listed(branches.iter().map(|branch| self.document.type_name(branch)), " or ");
                 let is_unnamed = self.naming == Naming::Always && !self.is_default;
                 let expected = if is_unnamed { format!("{{\"BRANCH\":value}} with {names}") } else { names };
-                Err(misfit(&expected, value, place))
+                Err(misfit(&expected, value, location))
             }
-            ([only], _) => self.branch(branches, *only, place),
-            (_, Some(chosen)) => self.branch(branches, attempts[chosen?], place),
+            ([only], _) => self.branch(branches, *only, location),
+            (_, Some(chosen)) => self.branch(branches, attempts[chosen?], location),
             (_, None) => {
                 let was_choosing = std::mem::replace(&mut self.is_choosing, true);
-                let chosen = self.choose(branches, &attempts, place);
+                let chosen = self.choose(branches, &attempts, location);
                 self.is_choosing = was_choosing;
                 if value.as_object().is_some() {
                     self.choices.insert(key, chosen.clone());
@@ -331,10 +336,10 @@ impl Writer<'_> {
         &mut self,
         branches: &[Schema],
         (index, value): Attempt<'_>,
-        place: &ValuePath<'_>,
+        location: &ValuePath<'_>,
     ) -> Result<(), Unwritable> {
         self.count(index);
-        self.value(&branches[index], value, place)
+        self.value(&branches[index], value, location)
     }
 
     /// Writes the attempt that changes the value least, and returns its index. The error is that of the first.
@@ -342,14 +347,14 @@ impl Writer<'_> {
         &mut self,
         branches: &[Schema],
         attempts: &[Attempt<'_>],
-        place: &ValuePath<'_>,
+        location: &ValuePath<'_>,
     ) -> Result<usize, Unwritable> {
         let start = self.bytes.len();
         let before = self.change;
         let (mut best, mut why): (Option<(u64, usize, Vec<u8>)>, _) = (None, None);
         for (number, attempt) in attempts.iter().enumerate() {
             self.change = 0;
-            match self.branch(branches, *attempt, place) {
+            match self.branch(branches, *attempt, location) {
                 // A branch that the value names is taken whenever it fits.
                 Ok(())
                     if self.change == 0
@@ -365,7 +370,7 @@ impl Writer<'_> {
                 Err(error) => {
                     self.beyond_limit.clone().map_or(Ok(()), Err)?;
                     self.budget
-                        .spend((error.place.len() + error.why.len()) / ITEMS_PER_STEP / ITEMS_PER_STEP);
+                        .spend((error.location.len() + error.why.len()) / ITEMS_PER_STEP / ITEMS_PER_STEP);
                     why = why.or(Some(error));
                 }
             }
@@ -425,10 +430,12 @@ impl Writer<'_> {
         }
     }
 
-    fn named(&mut self, at: usize, value: &Json, place: &ValuePath<'_>) -> Result<(), Unwritable> {
+    fn named(&mut self, at: usize, value: &Json, location: &ValuePath<'_>) -> Result<(), Unwritable> {
         let named = &self.document.types[at];
         let written = match (&named.body, value) {
-            (Body::Record { fields, .. }, Json::Object(values)) => return self.record(fields, values, place),
+            (Body::Record { fields, .. }, Json::Object(values)) => {
+                return self.record(fields, values, location);
+            }
             (Body::Record { .. }, _) => Err(format!("an object ({})", named.name)),
             (Body::Enum { symbols, .. }, _) => {
                 let expected = || format!("one of {}", listed(symbols.iter().map(String::as_str), ", "));
@@ -436,18 +443,18 @@ impl Writer<'_> {
             }
             (Body::Fixed { size }, _) => self.fixed(named, *size, value),
         };
-        written.map_err(|expected| misfit(&expected, value, place))
+        written.map_err(|expected| misfit(&expected, value, location))
     }
 
     fn record(
         &mut self,
         fields: &[Field],
         values: &Members,
-        place: &ValuePath<'_>,
+        location: &ValuePath<'_>,
     ) -> Result<(), Unwritable> {
         let mut given = 0;
         for field in fields {
-            let here = ValuePath::Field(place, &field.name);
+            let here = ValuePath::Field(location, &field.name);
             self.budget.spend(field.name.len() / ITEMS_PER_STEP / ITEMS_PER_STEP);
             match (values.get(&field.name), &field.default) {
                 (Some(value), _) => {
@@ -480,7 +487,7 @@ impl Writer<'_> {
         let known: HashSet<_> = fields.iter().map(|field| &field.name).collect();
         match values.keys().find(|name| !known.contains(name)) {
             Some(name) => {
-                let here = ValuePath::Field(place, name).to_string();
+                let here = ValuePath::Field(location, name).to_string();
                 Err(Unwritable::new(here, "the schema has no such field".to_owned()))
             }
             None => Ok(()),

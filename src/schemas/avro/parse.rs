@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_schema_is_refused_with_its_place() {
+    fn an_invalid_schema_is_rejected_with_its_location() {
         for (text, word) in [
             (r#"{"type":"record","name":"A","fields":[{"name":"x","type":"strin"}]}"#, "/fields/0/type"),
             (r#"{"type":"record","name":"A","fields":[{"name":"x","type":"int","default":"1"}]}"#, "default"),
@@ -380,8 +380,8 @@ mod tests {
             ("{", "JSON"),
             ("7", "a type is expected"),
         ] {
-            let said = parse(text, &[], true).unwrap_err().to_string();
-            assert!(said.contains(word), "{text}: {said}");
+            let message = parse(text, &[], true).unwrap_err().to_string();
+            assert!(message.contains(word), "{text}: {message}");
         }
     }
 

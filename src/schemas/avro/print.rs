@@ -165,13 +165,13 @@ impl Printer<'_> {
     fn field(&mut self, field: &Field, space: &str) -> Json {
         let mut object =
             pairs([("name", field.name.as_str().into()), ("type", self.schema(&field.schema, space))]);
-        let said = [
+        let attributes = [
             ("doc", field.doc.as_deref().map(Json::from)),
             ("default", field.default.as_ref().map(|default| self.default(&field.schema, default))),
             ("order", field.order.as_deref().map(Json::from)),
             ("aliases", self.aliases(&field.aliases, "")),
         ];
-        object.extend(said.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
+        object.extend(attributes.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
         self.add_properties(&mut object, &field.properties, false);
         Json::Object(object)
     }

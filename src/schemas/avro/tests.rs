@@ -62,8 +62,8 @@ fn the_field_that_does_not_fit_is_named() {
         (r#"{"id":1,"price":"1.234"}"#, ".price: a decimal with at most 2 digits after the point"),
         ("[1]", "an object (Order)"),
     ] {
-        let said = written(ORDER, value, false).unwrap_err();
-        assert!(said.contains(words), "{said}");
+        let message = written(ORDER, value, false).unwrap_err();
+        assert!(message.contains(words), "{message}");
     }
 }
 
@@ -92,7 +92,7 @@ fn numbers_keep_every_digit() {
 }
 
 #[test]
-fn values_that_their_type_cannot_hold_are_refused() {
+fn values_that_their_type_cannot_hold_are_rejected() {
     for (schema, values) in [
         (&*decimal(4, 2), &["\"\"", "\"-\"", "\"123456.78\"", "100", "0.001", "1e999999999999", "true"][..]),
         ("float", &["1e300", "1e-60", "\"1.5\""]),
@@ -183,7 +183,7 @@ fn a_value_of_the_schema_bytes_has_no_length() {
 }
 
 #[test]
-fn bytes_that_are_no_value_end_with_a_place() {
+fn invalid_bytes_are_rejected_with_their_location() {
     for (schema, bytes, words) in [
         (r#"{"type":"array","items":"null"}"#, &[&[0xfe; 9][..], &[1]].concat()[..], "limit"),
         ("long", &[&[0xff; 9][..], &[2]].concat(), "more than 64 bits"),
@@ -191,8 +191,8 @@ fn bytes_that_are_no_value_end_with_a_place() {
         ("string", &[2, 65, 0], "follow"),
         (r#"{"type":"map","values":"null"}"#, &[2, 2, 0xff, 0], "not UTF-8"),
     ] {
-        let said = read(schema, bytes, Form::Plain).unwrap_err();
-        assert!(said.contains(words), "{said}");
+        let message = read(schema, bytes, Form::Plain).unwrap_err();
+        assert!(message.contains(words), "{message}");
     }
 }
 

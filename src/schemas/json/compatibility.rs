@@ -100,48 +100,48 @@ pub fn differences_under(
 fn describe(change: &Change, sides: Sides) -> String {
     let Sides { reader, writer } = sides;
     let kind = change.kind;
-    let place = format!("path '#/{}'", change.path);
+    let location = format!("path '#/{}'", change.path);
     let ends = |ends: &[&str]| ends.iter().any(|end| kind.ends_with(end));
     match kind {
         _ if ends(&["_ADDED_TO_OPEN_CONTENT_MODEL"]) => format!(
-            "The {reader} schema names a property or item at {place} that the {writer} schema does not; its open content model \
+            "The {reader} schema names a property or item at {location} that the {writer} schema does not; its open content model \
             took any value there"
         ),
         "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL" => {
             format!(
-                "The {reader} schema requires a property at {place} that the {writer} schema did not have"
+                "The {reader} schema requires a property at {location} that the {writer} schema did not have"
             )
         }
         "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL" | "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL" => format!(
-            "The {reader} schema has a closed content model and lacks the property or item at {place} of the {writer} schema"
+            "The {reader} schema has a closed content model and lacks the property or item at {location} of the {writer} schema"
         ),
         _ if ends(&["NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL"]) => format!(
-            "What the partially open content model says of the property or item at {place} differs between the {writer} and \
+            "What the partially open content model says of the property or item at {location} differs between the {writer} and \
             the {reader} schema"
         ),
         "REQUIRED_ATTRIBUTE_ADDED" => {
             format!(
-                "The {reader} schema requires the property at {place}, which was optional in the {writer} schema"
+                "The {reader} schema requires the property at {location}, which was optional in the {writer} schema"
             )
         }
         _ if ends(&["_INCREASED", "_EXPANDED"]) => {
-            format!("The value at {place} is larger in the {reader} schema than in the {writer} schema")
+            format!("The value at {location} is larger in the {reader} schema than in the {writer} schema")
         }
         _ if ends(&["_DECREASED"]) => {
-            format!("The value at {place} is smaller in the {reader} schema than in the {writer} schema")
+            format!("The value at {location} is smaller in the {reader} schema than in the {writer} schema")
         }
         _ if ends(&["_NARROWED"]) => {
-            format!("The {reader} schema takes fewer kinds of values at {place} than the {writer} schema")
+            format!("The {reader} schema takes fewer kinds of values at {location} than the {writer} schema")
         }
         _ if ends(&["_EXTENDED"]) => {
-            format!("The {reader} schema has more conditions at {place} than the {writer} schema")
+            format!("The {reader} schema has more conditions at {location} than the {writer} schema")
         }
         _ if ends(&["_ADDED", "_REMOVED"]) => {
             format!(
-                "The keyword at {place} limits values in the {reader} schema that the {writer} schema took"
+                "The keyword at {location} limits values in the {reader} schema that the {writer} schema took"
             )
         }
-        _ => format!("The keyword at {place} differs between the {writer} and the {reader} schema"),
+        _ => format!("The keyword at {location} differs between the {writer} and the {reader} schema"),
     }
 }
 

@@ -450,14 +450,14 @@ impl Loader<'_> {
     }
 
     fn reference(&mut self, target: &str, document: usize, path: &str) -> Result<usize, Invalid> {
-        let (place, value) = self.resolver.resolve(target, document)?.ok_or_else(|| {
+        let (location, value) = self.resolver.resolve(target, document)?.ok_or_else(|| {
             Invalid::new(path, format!("there is no schema {target:?}; it may be missing in the references"))
         })?;
-        if let Some(at) = self.known.get(&place) {
+        if let Some(at) = self.known.get(&location) {
             return Ok(*at);
         }
-        self.known.insert(place.clone(), self.model.nodes.len());
-        self.add(value, place.0, &place.1)
+        self.known.insert(location.clone(), self.model.nodes.len());
+        self.add(value, location.0, &location.1)
     }
 }
 

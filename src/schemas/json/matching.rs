@@ -23,7 +23,7 @@ pub(super) fn covers(
     }
     changed.into_iter().all(|one| {
         matching.tried = HashSet::new();
-        matching.place(one) == Some(true)
+        matching.assign(one) == Some(true)
     })
 }
 
@@ -39,7 +39,7 @@ struct Matching<'a> {
 
 impl Matching<'_> {
     /// Searches breadth-first for a chain of pairs that make room for `start` by changing partners.
-    fn place(&mut self, start: usize) -> Option<bool> {
+    fn assign(&mut self, start: usize) -> Option<bool> {
         // A left one, and for all but the first its pair and the entry that would take its partner.
         let mut reached = vec![(start, None)];
         let mut next = 0;

@@ -75,16 +75,16 @@ impl<'a> Resolver<'a> {
         };
         let base = id(self.documents[document].1).unwrap_or_default();
         let around =
-            if address.is_empty() { Some((document, String::new())) } else { names.place(address, base) };
-        let place = around.and_then(|(document, around)| {
+            if address.is_empty() { Some((document, String::new())) } else { names.location(address, base) };
+        let location = around.and_then(|(document, around)| {
             if is_pointer {
                 Some((document, around + &decode_lossy(fragment)))
             } else {
                 Some((document, names.anchors.get(&(document, fragment))?.clone()))
             }
         });
-        spend(&mut self.path_bytes, base.len() + place.as_ref().map_or(0, |(_, path)| path.len()))?;
-        Ok(place)
+        spend(&mut self.path_bytes, base.len() + location.as_ref().map_or(0, |(_, path)| path.len()))?;
+        Ok(location)
     }
 }
 
@@ -130,13 +130,13 @@ impl<'a> Names<'a> {
         path: &mut String,
         path_bytes: &mut Budget,
     ) -> Result<(), Invalid> {
-        let said = |key: &str| value.get(key).and_then(Json::as_str);
+        let text_of = |key: &str| value.get(key).and_then(Json::as_str);
         if let Some(id) = id(value) {
             spend(path_bytes, path.len())?;
             self.ids.entry(id).or_insert_with(|| (document, path.clone()));
         }
         let anchors =
-            [said("$anchor"), said("$dynamicAnchor"), id(value).and_then(|id| id.strip_prefix('#'))];
+            [text_of("$anchor"), text_of("$dynamicAnchor"), id(value).and_then(|id| id.strip_prefix('#'))];
         for anchor in anchors.into_iter().flatten() {
             spend(path_bytes, path.len())?;
             self.anchors.entry((document, anchor)).or_insert_with(|| path.clone());
@@ -154,11 +154,11 @@ impl<'a> Names<'a> {
     }
 
     /// Resolves `address` in a document whose `$id` is `base`, to a document or to a subschema with its own `$id`.
-    fn place(&self, address: &str, base: &str) -> Option<SchemaLocation> {
+    fn location(&self, address: &str, base: &str) -> Option<SchemaLocation> {
         let relative = address.trim_start_matches("./");
-        let folder = base.rsplit_once('/').map(|(folder, _)| format!("{folder}/"));
-        let joined = folder.as_ref().map(|folder| format!("{folder}{relative}"));
-        let within = folder.and_then(|folder| address.strip_prefix(&folder));
+        let directory = base.rsplit_once('/').map(|(directory, _)| format!("{directory}/"));
+        let joined = directory.as_ref().map(|directory| format!("{directory}{relative}"));
+        let within = directory.and_then(|directory| address.strip_prefix(&directory));
         let forms = || [Some(address), Some(relative), joined.as_deref(), within].into_iter().flatten();
         let document = forms().filter_map(|name| self.documents.get(name)).min();
         document

@@ -49,8 +49,8 @@ fn numbers_are_validated_with_all_their_digits() {
         assert_eq!(check(schema, &[], valid), Ok(()), "{schema}");
         assert!(check(schema, &[], invalid).is_err(), "{schema}");
     }
-    let said = check(r#"{"properties":{"a":{"items":{"maximum":1.50}}}}"#, &[], r#"{"a":[1,1.51]}"#);
-    assert_eq!(said.unwrap_err(), ".a[1]: 1.51 is greater than the maximum of 1.50");
+    let message = check(r#"{"properties":{"a":{"items":{"maximum":1.50}}}}"#, &[], r#"{"a":[1,1.51]}"#);
+    assert_eq!(message.unwrap_err(), ".a[1]: 1.51 is greater than the maximum of 1.50");
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn schemas_that_other_registries_accept_validate_records() {
 }
 
 #[test]
-fn a_malformed_keyword_is_refused_with_its_place() {
+fn a_malformed_keyword_is_rejected_with_its_location() {
     for (schema, words) in [
         (r#"{"type":"text"}"#, "/type"),
         (r#"{"properties":{"a":{"required":true}}}"#, "/properties/a/required"),
@@ -81,8 +81,8 @@ fn a_malformed_keyword_is_refused_with_its_place() {
         (r#"{"pattern":"("}"#, "regular expression"),
         (r##"{"$ref":"#/definitions/a"}"##, "there is no schema"),
     ] {
-        let said = Document::parse(schema, &[], true).unwrap_err().to_string();
-        assert!(said.contains(words), "{said}");
+        let message = Document::parse(schema, &[], true).unwrap_err().to_string();
+        assert!(message.contains(words), "{message}");
         assert!(Document::parse(schema, &[], false).is_ok());
     }
 }

@@ -45,7 +45,7 @@ impl Validator {
             document.references.iter().map(|(name, schema)| (name, standard(schema))).collect();
         let mut patterns = HashSet::new();
         for schema in std::iter::once(root).chain(others.iter().map(|(_, schema)| schema)) {
-            if survey(schema, &mut patterns) > UNEVALUATED_DEPTH_MAX {
+            if unevaluated_depth(schema, &mut patterns) > UNEVALUATED_DEPTH_MAX {
                 return Err(invalid(format_args!(
                     "unevaluatedProperties and unevaluatedItems are nested deeper than the limit of {UNEVALUATED_DEPTH_MAX} levels"
                 )));
@@ -111,13 +111,13 @@ impl Validator {
             return Err(Unwritable::new(String::new(), why));
         }
         self.compiled.validate(value).map_err(|error| {
-            let mut place = String::new();
+            let mut location = String::new();
             for step in error.instance_path().to_string().split('/').skip(1) {
                 let step = step.replace("~1", "/").replace("~0", "~");
-                place +=
+                location +=
                     &step.parse::<usize>().map_or_else(|_| format!(".{step}"), |index| format!("[{index}]"));
             }
-            Unwritable::new(place, crate::beginning(&error.to_string(), MESSAGE_CHARACTERS_MAX))
+            Unwritable::new(location, crate::beginning(&error.to_string(), MESSAGE_CHARACTERS_MAX))
         })
     }
 }
@@ -130,11 +130,11 @@ fn invalid(error: impl std::fmt::Display) -> Invalid {
 fn references<'a>(all: &'a [(&String, Value)], root: &Value) -> Result<RegistryBuilder<'a>, Invalid> {
     let id =
         root.get("$id").or_else(|| root.get("id")).and_then(Value::as_str).filter(|id| id.contains("://"));
-    let folder = id.and_then(|id| id.rfind('/').map(|end| &id[..=end]));
+    let directory = id.and_then(|id| id.rfind('/').map(|end| &id[..=end]));
     let mut registry = Registry::new();
     let mut known = HashSet::new();
     for (name, schema) in all {
-        for base in std::iter::once(BASE).chain(folder) {
+        for base in std::iter::once(BASE).chain(directory) {
             let address = if name.contains("://") { (*name).clone() } else { format!("{base}{name}") };
             if known.insert(address.clone()) {
                 registry = registry.add(address, schema).map_err(invalid)?;
@@ -145,12 +145,13 @@ fn references<'a>(all: &'a [(&String, Value)], root: &Value) -> Result<RegistryB
 }
 
 /// Collects the patterns in `schema`, and returns the depth that [`UNEVALUATED_DEPTH_MAX`] limits.
-fn survey<'a>(schema: &'a Value, patterns: &mut HashSet<&'a str>) -> usize {
+fn unevaluated_depth<'a>(schema: &'a Value, patterns: &mut HashSet<&'a str>) -> usize {
     let of_properties =
         schema.get("patternProperties").and_then(Value::as_object).into_iter().flat_map(|all| all.keys());
     patterns.extend(of_properties.map(String::as_str).chain(schema.get("pattern").and_then(Value::as_str)));
     let has = |keys: &[&str]| keys.iter().any(|key| schema.get(key).is_some());
     let doubles = has(&["unevaluatedProperties", "unevaluatedItems"])
         && has(&["allOf", "anyOf", "oneOf", "if", "dependentSchemas"]);
-    usize::from(doubles) + super::parts(schema).map(|(_, part)| survey(part, patterns)).max().unwrap_or(0)
+    usize::from(doubles)
+        + super::parts(schema).map(|(_, part)| unevaluated_depth(part, patterns)).max().unwrap_or(0)
 }

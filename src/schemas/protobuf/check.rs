@@ -82,9 +82,9 @@ impl<'a> Check<'a> {
     fn message(&self, scope: Id, message: &Message) -> Result<(), String> {
         let id = self.symbols.enter(scope, &message.name);
         if self.imported.is_some()
-            && let Some(fault) = &self.symbols.layout(id).fault
+            && let Some(error) = &self.symbols.layout(id).error
         {
-            return Err(fault.clone());
+            return Err(error.clone());
         }
         message.all_fields().try_for_each(|field| self.field(id, field))?;
         self.declarations(id, &message.declared)

@@ -18,7 +18,7 @@ pub(super) struct Layout {
     pub(super) oneofs: Vec<String>,
     pub(super) required: Vec<usize>,
     /// Why no record can have this message.
-    pub(super) fault: Option<String>,
+    pub(super) error: Option<String>,
 }
 
 /// A field or an extension.
@@ -101,9 +101,9 @@ impl Symbols {
             members.sort_by_key(|member| (member.is_extension, member.number));
             let oneofs = message.oneofs.iter().map(|oneof| oneof.name.clone()).collect();
             let mut layout = Layout { members, oneofs, ..Layout::default() };
-            let fault =
+            let error =
                 layout.index().or_else(|| self[id].is_ambiguous.then(|| "is defined twice".to_owned()));
-            layout.fault = fault.map(|fault| format!("the message {} {fault}", self.full_name(id)));
+            layout.error = error.map(|error| format!("the message {} {error}", self.full_name(id)));
             Box::new(layout)
         })
     }
@@ -190,20 +190,20 @@ impl Layout {
         for member in &self.members {
             *uses.entry(member.json_name.clone()).or_default() += 1;
         }
-        let mut fault = None;
+        let mut error = None;
         for (at, member) in self.members.iter_mut().enumerate() {
             // Fields such as `a_b` and `aB` would overwrite each other, and `@` begins the keys that are no fields.
             if uses.get(&member.json_name) != Some(&1) || member.json_name.starts_with('@') {
                 member.json_name.clone_from(&member.name);
             }
             if self.by_name.insert(member.json_name.clone(), at).is_some() {
-                fault = Some(format!("has two fields named {}", member.name));
+                error = Some(format!("has two fields named {}", member.name));
             }
             if self.by_number.insert(member.number, at).is_some() {
-                fault = Some(format!("has two fields with the number {}", member.number));
+                error = Some(format!("has two fields with the number {}", member.number));
             }
             if !is_legal(member.number) {
-                fault = Some(format!("has a field {} whose number is not in 1 to {NUMBER_MAX}", member.name));
+                error = Some(format!("has a field {} whose number is not in 1 to {NUMBER_MAX}", member.name));
             }
             if member.label == Some(Label::Required) && !member.is_extension {
                 self.required.push(at);
@@ -212,6 +212,6 @@ impl Layout {
         for (at, member) in self.members.iter().enumerate() {
             self.by_name.entry(member.name.clone()).or_insert(at);
         }
-        fault
+        error
     }
 }

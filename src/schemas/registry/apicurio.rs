@@ -65,24 +65,27 @@ fn registration(creation: &Value) -> Result<Value, ApiError> {
 
 impl State {
     /// Serves `path`, which is relative to `/apis/registry/v3`.
-    pub(super) fn answer_apicurio(&self, path: &[&str], request: &Request<'_>) -> Result<Decision, ApiError> {
+    pub(super) fn handle_apicurio(&self, path: &[&str], request: &Request<'_>) -> Result<Decision, ApiError> {
         let is_resolved = request.parameter("references").is_some_and(|how| how == "DEREFERENCE");
-        let asked = Request { query: if is_resolved { "format=resolved" } else { "" }, ..*request };
+        let lookup = Request { query: if is_resolved { "format=resolved" } else { "" }, ..*request };
         let answer = match (request.method, path) {
             (Method::Post, ["groups", group, "artifacts"]) => return self.create_artifact(group, request),
             (Method::Post, ["search", "versions"]) => self.search_versions(request)?,
             (Method::Get, ["ids", "contentIds" | "globalIds", id]) => {
-                self.get_by_id(id, Some("schema"), &asked)?
+                self.get_by_id(id, Some("schema"), &lookup)?
             }
             (Method::Get, ["ids", "contentIds" | "globalIds", id, "references"]) => {
-                references(&self.get_by_id(id, None, &asked)?)
+                references(&self.get_by_id(id, None, &lookup)?)
             }
             (Method::Get, ["groups", group, "artifacts", id, "versions", version, part @ ..])
                 if matches!(part, [] | ["content" | "references"]) =>
             {
                 let artifact = self.artifact(group, id, request);
-                let mut found =
-                    self.get_version(artifact.subject.full(), version.trim_start_matches("branch="), &asked)?;
+                let mut found = self.get_version(
+                    artifact.subject.full(),
+                    version.trim_start_matches("branch="),
+                    &lookup,
+                )?;
                 match part {
                     [] => artifact.version(&found),
                     ["content"] => found["schema"].take(),
@@ -120,8 +123,8 @@ impl State {
         let body = registration(&creation)?.to_string();
         let mut decision =
             self.register(artifact.subject.full(), &Request { body: body.as_bytes(), ..*request })?;
-        let wanted = version_number(&creation["firstVersion"]["version"])?;
-        if wanted != -1 && !decision.records.is_empty() && decision.answer["version"] != wanted {
+        let requested = version_number(&creation["firstVersion"]["version"])?;
+        if requested != -1 && !decision.records.is_empty() && decision.answer["version"] != requested {
             return Err(ApiError::invalid_schema("the version is not one more than the last one"));
         }
         let about = json!({ "groupId": group, "artifactId": id, "artifactType": creation["artifactType"] });

@@ -119,10 +119,10 @@ impl State {
                 vec![all.find(|(at, _)| *at == number).ok_or_else(|| ApiError::no_version(number))?]
             }
         };
-        let asked = Stored::of_request(&request.object()?)?;
+        let requested = Stored::of_request(&request.object()?)?;
         let is_validated = settings.flag("validateNewSchemas") != Some(false);
         let found = self
-            .candidate(&subject, asked, settings.normalizes(request), is_validated)
+            .candidate(&subject, requested, settings.normalizes(request), is_validated)
             .and_then(|new| self.incompatibilities(&subject, &new, &earlier, &settings));
         if !request.is_set("verbose") {
             return Ok(json!({ "is_compatible": found?.is_empty() }).into());

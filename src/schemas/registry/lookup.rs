@@ -6,7 +6,7 @@ use klamm_types::Uuid;
 use md5::{Digest as _, Md5};
 use serde_json::Value;
 
-use super::read::Place;
+use super::read::FoundVersion;
 use super::requests::{Decision, Request};
 use super::state::{SchemaEntry, Version};
 use super::submission::Candidate;
@@ -58,18 +58,18 @@ impl<'a> Search<'a> {
 
     /// Whether a client that sends the candidate means this version. It may omit the references.
     fn matches(&self, number: i32, version: &Version) -> bool {
-        let asked = &self.candidate.schema;
+        let requested = &self.candidate.schema;
         let stored = &version.schema;
-        (asked.references.is_empty() || asked.references == stored.references)
-            && asked.rule_set == stored.rule_set
-            && metadata::finds(asked.metadata.as_ref(), stored.metadata.as_ref(), number)
+        (requested.references.is_empty() || requested.references == stored.references)
+            && requested.rule_set == stored.rule_set
+            && metadata::finds(requested.metadata.as_ref(), stored.metadata.as_ref(), number)
             && self.has_text(stored)
     }
 
     /// Whether the candidate and `stored` differ at most in how a registry has printed the text.
     pub(super) fn is_stored_as(&self, stored: &SchemaEntry) -> bool {
-        let asked = &self.candidate.schema;
-        (&asked.references, &asked.metadata, &asked.rule_set)
+        let requested = &self.candidate.schema;
+        (&requested.references, &requested.metadata, &requested.rule_set)
             == (&stored.references, &stored.metadata, &stored.rule_set)
             && self.has_text(stored)
     }
@@ -113,19 +113,21 @@ impl State {
     /// `POST /subjects/SUBJECT`: the version that has the schema.
     pub(super) fn look_up(&self, subject: &str, request: &Request<'_>) -> Result<Decision, ApiError> {
         let subject = Subject::new(subject);
-        let asked = Stored::of_request(&request.object()?)?;
-        let mut refusal = None;
-        for within in self.searched_subjects(&subject).filter(|_| !asked.is_empty()) {
-            match self.look_up_in(&within, &asked, request) {
+        let requested = Stored::of_request(&request.object()?)?;
+        let mut rejection = None;
+        for within in self.searched_subjects(&subject).filter(|_| !requested.is_empty()) {
+            match self.look_up_in(&within, &requested, request) {
                 Ok(Some((number, version))) => {
-                    return Ok(self.describe(&Place { subject: within, number, version }, request)?.into());
+                    return Ok(self
+                        .describe(&FoundVersion { subject: within, number, version }, request)?
+                        .into());
                 }
-                Err(error) if within == subject => refusal = Some(error),
+                Err(error) if within == subject => rejection = Some(error),
                 _ => {}
             }
         }
         Err(match self.versions(&subject, request.is_set("deleted")).next() {
-            Some(_) => refusal.unwrap_or_else(ApiError::no_schema),
+            Some(_) => rejection.unwrap_or_else(ApiError::no_schema),
             None => ApiError::no_subject(subject.full()),
         })
     }
@@ -134,7 +136,7 @@ impl State {
     fn look_up_in(
         &self,
         subject: &Subject,
-        asked: &Stored,
+        requested: &Stored,
         request: &Request<'_>,
     ) -> Result<Option<(i32, &Version)>, ApiError> {
         let versions: Vec<_> = self.versions(subject, request.is_set("deleted")).rev().collect();
@@ -142,7 +144,8 @@ impl State {
             return Ok(None);
         }
         let settings = self.settings_of(subject);
-        let mut candidate = self.candidate(subject, asked.clone(), settings.normalizes(request), false)?;
+        let mut candidate =
+            self.candidate(subject, requested.clone(), settings.normalizes(request), false)?;
         Ok(Search::new(self, subject, &candidate).among(&versions).or_else(|| {
             candidate.schema.complete(self.latest_schema(subject), &settings);
             Search::new(self, subject, &candidate).among(&versions)

@@ -135,17 +135,19 @@ pub(super) fn with_version(metadata: Option<Value>, version: i32) -> Value {
     merged(metadata.unwrap_or_default(), &json!({ "properties": { VERSION: version } }))
 }
 
-/// Whether `asked` finds `stored`, the metadata of version `number`. Either may lack the version property.
-pub(super) fn finds(asked: Option<&Value>, stored: Option<&Value>, number: i32) -> bool {
+/// Whether `requested` finds `stored`, the metadata of version `number`. Either may lack the version property.
+pub(super) fn finds(requested: Option<&Value>, stored: Option<&Value>, number: i32) -> bool {
     let without_version = |metadata: Option<&Value>| {
         let mut metadata = metadata.cloned().unwrap_or_else(|| Map::new().into());
         metadata.get_mut("properties").and_then(Value::as_object_mut).map(|all| all.remove(VERSION));
         canonical(&metadata)
     };
     let number_in = |metadata| version(metadata).and_then(|text| text.parse::<i32>().ok());
-    match (number_in(asked), number_in(stored)) {
-        (None, Some(_)) => without_version(asked) == without_version(stored),
-        (Some(wanted), None) => wanted == number && without_version(asked) == without_version(stored),
-        _ => asked == stored,
+    match (number_in(requested), number_in(stored)) {
+        (None, Some(_)) => without_version(requested) == without_version(stored),
+        (Some(requested_number), None) => {
+            requested_number == number && without_version(requested) == without_version(stored)
+        }
+        _ => requested == stored,
     }
 }

@@ -22,7 +22,7 @@ pub(super) fn version_number(text: &str) -> Result<i32, ApiError> {
 }
 
 /// A version with its subject and number.
-pub(super) struct Place<'a> {
+pub(super) struct FoundVersion<'a> {
     pub(super) subject: Subject,
     pub(super) number: i32,
     pub(super) version: &'a Version,
@@ -104,7 +104,7 @@ impl State {
         version: &str,
         request: &Request<'_>,
     ) -> Result<Value, ApiError> {
-        let Place { subject, number, .. } = self.find_version(subject, version, true)?;
+        let FoundVersion { subject, number, .. } = self.find_version(subject, version, true)?;
         let with_deleted = request.is_set("deleted");
         let all = self.referrers().filter(|it| it.number == number && it.subject == subject);
         let all = all.filter(|it| self.versions_of(it.entry, with_deleted).next().is_some());
@@ -118,28 +118,32 @@ impl State {
         subject: &str,
         version: &str,
         with_deleted: bool,
-    ) -> Result<Place<'_>, ApiError> {
-        let wanted = version_number(version)?;
+    ) -> Result<FoundVersion<'_>, ApiError> {
+        let requested = version_number(version)?;
         let subject = Subject::new(subject);
         for subject in self.searched_subjects(&subject) {
-            let found = match wanted {
+            let found = match requested {
                 -1 => self.versions(&subject, false).next_back(),
-                _ => self.version(&subject, wanted).map(|version| (wanted, version)),
+                _ => self.version(&subject, requested).map(|version| (requested, version)),
             };
             if let Some((number, version)) = found.filter(|(_, version)| with_deleted || !version.is_deleted)
             {
-                return Ok(Place { subject, number, version });
+                return Ok(FoundVersion { subject, number, version });
             }
         }
         match self.versions(&subject, with_deleted).next() {
-            Some(_) => Err(ApiError::no_version(wanted)),
+            Some(_) => Err(ApiError::no_version(requested)),
             None => Err(ApiError::no_subject(subject.full())),
         }
     }
 
-    pub(super) fn describe(&self, place: &Place<'_>, request: &Request<'_>) -> Result<Value, ApiError> {
-        let mut answer = heading(place.subject.full(), place.number, place.version);
-        self.add_schema(&mut answer, place.subject.context(), &place.version.schema, request)?;
+    pub(super) fn describe(
+        &self,
+        located: &FoundVersion<'_>,
+        request: &Request<'_>,
+    ) -> Result<Value, ApiError> {
+        let mut answer = heading(located.subject.full(), located.number, located.version);
+        self.add_schema(&mut answer, located.subject.context(), &located.version.schema, request)?;
         Ok(answer.into())
     }
 
@@ -194,7 +198,7 @@ impl State {
             return Err(ApiError::no_subject(subject.full()));
         }
         let (number, version) = all.find(|(_, version)| has_all(version)).ok_or_else(ApiError::no_schema)?;
-        self.describe(&Place { subject, number, version }, request)
+        self.describe(&FoundVersion { subject, number, version }, request)
     }
 
     /// `GET /schemas`.
@@ -211,9 +215,9 @@ impl State {
             let from = if latest { alive.len().saturating_sub(1) } else { 0 };
             alive.into_iter().skip(from).map(move |(number, version)| entity(name, *number, version))
         });
-        let rule_type = request.parameter("ruleType").filter(|wanted| !wanted.is_empty());
+        let rule_type = request.parameter("ruleType").filter(|requested| !requested.is_empty());
         let all = all.filter(|entity| {
-            rule_type.as_ref().is_none_or(|wanted| rules::has_type(&entity["ruleSet"], wanted))
+            rule_type.as_ref().is_none_or(|requested| rules::has_type(&entity["ruleSet"], requested))
         });
         request.page(all.map(|mut entity| {
             if let Some(names) = entity["subject"].as_str().and_then(|subject| aliases.get(subject)) {
@@ -236,9 +240,9 @@ impl State {
 
     /// Finds an id at a version of the `subject` parameter, in any context unless that names one. Failing that, any
     /// version in the parameter's context will do.
-    fn by_id(&self, id: &str, request: &Request<'_>) -> Result<(Place<'_>, &IdEntry), ApiError> {
+    fn by_id(&self, id: &str, request: &Request<'_>) -> Result<(FoundVersion<'_>, &IdEntry), ApiError> {
         let number: i32 = id.parse().map_err(|_| ApiError::no_path())?;
-        let asked = self.resolve_subject(&request.parameter("subject").unwrap_or_default(), request);
+        let requested = self.resolve_subject(&request.parameter("subject").unwrap_or_default(), request);
         let find = |subject: &Subject, is_any: bool| {
             let entry = self.entry(subject.context(), number)?;
             let of = |with_deleted| self.versions_of(entry, with_deleted);
@@ -248,10 +252,10 @@ impl State {
                 let own = of(true).filter(|(name, ..)| *name == subject.full());
                 own.max_by_key(|(_, number, version)| (!version.is_deleted, *number))?
             };
-            Some((Place { subject: Subject::new(name), number, version }, entry))
+            Some((FoundVersion { subject: Subject::new(name), number, version }, entry))
         };
-        let mut subjects = self.searched_subjects(&asked).take_while(|_| !asked.short().is_empty());
-        let found = subjects.find_map(|subject| find(&subject, false)).or_else(|| find(&asked, true));
+        let mut subjects = self.searched_subjects(&requested).take_while(|_| !requested.short().is_empty());
+        let found = subjects.find_map(|subject| find(&subject, false)).or_else(|| find(&requested, true));
         found.ok_or_else(|| ApiError::new(40403, format!("Schema {id} not found")))
     }
 
@@ -262,18 +266,18 @@ impl State {
         part: Option<&str>,
         request: &Request<'_>,
     ) -> Result<Value, ApiError> {
-        let (place, entry) = self.by_id(id, request)?;
+        let (located, entry) = self.by_id(id, request)?;
         let versions = self.versions_of(entry, request.is_set("deleted"));
         match part {
             None => {
-                let mut answer = self.describe(&place, request)?;
+                let mut answer = self.describe(&located, request)?;
                 answer.as_object_mut().map(|answer| answer.shift_remove("id"));
                 if request.is_set("fetchMaxId") {
-                    answer["maxId"] = json!(self.ids.get(place.subject.context()).map(|ids| ids.last));
+                    answer["maxId"] = json!(self.ids.get(located.subject.context()).map(|ids| ids.last));
                 }
                 Ok(mark_legacy(answer, entry))
             }
-            Some("schema") => Ok(self.describe(&place, request)?["schema"].take()),
+            Some("schema") => Ok(self.describe(&located, request)?["schema"].take()),
             Some("subjects") => {
                 let names: BTreeSet<_> = versions.map(|(subject, ..)| subject).collect();
                 Ok(request.page(names.into_iter().map(Value::from)))
@@ -291,9 +295,9 @@ impl State {
         part: Option<&str>,
         request: &Request<'_>,
     ) -> Result<Value, ApiError> {
-        let wanted = guid_of_text(guid);
+        let requested = guid_of_text(guid);
         let found =
-            self.ids.iter().filter_map(|(context, ids)| Some((context, ids.with_guid(wanted?).next()?)));
+            self.ids.iter().filter_map(|(context, ids)| Some((context, ids.with_guid(requested?).next()?)));
         let found: Vec<_> = found.collect();
         let &(context, (_, entry)) =
             found.first().ok_or_else(|| ApiError::new(40403, format!("Schema {guid} not found")))?;

@@ -10,7 +10,7 @@ use super::requests::{Decision, Request};
 use super::settings::Settings;
 use super::state::{SchemaEntry, State, Version};
 use super::stored::integer;
-use super::submission::{Candidate, Wanted};
+use super::submission::{Candidate, RequestedVersion};
 use super::{ApiError, Key, Record, Stored, Subject, metadata};
 use crate::prefix::guid_text;
 use crate::{Kind, protobuf};
@@ -20,7 +20,7 @@ pub(super) struct Registration {
     pub(super) schema: Stored,
     /// Set when a schema is imported from another registry.
     pub(super) id: Option<i32>,
-    pub(super) version: Wanted,
+    pub(super) version: RequestedVersion,
     /// Whether the registry has changed the text, so that no version can have it as it was sent.
     pub(super) is_edited: bool,
 }
@@ -42,23 +42,25 @@ impl State {
         let subject = Subject::valid(subject)?;
         let body = request.object()?;
         let is_import = self.mode_of(&subject).is_import();
-        let mut asked = Registration {
+        let mut registration = Registration {
             schema: Stored::of_request(&body)?,
             // Some clients send 0 for no id.
             id: body.get("id").and_then(integer).filter(|id| *id > 0 || *id == 0 && is_import),
-            version: Wanted::read(body.get("version")),
+            version: RequestedVersion::read(body.get("version")),
             is_edited: false,
         };
-        if let Some(before) = self.latest_schema(&subject).filter(|_| asked.schema.is_empty() && !is_import) {
+        if let Some(before) =
+            self.latest_schema(&subject).filter(|_| registration.schema.is_empty() && !is_import)
+        {
             let Stored { kind, text, references, .. } = before.clone();
-            asked.schema = Stored { kind, text, references, ..asked.schema };
-            asked.is_edited = true;
+            registration.schema = Stored { kind, text, references, ..registration.schema };
+            registration.is_edited = true;
         }
-        self.tag_registration(&subject, &body, &mut asked)?;
-        let mut decision = self.add_version(&subject, &asked, request)?;
+        self.tag_registration(&subject, &body, &mut registration)?;
+        let mut decision = self.add_version(&subject, &registration, request)?;
         // confluent-kafka caches the text of the response, and its deserializer then takes that for a descriptor.
-        if asked.schema.kind == Kind::Protobuf
-            && protobuf::is_descriptor(&asked.schema.text)
+        if registration.schema.kind == Kind::Protobuf
+            && protobuf::is_descriptor(&registration.schema.text)
             && let Some(answer) = decision.answer.as_object_mut()
         {
             answer.shift_remove("schema");
@@ -69,7 +71,7 @@ impl State {
     pub(super) fn add_version(
         &self,
         subject: &Subject,
-        asked: &Registration,
+        registration: &Registration,
         request: &Request<'_>,
     ) -> Result<Decision, ApiError> {
         let target = Target {
@@ -80,37 +82,40 @@ impl State {
             earlier: self.versions(subject, false).rev().collect(),
             request,
         };
-        target.decide(asked)
+        target.decide(registration)
     }
 }
 
 impl<'a> Target<'a> {
-    fn decide(&self, asked: &Registration) -> Result<Decision, ApiError> {
+    fn decide(&self, registration: &Registration) -> Result<Decision, ApiError> {
         let is_normalized = self.settings.normalizes(self.request);
-        let read = |is_new| self.state.candidate(self.subject, asked.schema.clone(), is_normalized, is_new);
-        let is_validated = asked.id.is_none() && self.settings.flag("validateNewSchemas") != Some(false);
+        let read =
+            |is_new| self.state.candidate(self.subject, registration.schema.clone(), is_normalized, is_new);
+        let is_validated =
+            registration.id.is_none() && self.settings.flag("validateNewSchemas") != Some(false);
         // A schema that the subject has is found in any mode, and even if it would be rejected as a new one.
-        let (mut candidate, refusal) = match (self.check_mode(asked.id), read(is_validated)) {
+        let (mut candidate, rejection) = match (self.check_mode(registration.id), read(is_validated)) {
             (mode, Ok(candidate)) => (candidate, mode.err()),
             (mode, Err(invalid)) => {
-                let refusal = mode.err().unwrap_or(invalid);
+                let rejection = mode.err().unwrap_or(invalid);
                 let is_worth_reading = is_validated && !self.earlier.is_empty();
                 match is_worth_reading.then(|| read(false)) {
-                    Some(Ok(candidate)) => (candidate, Some(refusal)),
-                    _ => return Err(refusal),
+                    Some(Ok(candidate)) => (candidate, Some(rejection)),
+                    _ => return Err(rejection),
                 }
             }
         };
-        let is_as_sent = !asked.is_edited && (self.is_import || !self.settings.has_defaults_or_overrides());
-        let mut found = if is_as_sent { self.existing(asked, &candidate) } else { None };
+        let is_as_sent =
+            !registration.is_edited && (self.is_import || !self.settings.has_defaults_or_overrides());
+        let mut found = if is_as_sent { self.existing(registration, &candidate) } else { None };
         if found.is_none() && !self.is_import {
-            self.complete(&mut candidate.schema, asked.version)?;
-            found = self.existing(asked, &candidate);
+            self.complete(&mut candidate.schema, registration.version)?;
+            found = self.existing(registration, &candidate);
         }
-        match (found, refusal) {
+        match (found, rejection) {
             (Some((number, version)), _) => Ok(self.answer(number, version.id, &version.schema)?.into()),
-            (None, Some(refusal)) => Err(refusal),
-            (None, None) => self.create(asked, candidate),
+            (None, Some(rejection)) => Err(rejection),
+            (None, None) => self.create(registration, candidate),
         }
     }
 
@@ -128,13 +133,13 @@ impl<'a> Target<'a> {
         after(self.state.versions(self.subject, true).next_back().map_or(0, |(last, _)| last), "version")
     }
 
-    fn complete(&self, schema: &mut Stored, wanted: Wanted) -> Result<(), ApiError> {
+    fn complete(&self, schema: &mut Stored, requested: RequestedVersion) -> Result<(), ApiError> {
         schema.complete(self.state.latest_schema(self.subject), &self.settings);
         let next = self.next_number();
-        let is_versioned = match wanted {
-            Wanted::Any => metadata::version(schema.metadata.as_ref()).is_some(),
-            Wanted::Latest => true,
-            Wanted::Number(number) => next == Ok(number),
+        let is_versioned = match requested {
+            RequestedVersion::Any => metadata::version(schema.metadata.as_ref()).is_some(),
+            RequestedVersion::Latest => true,
+            RequestedVersion::Number(number) => next == Ok(number),
         };
         if is_versioned {
             schema.metadata = Some(metadata::with_version(schema.metadata.take(), next?));
@@ -148,28 +153,31 @@ impl<'a> Target<'a> {
     }
 
     /// The version that makes the registration unnecessary.
-    fn existing(&self, asked: &Registration, candidate: &Candidate) -> Option<(i32, &'a Version)> {
+    fn existing(&self, registration: &Registration, candidate: &Candidate) -> Option<(i32, &'a Version)> {
         let search = self.search(candidate);
-        let considered = if asked.version == Wanted::Latest { 1 } else { usize::MAX };
+        let considered = if registration.version == RequestedVersion::Latest { 1 } else { usize::MAX };
         let versions = self.earlier.iter().take(considered).copied();
-        let mut versions: Vec<_> = versions.filter(|(_, it)| asked.id.is_none_or(|id| id == it.id)).collect();
-        let Wanted::Number(wanted) = asked.version else { return search.among(&versions) };
-        if asked.id.is_some() {
-            versions.retain(|(number, _)| *number == wanted);
+        let mut versions: Vec<_> =
+            versions.filter(|(_, it)| registration.id.is_none_or(|id| id == it.id)).collect();
+        let RequestedVersion::Number(requested) = registration.version else {
+            return search.among(&versions);
+        };
+        if registration.id.is_some() {
+            versions.retain(|(number, _)| *number == requested);
             return search.among(&versions);
         }
         // A number other than the next one repeats a request, unless numbers have told versions of this text apart.
-        let found = search.among(&versions).filter(|_| self.next_number() != Ok(wanted))?;
+        let found = search.among(&versions).filter(|_| self.next_number() != Ok(requested))?;
         let is_only = || self.earlier.iter().filter(|(_, it)| search.has_text(&it.schema)).count() == 1;
         (metadata::version(found.1.schema.metadata.as_ref()).is_none() || is_only()).then_some(found)
     }
 
-    fn create(&self, asked: &Registration, candidate: Candidate) -> Result<Decision, ApiError> {
+    fn create(&self, registration: &Registration, candidate: Candidate) -> Result<Decision, ApiError> {
         let state = self.state;
         let subject = self.subject;
-        let number = match asked.version {
-            Wanted::Number(number) if self.is_import => number,
-            Wanted::Number(number) if self.next_number() != Ok(number) => {
+        let number = match registration.version {
+            RequestedVersion::Number(number) if self.is_import => number,
+            RequestedVersion::Number(number) if self.next_number() != Ok(number) => {
                 return Err(ApiError::invalid_schema("the version is not one more than the last one"));
             }
             _ => self.next_number()?,
@@ -178,7 +186,7 @@ impl<'a> Target<'a> {
             self.check_compatible(&candidate)?;
         }
         state.check_not_shadowing(subject)?;
-        let id = self.id_for(asked.id, &candidate)?;
+        let id = self.id_for(registration.id, &candidate)?;
         self.check_replaceable(number, id)?;
         // An id keeps the text with which it was first registered.
         let new = SchemaEntry::new(candidate.schema);

@@ -61,14 +61,14 @@ impl State {
         let subject = Subject::new(subject);
         let name = subject.full();
         let is_permanent = request.is_set("permanent");
-        let wanted = super::read::version_number(version)?;
-        let found = match wanted {
+        let requested = super::read::version_number(version)?;
+        let found = match requested {
             -1 => self.versions(&subject, false).next_back(),
-            wanted => self.versions(&subject, true).find(|(number, _)| *number == wanted),
+            requested => self.versions(&subject, true).find(|(number, _)| *number == requested),
         };
         let is_known = self.subjects.contains_key(name);
         let (number, found) = found.ok_or_else(|| {
-            if is_known { ApiError::no_version(wanted) } else { ApiError::no_subject(name) }
+            if is_known { ApiError::no_version(requested) } else { ApiError::no_subject(name) }
         })?;
         if !is_permanent && found.is_deleted {
             let what = format!(

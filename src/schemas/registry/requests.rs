@@ -162,7 +162,7 @@ impl State {
         let path = self.path(request)?;
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
         match (request.method, &path[..]) {
-            (_, ["apis", "registry", "v3", rest @ ..]) => self.answer_apicurio(rest, request),
+            (_, ["apis", "registry", "v3", rest @ ..]) => self.handle_apicurio(rest, request),
             (_, ["config", subject]) => self.config(subject, request),
             (_, ["mode", subject]) => self.mode(subject, request),
             (Method::Post, ["subjects", subject]) => self.look_up(subject, request),

@@ -31,8 +31,8 @@ fn all_rules(rule_set: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Whether a rule set has a rule of this type, such as `ENCRYPT`.
-pub(super) fn has_type(rule_set: &Value, wanted: &str) -> bool {
-    all_rules(rule_set).any(|rule| rule["type"] == wanted)
+pub(super) fn has_type(rule_set: &Value, requested: &str) -> bool {
+    all_rules(rule_set).any(|rule| rule["type"] == requested)
 }
 
 /// Rejects a rule set that clients could not parse.

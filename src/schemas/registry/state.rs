@@ -150,8 +150,8 @@ impl State {
                 known.former_guids.push(guid);
             }
         }
-        let place = (subject.clone(), number);
-        known.versions.insert(known.versions.partition_point(|other| *other < place), place);
+        let location = (subject.clone(), number);
+        known.versions.insert(known.versions.partition_point(|other| *other < location), location);
         let version = Version { id, schema: Arc::clone(&known.schema), is_deleted, timestamp_ms };
         self.subjects.entry(subject).or_default().insert(number, version);
     }

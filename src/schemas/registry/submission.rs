@@ -10,7 +10,7 @@ use crate::parsed::Parsed;
 
 /// The version that a registration asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum RequestedVersion {
     /// Any version that has the schema.
     Any,
     /// The schema becomes the latest version, even if an earlier one has it.
@@ -18,7 +18,7 @@ pub(super) enum Wanted {
     Number(i32),
 }
 
-impl Wanted {
+impl RequestedVersion {
     pub(super) fn read(value: Option<&Value>) -> Self {
         match value.and_then(integer) {
             Some(-1) => Self::Latest,

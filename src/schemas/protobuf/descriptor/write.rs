@@ -224,7 +224,7 @@ impl Scope<'_> {
             None => name.to_owned(),
         };
         let layout = self.symbols.layout(id);
-        let member = &layout.members[*layout.by_name.get(&name).filter(|_| layout.fault.is_none())?];
+        let member = &layout.members[*layout.by_name.get(&name).filter(|_| layout.error.is_none())?];
         let mut writer = Writer::default();
         for item in value.items() {
             match (member.key, item) {

@@ -7,7 +7,7 @@ use prost::encoding::WireType;
 use super::scalar::scalar_json;
 use super::well_known::{self, Special};
 use super::wire::{Raw, read_field, read_value, wire_type};
-use super::{DEPTH_MAX, Fault, Message, PACKED, TYPE, UNKNOWN};
+use super::{DEPTH_MAX, Message, PACKED, TYPE, UNKNOWN, ValueError};
 use crate::Unreadable;
 use crate::budget::{Budget, VALUE_BYTES};
 use crate::exact::{Json, Members};
@@ -32,9 +32,9 @@ pub struct Decoded {
 pub fn decode(message: Message<'_>, bytes: &[u8], form: Form) -> Result<Decoded, Unreadable> {
     let Message { symbols, id } = message;
     let mut decoder = Decoder { symbols, form, budget: Budget::of_record(bytes.len()), is_comparable: true };
-    let value = decoder.message(id, &[bytes], 0).map_err(|fault| {
-        let place = if fault.steps.is_empty() { String::new() } else { fault.place() + ": " };
-        Unreadable(format!("the data is not a valid {}: {place}{}", symbols.full_name(id), fault.why))
+    let value = decoder.message(id, &[bytes], 0).map_err(|error| {
+        let location = if error.steps.is_empty() { String::new() } else { error.location() + ": " };
+        Unreadable(format!("the data is not a valid {}: {location}{}", symbols.full_name(id), error.why))
     })?;
     Ok(Decoded { value, is_comparable: decoder.is_comparable })
 }
@@ -55,7 +55,7 @@ struct Found<'a> {
 }
 
 impl<'a> Found<'a> {
-    fn read(layout: &Layout, parts: &[&'a [u8]]) -> Result<Self, Fault> {
+    fn read(layout: &Layout, parts: &[&'a [u8]]) -> Result<Self, ValueError> {
         let mut found = Self::default();
         // For each oneof, the member that was set last, and since which field.
         let mut chosen = vec![(usize::MAX, 0); layout.oneofs.len()];
@@ -86,7 +86,7 @@ impl<'a> Found<'a> {
 }
 
 /// A message may also have the encoding of a group: the text of a descriptor does not tell them apart.
-fn check_wire_type(kind: Type, raw: &Raw<'_>) -> Result<(), Fault> {
+fn check_wire_type(kind: Type, raw: &Raw<'_>) -> Result<(), ValueError> {
     let is_message = matches!(kind, Type::Message | Type::Group)
         && matches!(raw.wire_type, WireType::LengthDelimited | WireType::StartGroup);
     if is_message || raw.wire_type == wire_type(kind) {
@@ -97,12 +97,12 @@ fn check_wire_type(kind: Type, raw: &Raw<'_>) -> Result<(), Fault> {
 }
 
 impl Decoder<'_> {
-    fn spend(&mut self, bytes: usize) -> Result<(), Fault> {
-        if self.budget.spend(bytes) { Ok(()) } else { Err(Budget::record_refusal().into()) }
+    fn spend(&mut self, bytes: usize) -> Result<(), ValueError> {
+        if self.budget.spend(bytes) { Ok(()) } else { Err(Budget::record_limit_message().into()) }
     }
 
     /// A message that occurs several times is the merger of its `parts`.
-    fn message(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Json, Fault> {
+    fn message(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Json, ValueError> {
         let special = Special::of(self.symbols, id);
         if special == Some(Special::Any) {
             return self.any(id, parts, depth);
@@ -122,12 +122,12 @@ impl Decoder<'_> {
         Ok(Json::Object(members))
     }
 
-    fn members(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Members, Fault> {
+    fn members(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Members, ValueError> {
         let layout = self.symbols.layout(id);
         if depth > DEPTH_MAX {
-            return Err(Fault::too_deep());
-        } else if let Some(fault) = &layout.fault {
-            return Err(fault.into());
+            return Err(ValueError::too_deep());
+        } else if let Some(error) = &layout.error {
+            return Err(error.into());
         }
         self.spend(layout.members.len() + layout.oneofs.len())?;
         let Found { known, unknown } = Found::read(layout, parts)?;
@@ -146,7 +146,7 @@ impl Decoder<'_> {
                 None if member.is_list() => self.list(member, raws, depth),
                 None => self.single(member, raws, depth),
             };
-            members.insert(member.json_name.clone(), value.map_err(|fault| fault.in_key(&member.json_name))?);
+            members.insert(member.json_name.clone(), value.map_err(|error| error.in_key(&member.json_name))?);
         }
         if !unknown.is_empty() {
             members.insert(UNKNOWN.to_owned(), Json::String(STANDARD.encode(unknown)));
@@ -160,7 +160,7 @@ impl Decoder<'_> {
         member: &Member,
         raws: impl Iterator<Item = Raw<'r>>,
         depth: usize,
-    ) -> Result<Json, Fault> {
+    ) -> Result<Json, ValueError> {
         let mut last = Raw::zero(member.kind);
         let mut parts = Vec::new();
         for raw in raws {
@@ -182,7 +182,7 @@ impl Decoder<'_> {
     }
 
     /// A number without a name stays a number.
-    fn enum_value(&mut self, id: Id, raw: Raw<'_>) -> Result<Json, Fault> {
+    fn enum_value(&mut self, id: Id, raw: Raw<'_>) -> Result<Json, ValueError> {
         let number = (raw.bits as u32).cast_signed();
         match self.symbols.enum_layout(id).names.get(&number) {
             Some(_) if self.symbols.well_known_name(id) == Some("NullValue") => Ok(Json::Null),
@@ -196,13 +196,13 @@ impl Decoder<'_> {
         member: &Member,
         raws: impl Iterator<Item = Raw<'r>>,
         depth: usize,
-    ) -> Result<Json, Fault> {
+    ) -> Result<Json, ValueError> {
         let mut items = Vec::new();
         let mut add = |raw: Raw<'_>| {
             self.spend(VALUE_BYTES)?;
             let item = self.single(member, std::iter::once(raw), depth);
-            items.push(item.map_err(|fault| fault.in_item(items.len()))?);
-            Ok::<(), Fault>(())
+            items.push(item.map_err(|error| error.in_item(items.len()))?);
+            Ok::<(), ValueError>(())
         };
         for raw in raws {
             if member.is_packable() && raw.wire_type == WireType::LengthDelimited {
@@ -223,7 +223,7 @@ impl Decoder<'_> {
         member: &Member,
         entries: impl Iterator<Item = Raw<'r>>,
         depth: usize,
-    ) -> Result<Json, Fault> {
+    ) -> Result<Json, ValueError> {
         let mut members = Members::new();
         for entry in entries {
             check_wire_type(Type::Message, &entry)?;
@@ -242,13 +242,13 @@ impl Decoder<'_> {
                 Json::String(text) => text,
                 other => other.to_string(),
             };
-            let value = self.single(member, values.into_iter(), depth).map_err(|fault| fault.in_key(&key))?;
+            let value = self.single(member, values.into_iter(), depth).map_err(|error| error.in_key(&key))?;
             members.insert(key, value);
         }
         Ok(Json::Object(members))
     }
 
-    fn any(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Json, Fault> {
+    fn any(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Json, ValueError> {
         let Found { known, unknown } = Found::read(self.symbols.layout(id), parts)?;
         let field = |at: usize| known.iter().rfind(|(of, _)| *of == at).map_or(&[][..], |(_, raw)| raw.bytes);
         let is_plain = known.iter().all(|(at, raw)| *at < 2 && raw.wire_type == WireType::LengthDelimited);
@@ -260,7 +260,7 @@ impl Decoder<'_> {
         match well_known::packed_type(self.symbols, url) {
             None if url.is_empty() && content.is_empty() => members.clear(),
             None => drop(members.insert(PACKED.to_owned(), Json::String(STANDARD.encode(content)))),
-            Some(_) if depth >= DEPTH_MAX => return Err(Fault::too_deep()),
+            Some(_) if depth >= DEPTH_MAX => return Err(ValueError::too_deep()),
             Some(inner) if Special::of(self.symbols, inner).is_some() => {
                 members.insert("value".to_owned(), self.message(inner, &[content], depth + 1)?);
             }

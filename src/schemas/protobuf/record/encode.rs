@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::scalar::{base64_bytes, expected, scalar_bytes};
 use super::well_known::{self, Special};
 use super::wire::{Writer, read_field};
-use super::{DEPTH_MAX, Fault, Message, PACKED, TYPE, UNKNOWN};
+use super::{DEPTH_MAX, Message, PACKED, TYPE, UNKNOWN, ValueError};
 use crate::Unwritable;
 use crate::exact::{Json, Members};
 use crate::protobuf::layout::{Layout, Member};
@@ -14,7 +14,7 @@ use crate::protobuf::tree::Type;
 
 pub fn encode(message: Message<'_>, value: &Json) -> Result<Vec<u8>, Unwritable> {
     let bytes = Encoder { symbols: message.symbols }.message(message.id, value, 0);
-    bytes.map_err(|fault| Unwritable::new(fault.place(), fault.why))
+    bytes.map_err(|error| Unwritable::new(error.location(), error.why))
 }
 
 #[derive(Clone, Copy)]
@@ -23,9 +23,9 @@ struct Encoder<'a> {
 }
 
 impl Encoder<'_> {
-    fn message(self, id: Id, value: &Json, depth: usize) -> Result<Vec<u8>, Fault> {
+    fn message(self, id: Id, value: &Json, depth: usize) -> Result<Vec<u8>, ValueError> {
         if depth > DEPTH_MAX {
-            return Err(Fault::too_deep());
+            return Err(ValueError::too_deep());
         }
         match (Special::of(self.symbols, id), value) {
             (Some(Special::Any), Json::Object(members)) if members.contains_key(TYPE) => {
@@ -44,7 +44,7 @@ impl Encoder<'_> {
     }
 
     /// A well-known type whose JSON is that of one of its fields.
-    fn only_field(self, id: Id, number: i32, value: &Json, depth: usize) -> Result<Vec<u8>, Fault> {
+    fn only_field(self, id: Id, number: i32, value: &Json, depth: usize) -> Result<Vec<u8>, ValueError> {
         let layout = self.symbols.layout(id);
         let mut writer = Writer::default();
         let at = layout.by_number.get(&number).ok_or_else(|| expected("an object", value))?;
@@ -57,10 +57,10 @@ impl Encoder<'_> {
         id: Id,
         members: impl Iterator<Item = (&'v String, &'v Json)>,
         depth: usize,
-    ) -> Result<Vec<u8>, Fault> {
+    ) -> Result<Vec<u8>, ValueError> {
         let layout = self.symbols.layout(id);
-        if let Some(fault) = &layout.fault {
-            return Err(fault.into());
+        if let Some(error) = &layout.error {
+            return Err(error.into());
         }
         let mut given = Vec::new();
         let mut unknown = Vec::new();
@@ -72,9 +72,11 @@ impl Encoder<'_> {
                     unknown = unknown_fields(layout, value).map_err(|it| it.in_key(key))?;
                 }
                 None => {
-                    return Err(
-                        Fault::from(format!("{} has no such field", self.symbols.full_name(id))).in_key(key)
-                    );
+                    return Err(ValueError::from(format!(
+                        "{} has no such field",
+                        self.symbols.full_name(id)
+                    ))
+                    .in_key(key));
                 }
             }
         }
@@ -82,7 +84,7 @@ impl Encoder<'_> {
         let is_missing = |at: &&usize| given.binary_search_by_key(*at, |(at, ..)| *at).is_err();
         let mut missing = layout.required.iter().filter(is_missing).map(|at| &layout.members[*at]);
         if let Some(member) = missing.find(|member| !member.is_undefined()) {
-            return Err(Fault::from("the field is required").in_key(&member.json_name));
+            return Err(ValueError::from("the field is required").in_key(&member.json_name));
         }
         let mut writer = Writer::default();
         let mut chosen = HashMap::new();
@@ -96,7 +98,7 @@ impl Encoder<'_> {
                 (_, Some((oneof, other))) => Err(format!("the oneof {oneof} already has {other}").into()),
                 _ => self.field(member, value, depth, &mut writer),
             }
-            .map_err(|fault| fault.in_key(key))?;
+            .map_err(|error| error.in_key(key))?;
         }
         writer.0.append(&mut unknown);
         Ok(writer.0)
@@ -108,19 +110,25 @@ impl Encoder<'_> {
         matches!(name, Some("Value" | "NullValue")) && !member.is_list() && member.key.is_none()
     }
 
-    fn field(self, member: &Member, value: &Json, depth: usize, writer: &mut Writer) -> Result<(), Fault> {
+    fn field(
+        self,
+        member: &Member,
+        value: &Json,
+        depth: usize,
+        writer: &mut Writer,
+    ) -> Result<(), ValueError> {
         if let Some(key_kind) = member.key {
             let mut keys = HashMap::new();
             for (key, value) in value.as_object().ok_or_else(|| expected("an object", value))? {
                 let entry = self.entry((key_kind, key.as_str()), member, value, depth, &mut keys);
-                writer.bytes(member.number, entry.map_err(|fault| fault.in_key(key))?);
+                writer.bytes(member.number, entry.map_err(|error| error.in_key(key))?);
             }
         } else if member.is_list() {
             let mut packed = Vec::new();
             for (index, item) in
                 value.as_array().ok_or_else(|| expected("an array", value))?.iter().enumerate()
             {
-                let mut bytes = self.single(member, item, depth).map_err(|fault| fault.in_item(index))?;
+                let mut bytes = self.single(member, item, depth).map_err(|error| error.in_item(index))?;
                 if member.is_packed {
                     packed.append(&mut bytes)
                 } else {
@@ -151,7 +159,7 @@ impl Encoder<'_> {
         value: &Json,
         depth: usize,
         keys: &mut HashMap<Vec<u8>, &'v str>,
-    ) -> Result<Writer, Fault> {
+    ) -> Result<Writer, ValueError> {
         let key = text.parse().ok().filter(|_| kind == Type::Bool).map_or_else(|| text.into(), Json::Bool);
         let key = scalar_bytes(kind, &key)?;
         let mut entry = Writer::default();
@@ -163,7 +171,7 @@ impl Encoder<'_> {
         Ok(entry)
     }
 
-    fn single(self, member: &Member, value: &Json, depth: usize) -> Result<Vec<u8>, Fault> {
+    fn single(self, member: &Member, value: &Json, depth: usize) -> Result<Vec<u8>, ValueError> {
         match (member.target, value) {
             (Some(id), _) if member.is_message() => self.message(id, value, depth + 1),
             (Some(id), Json::Null) if self.symbols.well_known_name(id) == Some("NullValue") => Ok(vec![0]),
@@ -181,23 +189,25 @@ impl Encoder<'_> {
         }
     }
 
-    fn any(self, members: &Members, depth: usize) -> Result<Vec<u8>, Fault> {
+    fn any(self, members: &Members, depth: usize) -> Result<Vec<u8>, ValueError> {
         let url = &members[TYPE];
-        let url = url.as_str().ok_or_else(|| Fault::from(expected("a type URL", url)).in_key(TYPE))?;
+        let url = url.as_str().ok_or_else(|| ValueError::from(expected("a type URL", url)).in_key(TYPE))?;
         let only = |key: &str| members.get(key).filter(|_| members.len() == 2);
         let content = match (only(PACKED), well_known::packed_type(self.symbols, url)) {
-            (Some(content), _) => base64_bytes(content).map_err(|why| Fault::from(why).in_key(PACKED))?,
+            (Some(content), _) => {
+                base64_bytes(content).map_err(|why| ValueError::from(why).in_key(PACKED))?
+            }
             (None, None) => {
                 let url = crate::beginning(url, 200);
                 let why = format!("the schema has no type {url}; give its bytes in base64 as \"{PACKED}\"");
-                return Err(Fault::from(why).in_key(TYPE));
+                return Err(ValueError::from(why).in_key(TYPE));
             }
             (None, Some(id)) if Special::of(self.symbols, id).is_some() => {
                 let value = only("value")
                     .ok_or("an Any with a well-known type has the keys \"@type\" and \"value\"")?;
-                self.message(id, value, depth + 1).map_err(|fault| fault.in_key("value"))?
+                self.message(id, value, depth + 1).map_err(|error| error.in_key("value"))?
             }
-            (None, Some(_)) if depth >= DEPTH_MAX => return Err(Fault::too_deep()),
+            (None, Some(_)) if depth >= DEPTH_MAX => return Err(ValueError::too_deep()),
             (None, Some(id)) => {
                 self.members(id, members.iter().filter(|(key, _)| *key != TYPE), depth + 1)?
             }
@@ -213,7 +223,7 @@ impl Encoder<'_> {
 }
 
 /// They must not replace a declared field, whose value would then go unchecked.
-fn unknown_fields(layout: &Layout, value: &Json) -> Result<Vec<u8>, Fault> {
+fn unknown_fields(layout: &Layout, value: &Json) -> Result<Vec<u8>, ValueError> {
     let bytes = base64_bytes(value)?;
     let mut rest = &bytes[..];
     while !rest.is_empty() {

@@ -41,19 +41,19 @@ impl PartialEq for Message<'_> {
 }
 
 /// What is wrong with a value, and where.
-struct Fault {
+struct ValueError {
     /// The path in jq syntax, from the inside out.
     steps: Vec<String>,
     why: String,
 }
 
-impl<T: Into<String>> From<T> for Fault {
+impl<T: Into<String>> From<T> for ValueError {
     fn from(why: T) -> Self {
         Self { steps: Vec::new(), why: why.into() }
     }
 }
 
-impl Fault {
+impl ValueError {
     fn too_deep() -> Self {
         format!("messages are nested deeper than the limit of {DEPTH_MAX} levels").into()
     }
@@ -71,7 +71,7 @@ impl Fault {
         self
     }
 
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         crate::beginning(&self.steps.iter().rev().map(String::as_str).collect::<String>(), 500)
     }
 }

@@ -4,7 +4,7 @@ use num_bigint::BigInt;
 use prost_types::{Duration, Timestamp};
 
 use super::scalar::{base64_bytes, expected};
-use super::{Fault, UNKNOWN};
+use super::{UNKNOWN, ValueError};
 use crate::exact::{Json, Members};
 use crate::protobuf::symbols::{Id, Symbols};
 use crate::protobuf::tree::camel_case;
@@ -48,7 +48,7 @@ impl Special {
     }
 
     /// The special form of a message with these fields, if that loses nothing; otherwise the fields.
-    pub(super) fn json(self, mut members: Members) -> Result<Json, Fault> {
+    pub(super) fn json(self, mut members: Members) -> Result<Json, ValueError> {
         let text = match self {
             Self::Struct | Self::List | Self::Value if members.contains_key(UNKNOWN) => {
                 return Err("a google.protobuf.Struct or Value has fields that JSON cannot show".into());
@@ -72,7 +72,7 @@ impl Special {
     }
 
     /// The fields of a type whose special form is a string.
-    pub(super) fn members(self, value: &Json) -> Result<Members, Fault> {
+    pub(super) fn members(self, value: &Json) -> Result<Members, ValueError> {
         let time = |(seconds, nanos): (i64, i32)| {
             let number = |name: &str, number: i64| (name.to_owned(), Json::Number(number.to_string()));
             Members::from([number("seconds", seconds), number("nanos", nanos.into())])
@@ -101,7 +101,7 @@ pub(super) fn packed_type(symbols: &Symbols, url: &str) -> Option<Id> {
 }
 
 /// The number of the field of `google.protobuf.Value` that holds `value`.
-pub(super) fn value_field(value: &Json) -> Result<i32, Fault> {
+pub(super) fn value_field(value: &Json) -> Result<i32, ValueError> {
     Ok(match value {
         Json::Null => 1,
         Json::Number(text) if is_rounded_integer(text) => {

@@ -2,7 +2,7 @@
 
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
-use super::{DEPTH_MAX, Fault};
+use super::{DEPTH_MAX, ValueError};
 use crate::protobuf::tree::Type;
 
 /// One occurrence of a field.
@@ -32,17 +32,17 @@ pub(super) fn wire_type(kind: Type) -> WireType {
     }
 }
 
-fn take<'a>(rest: &mut &'a [u8], length: u64) -> Result<&'a [u8], Fault> {
+fn take<'a>(rest: &mut &'a [u8], length: u64) -> Result<&'a [u8], ValueError> {
     let taken = usize::try_from(length).ok().and_then(|length| rest.split_off(..length));
     taken.ok_or_else(|| "the data ends within a field".into())
 }
 
-fn varint(rest: &mut &[u8]) -> Result<u64, Fault> {
+fn varint(rest: &mut &[u8]) -> Result<u64, ValueError> {
     decode_varint(rest).map_err(|_| "a varint is too long or has no end".into())
 }
 
 /// The next value, which is not a group.
-pub(super) fn read_value<'a>(rest: &mut &'a [u8], wire_type: WireType) -> Result<Raw<'a>, Fault> {
+pub(super) fn read_value<'a>(rest: &mut &'a [u8], wire_type: WireType) -> Result<Raw<'a>, ValueError> {
     let fixed = |bytes: &[u8]| bytes.iter().rev().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
     let (bits, bytes) = match wire_type {
         WireType::Varint => (varint(rest)?, &[][..]),
@@ -58,9 +58,10 @@ pub(super) fn read_value<'a>(rest: &mut &'a [u8], wire_type: WireType) -> Result
 }
 
 /// The next field, with its number.
-pub(super) fn read_field<'a>(rest: &mut &'a [u8]) -> Result<(i32, Raw<'a>), Fault> {
-    let key =
-        |rest: &mut &[u8]| decode_key(rest).map_err(|_| Fault::from("a field has no valid number and type"));
+pub(super) fn read_field<'a>(rest: &mut &'a [u8]) -> Result<(i32, Raw<'a>), ValueError> {
+    let key = |rest: &mut &[u8]| {
+        decode_key(rest).map_err(|_| ValueError::from("a field has no valid number and type"))
+    };
     let (number, wire_type) = key(rest)?;
     if wire_type != WireType::StartGroup {
         return Ok((number.cast_signed(), read_value(rest, wire_type)?));
@@ -71,7 +72,7 @@ pub(super) fn read_field<'a>(rest: &mut &'a [u8]) -> Result<(i32, Raw<'a>), Faul
     while let Some(&innermost) = open.last() {
         length = body.len() - rest.len();
         match key(rest)? {
-            (_, WireType::StartGroup) if open.len() == DEPTH_MAX => return Err(Fault::too_deep()),
+            (_, WireType::StartGroup) if open.len() == DEPTH_MAX => return Err(ValueError::too_deep()),
             (inner, WireType::StartGroup) => open.push(inner),
             (inner, WireType::EndGroup) if inner == innermost => drop(open.pop()),
             (_, other) => drop(read_value(rest, other)?),

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::register::Registration;
 use super::requests::{Decision, Request};
-use super::submission::{Wanted, member};
+use super::submission::{RequestedVersion, member};
 use super::{ApiError, State, Stored, Subject, metadata, rules};
 use crate::exact::Json;
 use crate::parsed::Parsed;
@@ -201,18 +201,18 @@ fn read_item(item: &Value) -> Option<(&str, bool, Vec<String>)> {
 }
 
 impl State {
-    /// The `schemaTags` of a response: the entities that have one of the `wanted` tags. `*` stands for any.
+    /// The `schemaTags` of a response: the entities that have one of the `requested` tags. `*` stands for any.
     pub(super) fn find_tags(
         &self,
         context: &str,
         schema: &Stored,
-        wanted: &[String],
+        requested: &[String],
     ) -> Result<Value, Invalid> {
-        let wanted: HashSet<_> = wanted.iter().map(String::as_str).collect();
+        let requested: HashSet<_> = requested.iter().map(String::as_str).collect();
         let Tagged(all) = Tagged::of(&self.parse(context, schema, false)?)?;
-        let is_wanted =
-            |tags: &[String]| wanted.contains("*") || tags.iter().any(|tag| wanted.contains(&**tag));
-        let found = all.into_iter().filter(|(_, tags)| is_wanted(tags)).map(|(entity, tags)| {
+        let is_requested =
+            |tags: &[String]| requested.contains("*") || tags.iter().any(|tag| requested.contains(&**tag));
+        let found = all.into_iter().filter(|(_, tags)| is_requested(tags)).map(|(entity, tags)| {
             let kind = if entity.is_field { FIELD } else { RECORD };
             json!({ "schemaEntity": { "entityPath": entity.path, "entityType": kind }, "tags": tags })
         });
@@ -224,22 +224,24 @@ impl State {
         &self,
         subject: &Subject,
         body: &Map<String, Value>,
-        asked: &mut Registration,
+        registration: &mut Registration,
     ) -> Result<(), ApiError> {
         let mut changes = Changes::read(body, ["schemaTagsToAdd", "schemaTagsToRemove"])?;
-        if !changes.0.is_empty() && asked.version == Wanted::Any && asked.id.is_none() {
-            asked.version = Wanted::Latest;
+        if !changes.0.is_empty() && registration.version == RequestedVersion::Any && registration.id.is_none()
+        {
+            registration.version = RequestedVersion::Latest;
         }
         let is_propagating =
-            body.get("propagateSchemaTags") == Some(&Value::Bool(true)) && asked.id.is_none();
+            body.get("propagateSchemaTags") == Some(&Value::Bool(true)) && registration.id.is_none();
         if let Some(before) = self.latest_schema(subject).filter(|_| is_propagating) {
             for (entity, tags) in Tagged::of(&self.parse(subject.context(), before, false)?)?.0 {
                 changes.0.entry(entity).or_default().added.extend(tags);
             }
         }
-        if !changes.0.is_empty() && !asked.schema.is_empty() {
-            asked.schema.text = changes.applied_to(self.parse(subject.context(), &asked.schema, false)?)?;
-            asked.is_edited = true;
+        if !changes.0.is_empty() && !registration.schema.is_empty() {
+            registration.schema.text =
+                changes.applied_to(self.parse(subject.context(), &registration.schema, false)?)?;
+            registration.is_edited = true;
         }
         Ok(())
     }
@@ -251,12 +253,12 @@ impl State {
         version: &str,
         request: &Request<'_>,
     ) -> Result<Decision, ApiError> {
-        let place = self.find_version(Subject::valid(subject)?.full(), version, false)?;
-        let subject = &place.subject;
-        let old = &place.version.schema.stored;
+        let located = self.find_version(Subject::valid(subject)?.full(), version, false)?;
+        let subject = &located.subject;
+        let old = &located.version.schema.stored;
         let body = request.object()?;
         let changes = Changes::read(&body, ["tagsToAdd", "tagsToRemove"])?;
-        let version = Wanted::read(body.get("newVersion"));
+        let version = RequestedVersion::read(body.get("newVersion"));
         member(&body, "metadata").into_iter().try_for_each(metadata::check)?;
         let metadata = member(&body, "metadata").or(old.metadata.as_ref()).cloned();
         let schema = Stored {

@@ -13,7 +13,7 @@ fn rows(kind: &str) -> impl Iterator<Item = Vec<&'static str>> {
 }
 
 /// Each request of the earlier version gets its id again, and its GUID resolves.
-fn assert_answers_as_before(registry: &mut Registry) {
+fn assert_responds_as_before(registry: &mut Registry) {
     for row in rows("registered") {
         let (body, before): (Value, Value) = (row[3].parse().unwrap(), row[4].parse().unwrap());
         let path = format!("POST /subjects/{}", row[1]);
@@ -33,7 +33,7 @@ fn assert_answers_as_before(registry: &mut Registry) {
 fn ids_and_guids_of_an_earlier_version_survive_deletion_and_compaction() {
     let mut registry = Registry::default();
     rows("record").for_each(|row| registry.apply(row[1].as_bytes(), Some(row[2].as_bytes())));
-    assert_answers_as_before(&mut registry);
+    assert_responds_as_before(&mut registry);
     // Each record is replaced by one that this version writes.
     for row in rows("registered").filter(|row| row[1] != "plain") {
         assert_eq!(registry.delete(&format!("/subjects/{}/versions/1", row[1])), 200);
@@ -41,7 +41,7 @@ fn ids_and_guids_of_an_earlier_version_survive_deletion_and_compaction() {
             registry.must(&format!("POST /subjects/{}/versions{}", row[1], row[2]), &row[3].parse().unwrap());
         assert_eq!(again["version"], 2);
     }
-    assert_answers_as_before(&mut registry.restarted());
+    assert_responds_as_before(&mut registry.restarted());
 }
 
 #[test]
@@ -155,10 +155,10 @@ fn a_version_in_the_request_registers_a_schema_again() {
     registry.register("a", &record(&["x"]));
     registry.register("a", &record(&["y"]));
     let body = |field, version: i32| json!({ "schema": record(&[field]), "version": version });
-    for (field, wanted, version) in
+    for (field, requested, version) in
         [("y", -1, 2), ("x", 1, 1), ("x", -1, 3), ("x", -1, 3), ("x", 4, 4), ("z", 5, 5), ("z", 5, 5)]
     {
-        assert_eq!(registry.must("POST /subjects/a/versions", &body(field, wanted))["version"], version);
+        assert_eq!(registry.must("POST /subjects/a/versions", &body(field, requested))["version"], version);
     }
     assert_eq!(registry.code("POST /subjects/a/versions", &body("w", 9)), 42201);
     for version in ["2", "4"] {
@@ -211,7 +211,7 @@ fn a_descriptor_is_registered_anew_if_an_earlier_text_has_other_message_indexes(
 }
 
 #[test]
-fn metadata_and_rules_of_the_wrong_type_are_refused_but_stored_ones_load() {
+fn metadata_and_rules_of_the_wrong_type_are_rejected_but_stored_ones_load() {
     for (key, part) in [
         ("metadata", json!("owner=me")),
         ("metadata", json!({ "properties": ["a"] })),

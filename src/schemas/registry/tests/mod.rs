@@ -34,7 +34,7 @@ impl Registry {
     /// The answer to a request that must succeed.
     #[track_caller]
     fn must(&mut self, line: &str, body: &Value) -> Value {
-        let (code, answer) = self.ask(line, body);
+        let (code, answer) = self.request(line, body);
         assert_eq!(code, 200, "{line} {body}: {answer}");
         answer
     }
@@ -44,7 +44,7 @@ impl Registry {
     }
 
     /// The status or error code, and the answer.
-    fn ask(&mut self, line: &str, body: &Value) -> (u32, Value) {
+    fn request(&mut self, line: &str, body: &Value) -> (u32, Value) {
         let (method, target) = line.split_once(' ').unwrap();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
@@ -58,20 +58,20 @@ impl Registry {
                 }
                 (200, decision.answer)
             }
-            Err(refusal) => (refusal.code, refusal.body()),
+            Err(rejection) => (rejection.code, rejection.body()),
         }
     }
 
     fn get(&mut self, path: &str) -> (u32, Value) {
-        self.ask(&format!("GET {path}"), &Value::Null)
+        self.request(&format!("GET {path}"), &Value::Null)
     }
 
     fn code(&mut self, line: &str, body: &Value) -> u32 {
-        self.ask(line, body).0
+        self.request(line, body).0
     }
 
     fn register(&mut self, subject: &str, schema: &str) -> (u32, Value) {
-        self.ask(&format!("POST /subjects/{subject}/versions"), &json!({ "schema": schema }))
+        self.request(&format!("POST /subjects/{subject}/versions"), &json!({ "schema": schema }))
     }
 }
 
@@ -96,7 +96,7 @@ fn a_schema_has_one_id_wherever_it_is_registered() {
         json!([{"subject":"a","version":1},{"subject":"b","version":1}])
     );
     assert_eq!(registry.get("/subjects/a/versions/latest").1["version"], 2);
-    let found = registry.ask("POST /subjects/b", &json!({"schema": record(&["x"])}));
+    let found = registry.request("POST /subjects/b", &json!({"schema": record(&["x"])}));
     assert_eq!((found.0, &found.1["version"]), (200, &json!(1)));
     assert_eq!(registry.code("POST /subjects/b", &json!({"schema": record(&["z"])})), 40403);
 }
@@ -111,7 +111,7 @@ fn deletion_has_two_steps_and_keeps_what_others_mention() {
     assert_eq!(registry.get("/subjects/a/versions/1/referencedby").1, json!([2]));
     assert_eq!(registry.code("DELETE /subjects/a", &Value::Null), 42206);
     assert_eq!(registry.code("DELETE /subjects/b?permanent=true", &Value::Null), 40405);
-    assert_eq!(registry.ask("DELETE /subjects/b", &Value::Null).1, json!([1]));
+    assert_eq!(registry.request("DELETE /subjects/b", &Value::Null).1, json!([1]));
     assert_eq!(registry.code("DELETE /subjects/b", &Value::Null), 40404);
     assert_eq!(registry.get("/subjects").1, json!(["a"]));
     assert_eq!(registry.get("/subjects?deleted=true").1, json!(["a", "b"]));
@@ -132,7 +132,7 @@ fn levels_hold_for_a_subject_its_context_or_all() {
     registry.register("a", r#"{"type":"record","name":"R","fields":[{"name":"x","type":"int"}]}"#);
     let wider = json!({"schema": r#"{"type":"record","name":"R","fields":[{"name":"x","type":"long"}]}"#});
     assert_eq!(
-        registry.ask("POST /compatibility/subjects/a/versions/latest", &wider).1,
+        registry.request("POST /compatibility/subjects/a/versions/latest", &wider).1,
         json!({"is_compatible": true})
     );
     assert_eq!(registry.code("PUT /config", &json!({"compatibility": "forward"})), 200);
@@ -145,7 +145,8 @@ fn levels_hold_for_a_subject_its_context_or_all() {
     assert_eq!(registry.code("PUT /config/a", &json!({"compatibility": "SOME"})), 42203);
     let verbose = json!({"schema": "\"string\""});
     registry.code("DELETE /config/a", &Value::Null);
-    let (_, answer) = registry.ask("POST /compatibility/subjects/a/versions/latest?verbose=true", &verbose);
+    let (_, answer) =
+        registry.request("POST /compatibility/subjects/a/versions/latest?verbose=true", &verbose);
     assert!(answer["messages"][0].as_str().unwrap().contains("TYPE_MISMATCH"), "{answer}");
 }
 
@@ -171,7 +172,7 @@ fn modes_say_who_may_write_and_with_which_id() {
     assert_eq!(registry.code("POST /subjects/b/versions", &import), 42205);
     assert_eq!(registry.code("PUT /mode", &json!({"mode": "IMPORT"})), 42205);
     assert_eq!(registry.code("PUT /mode/b", &json!({"mode": "IMPORT"})), 200);
-    let imported = registry.ask("POST /subjects/b/versions", &import).1;
+    let imported = registry.request("POST /subjects/b/versions", &import).1;
     assert_eq!((&imported["id"], &imported["version"]), (&json!(77), &json!(5)));
     assert_eq!(registry.register("c", &record(&["c"])).1["id"], 78);
     assert_eq!(registry.code("PUT /mode", &json!({"mode": "READONLY"})), 200);
@@ -181,7 +182,7 @@ fn modes_say_who_may_write_and_with_which_id() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_in_words_that_clients_know() {
+fn invalid_requests_are_rejected_with_the_errors_that_clients_expect() {
     let mut registry = Registry::default();
     registry.register("a", &record(&["x"]));
     for (line, body, code) in [
@@ -221,7 +222,7 @@ fn a_context_in_the_url_holds_for_subjects_ids_settings_and_references() {
     assert_eq!(registry.get("/contexts/.c/schemas/ids/1/schema").1, record(&[]));
     assert_eq!(registry.code("DELETE /subjects/:.c:inner", &Value::Null), 42206);
     assert_eq!(registry.code("DELETE /subjects/inner", &Value::Null), 200);
-    registry.ask("PUT /contexts/.c/config", &json!({ "compatibility": "NONE" }));
+    registry.request("PUT /contexts/.c/config", &json!({ "compatibility": "NONE" }));
     assert_eq!(registry.get("/config/:.c:").1["compatibilityLevel"], "NONE");
     assert_eq!(registry.get("/config").1["compatibilityLevel"], "BACKWARD");
 }
@@ -230,7 +231,7 @@ fn a_context_in_the_url_holds_for_subjects_ids_settings_and_references() {
 fn an_alias_stands_for_its_subject() {
     let mut registry = Registry::default();
     registry.register("real", &record(&[]));
-    registry.ask("PUT /config/other", &json!({ "alias": "real" }));
+    registry.request("PUT /config/other", &json!({ "alias": "real" }));
     assert_eq!(registry.register("other", &record(&["x"])).1["version"], 2);
     assert_eq!(registry.get("/subjects/other/versions/1").1["subject"], "real");
     assert_eq!(registry.get("/schemas?subjectPrefix=oth&aliases=true").1[0]["aliases"], json!(["other"]));
@@ -246,12 +247,12 @@ fn a_schema_that_another_registry_wrote_keeps_its_id_and_guid() {
     registry.apply(&key.bytes(), Some(value.to_string().as_bytes()));
     let body = json!({ "schemaType": "PROTOBUF", "schema": text });
     let guid = "abababab-abab-abab-abab-abababababab";
-    assert_eq!(registry.ask("POST /subjects/a", &body).1["id"], 7);
+    assert_eq!(registry.request("POST /subjects/a", &body).1["id"], 7);
     assert_eq!(
-        registry.ask("POST /subjects/a/versions", &body).1,
+        registry.request("POST /subjects/a/versions", &body).1,
         json!({ "id": 7, "version": 1, "guid": guid, "schemaType": "PROTOBUF", "schema": text })
     );
-    registry.ask("DELETE /subjects/a/versions/1", &Value::Null);
+    registry.request("DELETE /subjects/a/versions/1", &Value::Null);
     assert_eq!(registry.get(&format!("/schemas/guids/{guid}")).1["schema"], text);
 }
 
@@ -265,7 +266,7 @@ fn whether_a_request_writes_does_not_depend_on_names_or_their_coding() {
 #[test]
 fn an_import_neither_replaces_a_version_nor_makes_ids_wrap() {
     let mut registry = Registry::default();
-    registry.ask("PUT /mode/a", &json!({ "mode": "IMPORT" }));
+    registry.request("PUT /mode/a", &json!({ "mode": "IMPORT" }));
     let imported = |id: i32, field| json!({ "schema": record(&[field]), "id": id, "version": 1 });
     assert_eq!(registry.code("POST /subjects/a/versions", &imported(i32::MAX, "x")), 200);
     assert_eq!(registry.code("POST /subjects/a/versions", &imported(5, "y")), 42207);
@@ -286,7 +287,7 @@ fn rules_and_reserved_names_are_checked() {
             code
         );
     }
-    registry.ask("PUT /config", &json!({ "validateFields": true }));
+    registry.request("PUT /config", &json!({ "validateFields": true }));
     for (field, reserved, code) in [("x", "y, z", 200), ("y", "y, z", 409), ("w", "y", 409)] {
         let body = json!({ "schema": record(&[field]), "metadata": { "properties": { "confluent:reserved": reserved } } });
         assert_eq!(registry.code("POST /subjects/b/versions", &body), code, "{field}");
@@ -301,12 +302,12 @@ fn apicurios_artifacts_are_subjects() {
     let references = json!([{ "groupId": "default", "artifactId": "inner", "version": "1", "name": "R" }]);
     let content = json!({ "content": OUTER, "references": references });
     let body = json!({ "artifactId": "a", "artifactType": "AVRO", "firstVersion": { "content": content } });
-    let version = registry.ask("POST /apis/registry/v3/groups/g/artifacts", &body).1["version"].take();
+    let version = registry.request("POST /apis/registry/v3/groups/g/artifacts", &body).1["version"].take();
     assert_eq!(version["contentId"], registry.get("/subjects/g:a/versions/1").1["id"]);
     assert_eq!(registry.code("POST /apis/registry/v3/groups/g/artifacts", &body), 409);
     assert_eq!(registry.get("/apis/registry/v3/groups/g/artifacts/a/versions/branch%3Dlatest").1, version);
     assert_eq!(registry.get("/apis/registry/v3/ids/contentIds/2/references").1, references);
     let search = "POST /apis/registry/v3/search/versions?groupId=g&artifactId=a";
-    assert_eq!(registry.ask(search, &OUTER.parse().unwrap()).1["versions"], json!([version]));
-    assert_eq!(registry.ask(search, &json!("int")).1["count"], 0);
+    assert_eq!(registry.request(search, &OUTER.parse().unwrap()).1["versions"], json!([version]));
+    assert_eq!(registry.request(search, &json!("int")).1["count"], 0);
 }

@@ -65,7 +65,7 @@ fn a_recursive_deletion_clears_the_modes_of_one_context() {
 }
 
 #[test]
-fn a_schema_that_the_subject_has_is_answered_in_every_mode() {
+fn a_schema_that_the_subject_has_is_returned_in_every_mode() {
     for (mode, config) in [
         ("READONLY", json!({})),
         ("IMPORT", json!({})),

@@ -57,7 +57,7 @@ fn a_registration_adds_tags_and_takes_over_those_of_fields_that_remain() {
 }
 
 #[test]
-fn a_path_that_leads_nowhere_is_refused() {
+fn a_path_that_leads_nowhere_is_rejected() {
     for (kind, schema, _, field) in SCHEMAS {
         let mut registry = Registry::default();
         registry.must("POST /subjects/a/versions", &json!({ "schemaType": kind, "schema": schema }));
