@@ -1,5 +1,5 @@
 //! The cluster as the source of a backup. A broker does not list a topic that the user may not describe, so a topic that
-//! disappears is asked for by name. Otherwise it would count as deleted, and `--keep` would remove its copy.
+//! disappears is requested by name. Otherwise it would count as deleted, and `--keep` would remove its copy.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use crate::cluster_source::ClusterSource;
 use crate::copier::{
-    Cursor, Description, Fault, Omission, OmissionKind, Read, ReadLimits, Selection, Source,
+    Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, SkippedKind, Source,
 };
 
 pub(super) struct BackupSource {
@@ -34,11 +34,11 @@ impl BackupSource {
         let mut description = self.source.describe().await?;
         let mut known = self.known.lock().clone();
         known.extend(description.topics.iter().map(|topic| topic.name.clone()));
-        let is_omitted = |name: &str| {
-            description.omissions.iter().any(|it| it.kind == OmissionKind::Topic && it.name == name)
+        let is_skipped = |name: &str| {
+            description.skipped.iter().any(|it| it.kind == SkippedKind::Topic && it.name == name)
         };
         let unlisted = known.iter().map(TopicName::as_str).filter(|name| description.topic(name).is_none());
-        let names: Vec<&str> = unlisted.filter(|name| !is_omitted(name)).collect();
+        let names: Vec<&str> = unlisted.filter(|name| !is_skipped(name)).collect();
         if !names.is_empty() {
             let metadata = self.cluster.metadata(Topics::Named { names: &names, create: false }).await?;
             for topic in metadata.topics.values() {
@@ -52,11 +52,11 @@ impl BackupSource {
                             &format!("topic:{name}"),
                         );
                         let why = format!("{denial}. Its copy is kept, and '--exclude {name}' leaves it out");
-                        description.omissions.push(Omission::failure(OmissionKind::Topic, name, why));
+                        description.skipped.push(SkippedItem::failure(SkippedKind::Topic, name, why));
                     }
                     _ => {
                         let why = "it exists, but the source has not listed it";
-                        description.omissions.push(Omission::warning(OmissionKind::Topic, name, why));
+                        description.skipped.push(SkippedItem::warning(SkippedKind::Topic, name, why));
                     }
                 }
             }
@@ -80,7 +80,7 @@ impl Source for BackupSource {
         route: i32,
         cursors: &'a [Cursor],
         limits: ReadLimits,
-    ) -> Boxed<'a, Vec<Result<Read, Fault>>> {
+    ) -> Boxed<'a, Vec<Result<Read, PartitionError>>> {
         self.source.read(route, cursors, limits)
     }
 }

@@ -7,41 +7,41 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 
-use crate::copier::{Acl, Fault, Omission, OmissionKind, Quota};
+use crate::copier::{Acl, PartitionError, Quota, SkippedItem, SkippedKind};
 
 /// Matches every resource type, pattern type, operation or permission type.
 const ANY: i8 = 1;
 
 pub(super) async fn read(
     cluster: &Cluster,
-    omissions: &mut Vec<Omission>,
+    skipped: &mut Vec<SkippedItem>,
 ) -> anyhow::Result<(Option<Vec<Acl>>, Option<Vec<Quota>>)> {
-    let acls = or_omitted(cluster, read_acls(cluster).await, OmissionKind::Acl, omissions)?;
-    let quotas = or_omitted(cluster, read_quotas(cluster).await, OmissionKind::Quota, omissions)?;
-    let users = or_omitted(cluster, read_users(cluster).await, OmissionKind::User, omissions)?;
+    let acls = or_skipped(cluster, read_acls(cluster).await, SkippedKind::Acl, skipped)?;
+    let quotas = or_skipped(cluster, read_quotas(cluster).await, SkippedKind::Quota, skipped)?;
+    let users = or_skipped(cluster, read_users(cluster).await, SkippedKind::User, skipped)?;
     let why = "brokers do not return SCRAM credentials; create it in the target with 'klamm users'";
-    omissions
-        .extend(users.into_iter().flatten().map(|user| Omission::warning(OmissionKind::User, user, why)));
+    skipped
+        .extend(users.into_iter().flatten().map(|user| SkippedItem::warning(SkippedKind::User, user, why)));
     Ok((acls, quotas))
 }
 
-/// Turns a refusal into an omission. A transient error fails the description, which is read again.
-fn or_omitted<T>(
+/// Turns a rejection into a skipped item. A transient error fails the description, which is read again.
+fn or_skipped<T>(
     cluster: &Cluster,
     outcome: anyhow::Result<T>,
-    kind: OmissionKind,
-    omissions: &mut Vec<Omission>,
+    kind: SkippedKind,
+    skipped: &mut Vec<SkippedItem>,
 ) -> anyhow::Result<Option<T>> {
     let error = match outcome {
         Ok(found) => return Ok(Some(found)),
-        Err(error) if Fault::is_transient(&error) => return Err(error),
+        Err(error) if PartitionError::is_transient(&error) => return Err(error),
         Err(error) => error,
     };
     let why = if error
         .downcast_ref()
         .is_some_and(|error: &BrokerError| error.code == ErrorCode::ClusterAuthorizationFailed)
     {
-        let right = if kind == OmissionKind::Quota { "describe-configs" } else { "describe" };
+        let right = if kind == SkippedKind::Quota { "describe-configs" } else { "describe" };
         not_authorized_message(cluster.options(), right, "cluster")
     } else if matches!(
         error.downcast_ref(),
@@ -51,7 +51,7 @@ fn or_omitted<T>(
     } else {
         error.to_string()
     };
-    omissions.push(Omission::warning(kind, "", why));
+    skipped.push(SkippedItem::warning(kind, "", why));
     Ok(None)
 }
 

@@ -18,7 +18,7 @@ use klamm_protocol::messages::offset_for_leader_epoch_request::{
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::ClusterSource;
-use crate::copier::{Bounds, Cursor, EpochEnd, Fault, Read, ReadLimits};
+use crate::copier::{Bounds, Cursor, EpochEnd, PartitionError, Read, ReadLimits};
 
 /// The last Fetch version that identifies topics by name.
 const NAMES_UP_TO: i16 = 12;
@@ -36,7 +36,7 @@ pub(super) struct Session {
     empty_up_to: i64,
 }
 
-type Outcome = Result<Read, Fault>;
+type Outcome = Result<Read, PartitionError>;
 /// The cursors that have no outcome yet, with their indexes and leader epochs.
 type Open<'a> = Vec<(usize, &'a Cursor, i32)>;
 
@@ -48,14 +48,18 @@ impl ClusterSource {
         limits: ReadLimits,
     ) -> Vec<Outcome> {
         let mut outcomes: Vec<Option<Outcome>> = vec![None; cursors.len()];
-        let fault = match self.fetch_into(broker, cursors, limits, &mut outcomes).await {
-            Ok(()) => Fault::Transient(format!("the source's broker {broker} does not return the partition")),
+        let error = match self.fetch_into(broker, cursors, limits, &mut outcomes).await {
+            Ok(()) => PartitionError::Transient(format!(
+                "the source's broker {broker} does not return the partition"
+            )),
             Err(error) => error.into(),
         };
         let outcomes: Vec<Outcome> =
-            outcomes.into_iter().map(|one| one.unwrap_or_else(|| Err(fault.clone()))).collect();
-        let failed =
-            cursors.iter().zip(&outcomes).filter(|(_, outcome)| matches!(outcome, Err(Fault::Transient(_))));
+            outcomes.into_iter().map(|one| one.unwrap_or_else(|| Err(error.clone()))).collect();
+        let failed = cursors
+            .iter()
+            .zip(&outcomes)
+            .filter(|(_, outcome)| matches!(outcome, Err(PartitionError::Transient(_))));
         let names: BTreeSet<&str> = failed.map(|(cursor, _)| cursor.partition.topic.as_str()).collect();
         let names: Vec<&str> = names.into_iter().collect();
         // The partitions come back by their new routes. If this fails, they fail again and it is repeated.
@@ -78,7 +82,7 @@ impl ClusterSource {
         for (at, cursor) in cursors.iter().enumerate() {
             match self.leader_epoch(cursor, broker) {
                 Ok(epoch) => open.push((at, cursor, epoch)),
-                Err(fault) => outcomes[at] = Some(Err(fault)),
+                Err(error) => outcomes[at] = Some(Err(error)),
             }
         }
         if open.is_empty() {
@@ -100,12 +104,13 @@ impl ClusterSource {
     }
 
     /// The epoch in which to read, from the partition's session or a new one.
-    fn leader_epoch(&self, cursor: &Cursor, broker: BrokerId) -> Result<i32, Fault> {
+    fn leader_epoch(&self, cursor: &Cursor, broker: BrokerId) -> Result<i32, PartitionError> {
         if cursor.is_continued {
             let epoch = self.sessions.lock().get(&cursor.partition).map(|session| session.leader_epoch);
-            return epoch.ok_or_else(|| Fault::Transient("the source no longer has the topic".to_owned()));
+            return epoch
+                .ok_or_else(|| PartitionError::Transient("the source no longer has the topic".to_owned()));
         }
-        let transient = |why: &str| Err(Fault::Transient(why.to_owned()));
+        let transient = |why: &str| Err(PartitionError::Transient(why.to_owned()));
         let Some(topic) = self.topic(&cursor.partition).filter(|topic| !topic.partitions.is_empty()) else {
             return transient("the source no longer has the topic");
         };
@@ -129,13 +134,13 @@ impl ClusterSource {
         open: &Open<'_>,
         outcomes: &mut [Option<Outcome>],
     ) -> Result<(), ClientError> {
-        let mut asked = HashMap::new();
+        let mut requested = HashMap::new();
         let mut topics = HashMap::<&str, Vec<OffsetForLeaderPartition>>::new();
         for &(at, cursor, current_leader_epoch) in open.iter().filter(|(_, cursor, _)| !cursor.is_continued) {
             let Some(copied) = cursor.copied.filter(|copied| copied.epoch >= 0) else { continue };
             let topic = cursor.partition.topic.as_str();
             let partition = cursor.partition.partition;
-            asked.insert((topic, partition), (at, cursor, copied, current_leader_epoch));
+            requested.insert((topic, partition), (at, cursor, copied, current_leader_epoch));
             let leader_epoch = copied.epoch;
             let one = OffsetForLeaderPartition {
                 partition,
@@ -145,7 +150,7 @@ impl ClusterSource {
             };
             topics.entry(topic).or_default().push(one);
         }
-        if asked.is_empty() {
+        if requested.is_empty() {
             return Ok(());
         }
         let topic = |(name, partitions): (&str, _)| OffsetForLeaderTopic {
@@ -159,7 +164,7 @@ impl ClusterSource {
             .await?;
         for topic in &response.topics {
             for found in &topic.partitions {
-                let Some(&(at, cursor, copied, current)) = asked.get(&(&*topic.topic, found.partition))
+                let Some(&(at, cursor, copied, current)) = requested.get(&(&*topic.topic, found.partition))
                 else {
                     continue;
                 };
@@ -174,7 +179,7 @@ impl ClusterSource {
                         end: found.end_offset,
                     }))),
                     ErrorCode::None => None,
-                    code => Some(Err(self.fault(cursor, code))),
+                    code => Some(Err(self.error(cursor, code))),
                 };
             }
         }
@@ -217,7 +222,7 @@ impl ClusterSource {
                     outcomes[at] = Some(self.batches_or_hole(cursor, bytes, bounds, has_room).await);
                 }
                 ErrorCode::OffsetOutOfRange => out_of_range.push((at, cursor)),
-                code => outcomes[at] = Some(Err(self.fault(cursor, code))),
+                code => outcomes[at] = Some(Err(self.error(cursor, code))),
             }
         }
         if !out_of_range.is_empty() {
@@ -267,21 +272,24 @@ impl ClusterSource {
                 Some((_, end)) if cursor.offset > end && !cursor.is_continued => {
                     Ok(Read::Diverged(EpochEnd { epoch: -1, end }))
                 }
-                _ => Err(Fault::Transient(format!("the source does not have offset {}", cursor.offset))),
+                _ => Err(PartitionError::Transient(format!(
+                    "the source does not have offset {}",
+                    cursor.offset
+                ))),
             });
         }
     }
 
-    fn fault(&self, cursor: &Cursor, code: ErrorCode) -> Fault {
+    fn error(&self, cursor: &Cursor, code: ErrorCode) -> PartitionError {
         match code {
             ErrorCode::TopicAuthorizationFailed => {
                 let topic = format!("topic:{}", cursor.partition.topic);
-                Fault::Permanent(format!(
+                PartitionError::Permanent(format!(
                     "in the source, {}",
                     not_authorized_message(self.cluster.options(), "read", &topic)
                 ))
             }
-            ErrorCode::CorruptMessage => Fault::Permanent(format!(
+            ErrorCode::CorruptMessage => PartitionError::Permanent(format!(
                 "the source cannot read its batch at offset {} (CORRUPT_MESSAGE); check its log with 'klamm verify'",
                 cursor.offset
             )),

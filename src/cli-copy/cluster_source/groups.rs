@@ -13,7 +13,7 @@ use klamm_security::authorization::Operation;
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::topics::{RESOURCES_PER_REQUEST, describe_configs};
-use crate::copier::{Group, GroupKind, GroupOffset, Omission, OmissionKind, Topic};
+use crate::copier::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind, Topic};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// How long coordinators may take to move and to load their groups.
@@ -37,13 +37,13 @@ struct Listed {
 #[derive(Default)]
 struct Attempt {
     groups: BTreeMap<String, Group>,
-    omissions: Vec<Omission>,
+    skipped: Vec<SkippedItem>,
     may_improve: bool,
     has_types: bool,
 }
 
 /// The groups that have offsets in `topics`, which are sorted.
-pub(super) async fn read(cluster: &Cluster, topics: &[Topic], omissions: &mut Vec<Omission>) -> Vec<Group> {
+pub(super) async fn read(cluster: &Cluster, topics: &[Topic], skipped: &mut Vec<SkippedItem>) -> Vec<Group> {
     let clock = cluster.clock();
     let mut failures = 0;
     let deadline = clock.elapsed() + COORDINATOR_WAIT.min(cluster.options().api_timeout);
@@ -58,12 +58,12 @@ pub(super) async fn read(cluster: &Cluster, topics: &[Topic], omissions: &mut Ve
         failures += 1;
         clock.wait(cluster.options().backoff.after(failures)).await;
     };
-    omissions.extend(attempt.omissions);
+    skipped.extend(attempt.skipped);
     let mut groups: Vec<Group> = attempt.groups.into_values().collect();
     if attempt.has_types
         && let Err(error) = add_settings(cluster, &mut groups).await
     {
-        omissions.push(Omission::warning(OmissionKind::GroupSettings, "", error));
+        skipped.push(SkippedItem::warning(SkippedKind::GroupSettings, "", error));
     }
     groups
 }
@@ -89,7 +89,7 @@ impl Attempt {
         if hides_groups(cluster).await? {
             let denial = not_authorized_message(cluster.options(), "describe", "cluster");
             let why = format!("brokers list only those that the client may describe, since {denial}");
-            self.omissions.push(Omission::warning(OmissionKind::Group, "", why));
+            self.skipped.push(SkippedItem::warning(SkippedKind::Group, "", why));
         }
         let listed = concurrently(metadata.brokers.keys().copied(), |broker| list(cluster.clone(), broker));
         for listed in listed.await {
@@ -116,7 +116,7 @@ impl Attempt {
 
     fn fail(&mut self, group: &str, error: &ClientError) {
         self.may_improve |= error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_));
-        self.omissions.push(Omission::failure(OmissionKind::Group, group, error));
+        self.skipped.push(SkippedItem::failure(SkippedKind::Group, group, error));
     }
 }
 

@@ -16,7 +16,7 @@ use klamm_types::{Boxed, BrokerId, TopicPartition};
 use parking_lot::Mutex;
 
 pub use self::access::{read_acls, read_quotas};
-use crate::copier::{Cursor, Description, Fault, Read, ReadLimits, Selection, Source};
+use crate::copier::{Cursor, Description, PartitionError, Read, ReadLimits, Selection, Source};
 
 pub struct ClusterSource {
     cluster: Cluster,
@@ -57,15 +57,15 @@ impl ClusterSource {
             let bootstrap = self.cluster.bootstrap();
             anyhow::ensure!(now == before, "{bootstrap} was cluster {before}, and is now cluster {now}");
         }
-        let mut omissions = Vec::new();
-        let selected = topics::select(&self.cluster, &metadata, &self.selection, &mut omissions).await?;
+        let mut skipped = Vec::new();
+        let selected = topics::select(&self.cluster, &metadata, &self.selection, &mut skipped).await?;
         *self.topics.lock() =
             selected.iter().map(|(_, topic)| (topic.name.clone(), Arc::clone(topic))).collect();
         self.sessions.lock().retain(|partition, _| metadata.topics.contains_key(partition.topic.as_str()));
-        let mut topics = topics::with_settings(&self.cluster, &selected, &mut omissions).await?;
+        let mut topics = topics::with_settings(&self.cluster, &selected, &mut skipped).await?;
         let (acls, quotas) =
-            if self.reads_access { access::read(&self.cluster, &mut omissions).await? } else { (None, None) };
-        let groups = groups::read(&self.cluster, &topics, &mut omissions).await;
+            if self.reads_access { access::read(&self.cluster, &mut skipped).await? } else { (None, None) };
+        let groups = groups::read(&self.cluster, &topics, &mut skipped).await;
         topics::add_bounds(&self.cluster, &mut topics).await;
         Ok(Description {
             cluster_id: metadata.cluster_id.clone(),
@@ -74,7 +74,7 @@ impl ClusterSource {
             groups,
             acls,
             quotas,
-            omissions,
+            skipped,
         })
     }
 
@@ -103,7 +103,7 @@ impl Source for ClusterSource {
         route: i32,
         cursors: &'a [Cursor],
         limits: ReadLimits,
-    ) -> Boxed<'a, Vec<Result<Read, Fault>>> {
+    ) -> Boxed<'a, Vec<Result<Read, PartitionError>>> {
         Box::pin(self.fetch(BrokerId(route), cursors, limits))
     }
 }

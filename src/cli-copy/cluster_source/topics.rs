@@ -12,7 +12,7 @@ use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use klamm_types::{TopicName, TopicPartition};
 
-use crate::copier::{Bounds, Omission, OmissionKind, Selection, Topic};
+use crate::copier::{Bounds, Selection, SkippedItem, SkippedKind, Topic};
 
 /// The resource type and the `ConfigSource` values of DescribeConfigs.
 const TOPIC_RESOURCE: i8 = 2;
@@ -38,19 +38,19 @@ const RETENTION_MS_DEFAULT: &str = "604800000";
 
 pub(super) type Selected = Vec<(TopicName, Arc<TopicMetadata>)>;
 
-/// The topics of `metadata` that are selected. Names and patterns that match nothing are omissions.
+/// The topics of `metadata` that are selected. Names and patterns that match nothing are skipped items.
 pub(super) async fn select(
     cluster: &Cluster,
     metadata: &ClusterMetadata,
     selection: &Selection,
-    omissions: &mut Vec<Omission>,
+    skipped: &mut Vec<SkippedItem>,
 ) -> Result<Selected, ClientError> {
     let mut selected = Selected::new();
     for (name, topic) in &metadata.topics {
         let Some(name) = TopicName::new(name).ok().filter(|name| selection.includes(name)) else { continue };
         match BrokerError::check(topic.error.code(), String::new, None) {
             Err(error) if topic.partitions.is_empty() => {
-                omissions.push(Omission::failure(OmissionKind::Topic, name, error));
+                skipped.push(SkippedItem::failure(SkippedKind::Topic, name, error));
             }
             _ => selected.push((name, Arc::clone(topic))),
         }
@@ -66,12 +66,12 @@ pub(super) async fn select(
                 }
                 _ => "the source does not have it; 'klamm topics list' shows the existing topics".to_owned(),
             };
-            omissions.push(Omission::failure(OmissionKind::Topic, &topic.name, why));
+            skipped.push(SkippedItem::failure(SkippedKind::Topic, &topic.name, why));
         }
     }
     let names: Vec<&TopicName> = selected.iter().map(|(name, _)| name).collect();
     for pattern in selection.unmatched(&names) {
-        omissions.push(Omission::failure(OmissionKind::Topic, pattern, "no topic of the source matches it"));
+        skipped.push(SkippedItem::failure(SkippedKind::Topic, pattern, "no topic of the source matches it"));
     }
     Ok(selected)
 }
@@ -80,7 +80,7 @@ pub(super) async fn select(
 pub(super) async fn with_settings(
     cluster: &Cluster,
     selected: &Selected,
-    omissions: &mut Vec<Omission>,
+    skipped: &mut Vec<SkippedItem>,
 ) -> Result<Vec<Topic>, ClientError> {
     let mut topics = Vec::with_capacity(selected.len());
     for chunk in selected.chunks(RESOURCES_PER_REQUEST) {
@@ -98,7 +98,7 @@ pub(super) async fn with_settings(
                 inherited_settings: BTreeMap::new(),
             };
             if let Some(result) = results.iter().find(|result| *result.resource_name == *name.as_str()) {
-                take_settings(cluster, &mut topic, result, omissions);
+                take_settings(cluster, &mut topic, result, skipped);
             }
             topics.push(topic);
         }
@@ -124,7 +124,7 @@ fn take_settings(
     cluster: &Cluster,
     topic: &mut Topic,
     result: &DescribeConfigsResult,
-    omissions: &mut Vec<Omission>,
+    skipped: &mut Vec<SkippedItem>,
 ) {
     if let Err(error) = BrokerError::check(result.error_code, String::new, result.error_message.as_deref()) {
         let why = match error.code {
@@ -135,7 +135,7 @@ fn take_settings(
             ),
             _ => error.to_string(),
         };
-        return omissions.push(Omission::warning(OmissionKind::TopicSettings, &topic.name, why));
+        return skipped.push(SkippedItem::warning(SkippedKind::TopicSettings, &topic.name, why));
     }
     let mut own = BTreeMap::new();
     for config in &result.configs {
@@ -151,8 +151,8 @@ fn take_settings(
             }
             None if is_own => {
                 let name = format!("{key} of topic {}", topic.name);
-                omissions.push(Omission::warning(
-                    OmissionKind::Setting,
+                skipped.push(SkippedItem::warning(
+                    SkippedKind::Setting,
                     name,
                     "brokers do not return secret values",
                 ));

@@ -11,7 +11,7 @@ use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAcls
 use klamm_security::authorization::ResourceType;
 use klamm_security::authorization::acl::{ANY, PatternType};
 
-use crate::copier::{Acl, Description, Fault, Omission, OmissionKind, Quota};
+use crate::copier::{Acl, Description, PartitionError, Quota, SkippedItem, SkippedKind};
 
 /// A controller writes the ACLs of one request as one batch.
 const ACLS_PER_REQUEST: usize = 1_000;
@@ -63,23 +63,23 @@ impl Access {
 
     /// Applies the difference from `earlier`, which was applied before. Other ACLs and quotas of the target stay. Fails
     /// only with an error that may pass.
-    pub async fn apply(&self, cluster: &Cluster, earlier: &Self) -> anyhow::Result<Vec<Omission>> {
-        let mut omissions = Vec::new();
+    pub async fn apply(&self, cluster: &Cluster, earlier: &Self) -> anyhow::Result<Vec<SkippedItem>> {
+        let mut skipped = Vec::new();
         match self.apply_acls(cluster, earlier).await {
             Ok(()) => {}
             Err(error) if error.is_retriable() => return Err(error.into()),
             Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => {
                 let reason = "the target has no authorizer, so it allows everything to everyone";
-                omissions.push(Omission::warning(OmissionKind::Acl, "", reason));
+                skipped.push(SkippedItem::warning(SkippedKind::Acl, "", reason));
             }
-            Err(error) => omissions.push(Omission::failure(OmissionKind::Acl, "", error)),
+            Err(error) => skipped.push(SkippedItem::failure(SkippedKind::Acl, "", error)),
         }
         match self.apply_quotas(cluster, earlier).await {
             Ok(()) => {}
-            Err(error) if Fault::is_transient(&error) => return Err(error),
-            Err(error) => omissions.push(Omission::failure(OmissionKind::Quota, "", in_one_line(&error))),
+            Err(error) if PartitionError::is_transient(&error) => return Err(error),
+            Err(error) => skipped.push(SkippedItem::failure(SkippedKind::Quota, "", in_one_line(&error))),
         }
-        Ok(omissions)
+        Ok(skipped)
     }
 
     async fn apply_acls(&self, cluster: &Cluster, earlier: &Self) -> Result<(), ClientError> {
@@ -108,15 +108,15 @@ impl Access {
         let by_entity = |quotas: &[Quota]| -> std::collections::BTreeMap<_, _> {
             quotas.iter().map(|it| (QuotaEntity::new(it.entity.clone()), it.values.clone())).collect()
         };
-        let wanted = by_entity(&self.quotas);
+        let desired = by_entity(&self.quotas);
         let earlier = by_entity(&earlier.quotas);
-        for entity in wanted.keys().chain(earlier.keys()).collect::<BTreeSet<_>>() {
-            let wanted = wanted.get(entity);
+        for entity in desired.keys().chain(earlier.keys()).collect::<BTreeSet<_>>() {
+            let desired = desired.get(entity);
             let earlier = earlier.get(entity);
-            if wanted != earlier {
+            if desired != earlier {
                 let keys: BTreeSet<&String> =
-                    wanted.into_iter().chain(earlier).flat_map(|it| it.keys()).collect();
-                let value = |key: &str| wanted.and_then(|wanted| wanted.get(key)).copied();
+                    desired.into_iter().chain(earlier).flat_map(|it| it.keys()).collect();
+                let value = |key: &str| desired.and_then(|desired| desired.get(key)).copied();
                 let changes: Vec<_> = keys.into_iter().map(|key| (key.as_str(), value(key))).collect();
                 quotas::change(cluster, entity, changes, false).await?;
             }

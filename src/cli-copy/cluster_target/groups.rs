@@ -1,4 +1,4 @@
-//! Sets the offsets of groups in a target cluster of any kind. A coordinator refuses that while a group has members.
+//! Sets the offsets of groups in a target cluster of any kind. A coordinator rejects that while a group has members.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use klamm_protocol::ErrorCode;
 use klamm_types::TopicPartition;
 
 use super::settings;
-use crate::copier::{Group, GroupKind, GroupOffset, Omission, OmissionKind};
+use crate::copier::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind};
 
 /// What happens to an offset that a group already has in the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,44 +22,44 @@ pub enum Existing {
 }
 
 impl Existing {
-    fn moves(self, present: Option<i64>, wanted: i64) -> bool {
+    fn moves(self, present: Option<i64>, desired: i64) -> bool {
         present.is_none_or(|present| match self {
-            Self::Replace => present != wanted,
-            Self::Advance => present < wanted,
+            Self::Replace => present != desired,
+            Self::Advance => present < desired,
             Self::Keep => false,
         })
     }
 }
 
 /// Returns what could not be set.
-pub async fn commit(cluster: &Cluster, groups: Vec<Group>, existing: Existing) -> Vec<Omission> {
+pub async fn commit(cluster: &Cluster, groups: Vec<Group>, existing: Existing) -> Vec<SkippedItem> {
     let groups = groups.into_iter().filter(|group| !group.offsets.is_empty());
     let outcomes = concurrently(groups, |group| {
         let cluster = cluster.clone();
         async move {
             match commit_group(&cluster, &group, existing).await {
                 Ok(()) => copy_settings(&cluster, &group, existing).await,
-                Err(error) => vec![omission(&group, &error, existing)],
+                Err(error) => vec![item(&group, &error, existing)],
             }
         }
     });
     outcomes.await.into_iter().flatten().collect()
 }
 
-fn omission(group: &Group, error: &ClientError, existing: Existing) -> Omission {
+fn item(group: &Group, error: &ClientError, existing: Existing) -> SkippedItem {
     use ErrorCode::{
         IllegalGeneration, NonEmptyGroup, RebalanceInProgress, StaleMemberEpoch, UnknownMemberId,
     };
-    let kind = OmissionKind::Group;
+    let kind = SkippedKind::Group;
     let name = &group.name;
     let has_members = matches!(
         error.code(),
         Some(UnknownMemberId | IllegalGeneration | RebalanceInProgress | StaleMemberEpoch | NonEmptyGroup)
     );
     match (has_members, existing) {
-        (false, _) => Omission::failure(kind, name, error),
-        (true, Existing::Replace) => Omission::warning(kind, name, "it has members in the target"),
-        (true, _) => Omission::failure(
+        (false, _) => SkippedItem::failure(kind, name, error),
+        (true, Existing::Replace) => SkippedItem::warning(kind, name, "it has members in the target"),
+        (true, _) => SkippedItem::failure(
             kind,
             name,
             "it has members in the target; stop them and run the command again, or use '--no-groups'",
@@ -118,21 +118,21 @@ async fn present_offsets(
     }
 }
 
-async fn copy_settings(cluster: &Cluster, group: &Group, existing: Existing) -> Vec<Omission> {
+async fn copy_settings(cluster: &Cluster, group: &Group, existing: Existing) -> Vec<SkippedItem> {
     if group.settings.is_empty() || existing == Existing::Keep {
         return Vec::new();
     }
     let resource = (ConfigResourceType::Group, group.name.as_str());
     let copied = async {
         let present = settings::describe(cluster, resource).await?;
-        let wanted = group.settings.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
-        let wanted =
-            wanted.filter(|(key, _)| existing == Existing::Replace || !present.own.contains_key(key));
-        settings::change(cluster, resource, &present.lacking(wanted)).await
+        let desired = group.settings.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
+        let desired =
+            desired.filter(|(key, _)| existing == Existing::Replace || !present.own.contains_key(key));
+        settings::change(cluster, resource, &present.lacking(desired)).await
     };
     copied.await.unwrap_or_else(|error| {
         let keys: Vec<&str> = group.settings.keys().map(String::as_str).collect();
         let name = format!("{} of group {}", keys.join(", "), group.name);
-        vec![Omission::warning(OmissionKind::Setting, name, error)]
+        vec![SkippedItem::warning(SkippedKind::Setting, name, error)]
     })
 }

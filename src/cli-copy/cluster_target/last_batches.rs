@@ -8,7 +8,7 @@ use klamm_client::{
 use klamm_record::batches;
 use klamm_types::{TopicName, TopicPartition};
 
-use crate::copier::{Fault, LastBatch};
+use crate::copier::{LastBatch, PartitionError};
 
 /// Bounds the memory for many partitions.
 const FETCH_BYTES_MAX: i32 = 4 << 20;
@@ -17,7 +17,7 @@ const FETCH_BYTES_MAX: i32 = 4 << 20;
 pub async fn fetch(
     cluster: &Cluster,
     assignments: Vec<Assignment>,
-) -> BTreeMap<TopicPartition, Result<LastBatch, Fault>> {
+) -> BTreeMap<TopicPartition, Result<LastBatch, PartitionError>> {
     let mut found = BTreeMap::new();
     if assignments.is_empty() {
         return found;
@@ -45,7 +45,10 @@ pub async fn fetch(
                 found.insert(partition, Err(error.into()));
             }
             ConsumerEvent::Failed(partition, error) => {
-                found.insert(partition, Err(Fault::Permanent(format!("cannot read the target: {error}"))));
+                found.insert(
+                    partition,
+                    Err(PartitionError::Permanent(format!("cannot read the target: {error}"))),
+                );
             }
             _ => {}
         }

@@ -28,7 +28,8 @@ use topics::Copy;
 pub use topics::{Topics, is_copy_of};
 
 use crate::copier::{
-    Checkpoint, Cut, Description, Fault, Group, Omission, OmissionKind, Position, Prepared, Run, Target,
+    Checkpoint, Cut, Description, Group, PartitionError, Position, Prepared, Run, SkippedItem, SkippedKind,
+    Target,
 };
 
 /// The target expires the offsets of groups without members, even if they still have members in the source.
@@ -86,9 +87,9 @@ pub struct ClusterTarget {
     /// The ACLs and quotas as they were last stored.
     access: Access,
     /// What the target did not take of them.
-    access_omissions: Vec<Omission>,
+    skipped_access: Vec<SkippedItem>,
     /// The ACLs and quotas that only the target had in the first round. Later removals follow the source.
-    surplus: Option<Vec<Omission>>,
+    surplus: Option<Vec<SkippedItem>>,
 }
 
 impl ClusterTarget {
@@ -104,7 +105,7 @@ impl ClusterTarget {
             leader_epochs: BTreeMap::new(),
             groups: BTreeMap::new(),
             access: Access::default(),
-            access_omissions: Vec::new(),
+            skipped_access: Vec::new(),
             surplus: None,
         })
     }
@@ -136,13 +137,13 @@ impl ClusterTarget {
         for (outcome, name) in outcomes.await {
             match outcome {
                 Ok(copy) => {
-                    prepared.omissions.extend(copy.rejected.iter().cloned());
+                    prepared.skipped.extend(copy.rejected.iter().cloned());
                     if self.id_of(&name) != copy.id && self.copies.contains_key(&name) {
                         self.forget(&name);
                     }
                     self.copies.insert(name, copy);
                 }
-                Err(fault) => prepared.refused.push((name, fault)),
+                Err(error) => prepared.rejected.push((name, error)),
             }
         }
         Ok(prepared)
@@ -155,7 +156,7 @@ impl ClusterTarget {
         self.groups.clear();
     }
 
-    async fn send(&mut self, writes: Vec<MirrorWrite>) -> Vec<Result<MirrorLog, Fault>> {
+    async fn send(&mut self, writes: Vec<MirrorWrite>) -> Vec<Result<MirrorLog, PartitionError>> {
         let partitions: Vec<TopicPartition> = writes.iter().map(|write| write.partition.clone()).collect();
         let outcomes = self.topics.mirrors.write(writes).await.into_iter().zip(partitions);
         let note = |(outcome, partition): (Result<MirrorLog, ClientError>, _)| match outcome {
@@ -165,17 +166,20 @@ impl ClusterTarget {
             }
             // The copier asks for the end and continues there.
             Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
-                Err(Fault::Transient(error.to_string()))
+                Err(PartitionError::Transient(error.to_string()))
             }
             Err(error) if error.code() == Some(ErrorCode::CorruptMessage) => {
-                Err(Fault::Permanent(error.to_string()))
+                Err(PartitionError::Permanent(error.to_string()))
             }
             Err(error) => Err(error.into()),
         };
         outcomes.map(note).collect()
     }
 
-    async fn find_positions(&mut self, partitions: &[TopicPartition]) -> Vec<Result<Position, Fault>> {
+    async fn find_positions(
+        &mut self,
+        partitions: &[TopicPartition],
+    ) -> Vec<Result<Position, PartitionError>> {
         let nothing = |it: &TopicPartition| MirrorWrite::nothing(it.clone(), self.id_of(&it.topic));
         let logs = self.send(partitions.iter().map(nothing).collect()).await;
         let last_offsets = partitions.iter().zip(&logs).filter_map(|(partition, log)| {
@@ -191,7 +195,7 @@ impl ClusterTarget {
             })
         });
         let mut lasts = last_batches::fetch(&self.topics.cluster, last_offsets.collect()).await;
-        let position = |(partition, log): (&TopicPartition, Result<MirrorLog, Fault>)| {
+        let position = |(partition, log): (&TopicPartition, Result<MirrorLog, PartitionError>)| {
             let log = log?;
             let last = lasts.remove(partition).transpose()?;
             Ok(Position { start: log.start.0, end: log.end.0, last, complete_at_ms: None })
@@ -217,7 +221,7 @@ impl ClusterTarget {
         }
     }
 
-    async fn cut_log(&mut self, cut: &Cut) -> Result<(), Fault> {
+    async fn cut_log(&mut self, cut: &Cut) -> Result<(), PartitionError> {
         let id = self.id_of(&cut.partition.topic);
         self.topics.mirrors.cut(&cut.partition, id, Offset(cut.offset)).await?;
         self.groups.clear();
@@ -248,7 +252,7 @@ impl ClusterTarget {
         Ok(())
     }
 
-    async fn store_groups(&mut self, checkpoint: &Checkpoint) -> Vec<Omission> {
+    async fn store_groups(&mut self, checkpoint: &Checkpoint) -> Vec<SkippedItem> {
         let now = self.topics.cluster.clock().elapsed();
         if checkpoint.is_last || now >= self.groups_checked_at + GROUPS_RECHECK_INTERVAL {
             self.groups.clear();
@@ -256,18 +260,18 @@ impl ClusterTarget {
         }
         let changed = checkpoint.description.groups.iter().filter(|it| self.groups.get(&it.name) != Some(it));
         let changed: Vec<Group> = changed.cloned().collect();
-        let omissions = groups::commit(&self.topics.cluster, changed.clone(), Existing::Replace).await;
-        let failed = omissions.iter().filter(|omission| omission.kind == OmissionKind::Group);
-        let failed: BTreeSet<&str> = failed.map(|omission| omission.name.as_str()).collect();
+        let skipped = groups::commit(&self.topics.cluster, changed.clone(), Existing::Replace).await;
+        let failed = skipped.iter().filter(|item| item.kind == SkippedKind::Group);
+        let failed: BTreeSet<&str> = failed.map(|item| item.name.as_str()).collect();
         let stored = changed.into_iter().filter(|group| !failed.contains(group.name.as_str()));
         self.groups.extend(stored.map(|group| (group.name.clone(), group)));
-        omissions
+        skipped
     }
 
-    async fn store_access(&mut self, description: &Description) -> anyhow::Result<Vec<Omission>> {
+    async fn store_access(&mut self, description: &Description) -> anyhow::Result<Vec<SkippedItem>> {
         let scope = self.topics.options.access;
         let earlier = &mut self.access;
-        let omissions = &mut self.access_omissions;
+        let skipped = &mut self.skipped_access;
         if self.surplus.is_none() {
             self.surplus = Some(surplus::find(&self.topics.cluster, description, scope).await?);
         }
@@ -275,14 +279,14 @@ impl ClusterTarget {
             // A topic that is no longer copied, as after its promotion, keeps its ACLs.
             earlier.acls.retain(|acl| description.topic(&acl.resource_name).is_some());
         }
-        let wanted = Access::of(description, scope, earlier);
-        if wanted != *earlier {
-            *omissions = wanted.apply(&self.topics.cluster, earlier).await?;
-            if !omissions.iter().any(|omission| omission.is_failure) {
-                *earlier = wanted;
+        let desired = Access::of(description, scope, earlier);
+        if desired != *earlier {
+            *skipped = desired.apply(&self.topics.cluster, earlier).await?;
+            if !skipped.iter().any(|item| item.is_failure) {
+                *earlier = desired;
             }
         }
-        Ok(omissions.iter().chain(self.surplus.iter().flatten()).cloned().collect())
+        Ok(skipped.iter().chain(self.surplus.iter().flatten()).cloned().collect())
     }
 }
 
@@ -294,33 +298,36 @@ impl Target for ClusterTarget {
     fn positions<'a>(
         &'a mut self,
         partitions: &'a [TopicPartition],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, Fault>>>> {
+    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, PartitionError>>>> {
         Box::pin(async move { Ok(self.find_positions(partitions).await) })
     }
 
-    fn write<'a>(&'a mut self, runs: &'a [Run]) -> Boxed<'a, anyhow::Result<Vec<Result<(), Fault>>>> {
+    fn write<'a>(
+        &'a mut self,
+        runs: &'a [Run],
+    ) -> Boxed<'a, anyhow::Result<Vec<Result<(), PartitionError>>>> {
         let writes = runs.iter().map(|run| self.write_of(run)).collect();
         Box::pin(async move { Ok(self.send(writes).await.into_iter().map(|log| log.map(drop)).collect()) })
     }
 
-    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), Fault>> {
+    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>> {
         Box::pin(self.cut_log(cut))
     }
 
-    fn start_anew<'a>(&'a mut self, _: &'a TopicName) -> Boxed<'a, Result<(), Fault>> {
+    fn start_anew<'a>(&'a mut self, _: &'a TopicName) -> Boxed<'a, Result<(), PartitionError>> {
         let why = "the source's topic was deleted and created again; delete its copy in the target, or use '--exclude'";
-        Box::pin(std::future::ready(Err(Fault::Permanent(why.to_owned()))))
+        Box::pin(std::future::ready(Err(PartitionError::Permanent(why.to_owned()))))
     }
 
-    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<Omission>>> {
+    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<SkippedItem>>> {
         Box::pin(async move {
             self.raise_epochs(&checkpoint.description).await?;
             if self.topics.options.mode == Mode::Restore {
                 return Ok(Vec::new());
             }
-            let mut omissions = self.store_groups(checkpoint).await;
-            omissions.extend(self.store_access(&checkpoint.description).await?);
-            Ok(omissions)
+            let mut skipped = self.store_groups(checkpoint).await;
+            skipped.extend(self.store_access(&checkpoint.description).await?);
+            Ok(skipped)
         })
     }
 }

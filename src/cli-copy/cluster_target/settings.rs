@@ -14,7 +14,7 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 };
 use klamm_types::BrokerId;
 
-use crate::copier::{Omission, OmissionKind};
+use crate::copier::{SkippedItem, SkippedKind};
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -38,9 +38,9 @@ impl Described {
         self.effective.get(key)?.parse().ok()
     }
 
-    /// The changes among `wanted` that would have an effect.
-    pub fn lacking(&self, wanted: impl IntoIterator<Item = (String, Option<String>)>) -> Changes {
-        wanted.into_iter().filter(|(key, value)| self.own.get(key) != value.as_ref()).collect()
+    /// The changes among `desired` that would have an effect.
+    pub fn lacking(&self, desired: impl IntoIterator<Item = (String, Option<String>)>) -> Changes {
+        desired.into_iter().filter(|(key, value)| self.own.get(key) != value.as_ref()).collect()
     }
 }
 
@@ -97,7 +97,7 @@ pub async fn change(
     cluster: &Cluster,
     resource: Resource<'_>,
     changes: &Changes,
-) -> Result<Vec<Omission>, ClientError> {
+) -> Result<Vec<SkippedItem>, ClientError> {
     match alter(cluster, resource, changes.iter()).await {
         Err(error) if is_rejection(&error) => {}
         outcome => return outcome.map(|()| Vec::new()),
@@ -106,8 +106,8 @@ pub async fn change(
     for (key, value) in changes {
         match alter(cluster, resource, [(key, value)].into_iter()).await {
             Err(error) if is_rejection(&error) => {
-                rejected.push(Omission::warning(
-                    OmissionKind::Setting,
+                rejected.push(SkippedItem::warning(
+                    SkippedKind::Setting,
                     format!("{key} of {}", resource.1),
                     error,
                 ));

@@ -13,36 +13,40 @@ use klamm_security::authorization::{Operation, ResourceType};
 
 use super::access::{Access, Scope};
 use crate::cluster_source::{read_acls, read_quotas};
-use crate::copier::{Acl, Description, Fault, Omission, OmissionKind};
+use crate::copier::{Acl, Description, PartitionError, SkippedItem, SkippedKind};
 
 /// Fails only with an error that may pass.
 pub(super) async fn find(
     target: &Cluster,
     description: &Description,
     scope: Scope,
-) -> anyhow::Result<Vec<Omission>> {
-    let wanted = Access::of(description, scope, &Access::default());
+) -> anyhow::Result<Vec<SkippedItem>> {
+    let desired = Access::of(description, scope, &Access::default());
     let mut found = Vec::new();
     if scope != Scope::Nothing && description.acls.is_some() {
-        let names = acls(target, description, &wanted, scope).await;
-        found.extend(omissions(names, "ACLs", "klamm acls revoke")?);
+        let names = acls(target, description, &desired, scope).await;
+        found.extend(skipped(names, "ACLs", "klamm acls revoke")?);
     }
     if scope == Scope::Cluster && description.quotas.is_some() {
-        found.extend(omissions(quotas(target, &wanted).await, "quotas", "klamm quotas unset")?);
+        found.extend(skipped(quotas(target, &desired).await, "quotas", "klamm quotas unset")?);
     }
     Ok(found)
 }
 
-fn omissions(names: anyhow::Result<Vec<String>>, kind: &str, command: &str) -> anyhow::Result<Vec<Omission>> {
+fn skipped(
+    names: anyhow::Result<Vec<String>>,
+    kind: &str,
+    command: &str,
+) -> anyhow::Result<Vec<SkippedItem>> {
     let why = format!("only the target has it; if the source has removed it, remove it with '{command}'");
     match names {
         Ok(names) => {
-            Ok(names.iter().map(|name| Omission::warning(OmissionKind::Removal, name, &why)).collect())
+            Ok(names.iter().map(|name| SkippedItem::warning(SkippedKind::Removal, name, &why)).collect())
         }
-        Err(error) if Fault::is_transient(&error) => Err(error),
+        Err(error) if PartitionError::is_transient(&error) => Err(error),
         Err(error) => {
             let name = format!("cannot tell whether the target has {kind} that the source has removed");
-            Ok(vec![Omission::warning(OmissionKind::Removal, name, in_one_line(&error))])
+            Ok(vec![SkippedItem::warning(SkippedKind::Removal, name, in_one_line(&error))])
         }
     }
 }
@@ -50,7 +54,7 @@ fn omissions(names: anyhow::Result<Vec<String>>, kind: &str, command: &str) -> a
 async fn acls(
     target: &Cluster,
     description: &Description,
-    wanted: &Access,
+    desired: &Access,
     scope: Scope,
 ) -> anyhow::Result<Vec<String>> {
     // The mirror's own user needs permissions in the target that it does not have in the source.
@@ -64,7 +68,7 @@ async fn acls(
     };
     let mut all = read_acls(target).await?;
     all.retain(|acl| {
-        could_be_copied(acl) && !wanted.acls.contains(acl) && own.as_ref() != Some(&acl.principal)
+        could_be_copied(acl) && !desired.acls.contains(acl) && own.as_ref() != Some(&acl.principal)
     });
     Ok(all.iter().map(acl_text).collect())
 }
@@ -83,17 +87,17 @@ fn acl_text(acl: &Acl) -> String {
     )
 }
 
-async fn quotas(target: &Cluster, wanted: &Access) -> anyhow::Result<Vec<String>> {
+async fn quotas(target: &Cluster, desired: &Access) -> anyhow::Result<Vec<String>> {
     let present = read_quotas(target).await?;
     let mut names = Vec::new();
-    let wanted: BTreeSet<_> = wanted
+    let desired: BTreeSet<_> = desired
         .quotas
         .iter()
         .flat_map(|quota| quota.values.keys().map(move |key| (&quota.entity, key)))
         .collect();
     for quota in &present {
         let entity = QuotaEntity::new(quota.entity.clone());
-        for key in quota.values.keys().filter(|&key| !wanted.contains(&(&quota.entity, key))) {
+        for key in quota.values.keys().filter(|&key| !desired.contains(&(&quota.entity, key))) {
             names.push(format!("quota {key} of {entity}"));
         }
     }

@@ -10,7 +10,7 @@ use klamm_types::{Offset, TopicPartition, Uuid};
 use super::replication::Replication;
 use super::settings::{self, Changes, Settings};
 use super::{Mode, TargetOptions};
-use crate::copier::{Fault, Omission, Topic};
+use crate::copier::{PartitionError, SkippedItem, Topic};
 
 #[derive(Clone)]
 pub struct Topics {
@@ -27,7 +27,7 @@ pub(super) struct Copy {
     /// The source's settings when they were last applied.
     pub(super) settings: Option<Settings>,
     /// The settings that the target rejected then.
-    pub(super) rejected: Vec<Omission>,
+    pub(super) rejected: Vec<SkippedItem>,
 }
 
 /// Whether `present` is or was a copy of `source`. Without an ID, only the cluster and the name identify a topic.
@@ -76,7 +76,7 @@ impl Topics {
         source: &MirrorSource,
         present: Option<&MirrorTopic>,
         known: Option<Copy>,
-    ) -> Result<Copy, Fault> {
+    ) -> Result<Copy, PartitionError> {
         let mut copy = match present {
             None => self.create(topic, source).await?,
             Some(present) => {
@@ -85,9 +85,9 @@ impl Topics {
                 known.filter(|known| known.id == present.id).unwrap_or(unknown)
             }
         };
-        if let Some(wanted) = topic.portable_settings().filter(|it| copy.settings.as_ref() != Some(it)) {
-            copy.rejected = self.apply_settings(topic, &wanted).await?;
-            copy.settings = Some(wanted);
+        if let Some(desired) = topic.portable_settings().filter(|it| copy.settings.as_ref() != Some(it)) {
+            copy.rejected = self.apply_settings(topic, &desired).await?;
+            copy.settings = Some(desired);
         }
         Ok(copy)
     }
@@ -115,12 +115,12 @@ impl Topics {
         topic: &Topic,
         source: &MirrorSource,
         present: &MirrorTopic,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), PartitionError> {
         let mode = self.options.mode;
         if mode == Mode::Restore && !present.state.is_read_only() {
             return self.adopt(topic, source, present).await;
         }
-        let refusal = match present.state {
+        let rejection = match present.state {
             MirrorState::Promoted | MirrorState::Stopping if is_copy_of(present, source) => {
                 "it has been promoted in the target, and no longer follows its source".to_owned()
             }
@@ -144,12 +144,17 @@ impl Topics {
                     .map(drop)?);
             }
         };
-        Err(Fault::Permanent(refusal))
+        Err(PartitionError::Permanent(rejection))
     }
 
     /// Restores into a topic that has never had a record. It keeps its ID and its replicas.
-    async fn adopt(&self, topic: &Topic, source: &MirrorSource, present: &MirrorTopic) -> Result<(), Fault> {
-        let written = || Fault::Permanent("the target's topic holds other records".to_owned());
+    async fn adopt(
+        &self,
+        topic: &Topic,
+        source: &MirrorSource,
+        present: &MirrorTopic,
+    ) -> Result<(), PartitionError> {
+        let written = || PartitionError::Permanent("the target's topic holds other records".to_owned());
         if !self.is_unwritten(topic).await? {
             return Err(written());
         }
@@ -169,11 +174,15 @@ impl Topics {
     }
 
     /// A mirror follows its source. A restore leaves what the target's operator has set.
-    async fn apply_settings(&self, topic: &Topic, wanted: &Settings) -> Result<Vec<Omission>, ClientError> {
+    async fn apply_settings(
+        &self,
+        topic: &Topic,
+        desired: &Settings,
+    ) -> Result<Vec<SkippedItem>, ClientError> {
         let resource = settings::topic(topic.name.as_str());
         let present = settings::describe(&self.cluster, resource).await?;
         let mut changes: Changes =
-            wanted.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+            desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
         match self.options.mode {
             Mode::Restore => changes.retain(|key, _| !present.own.contains_key(key)),
             Mode::Mirror => {

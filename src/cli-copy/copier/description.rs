@@ -22,7 +22,7 @@ pub struct Description {
     /// `None` if they could not be read.
     pub quotas: Option<Vec<Quota>>,
     /// What could not be read.
-    pub omissions: Vec<Omission>,
+    pub skipped: Vec<SkippedItem>,
 }
 
 impl Description {
@@ -139,8 +139,8 @@ impl GroupOffset {
 
 /// Something that could not be read from the source or applied to the target.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Omission {
-    pub kind: OmissionKind,
+pub struct SkippedItem {
+    pub kind: SkippedKind,
     /// Empty if all of this kind are meant.
     pub name: String,
     pub reason: String,
@@ -150,7 +150,7 @@ pub struct Omission {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum OmissionKind {
+pub enum SkippedKind {
     Topic,
     Setting,
     /// All settings of a topic.
@@ -166,40 +166,40 @@ pub enum OmissionKind {
     Removal,
 }
 
-impl Omission {
-    pub fn warning(kind: OmissionKind, name: impl fmt::Display, reason: impl fmt::Display) -> Self {
+impl SkippedItem {
+    pub fn warning(kind: SkippedKind, name: impl fmt::Display, reason: impl fmt::Display) -> Self {
         Self { kind, name: name.to_string(), reason: reason.to_string(), is_failure: false }
     }
 
-    pub fn failure(kind: OmissionKind, name: impl fmt::Display, reason: impl fmt::Display) -> Self {
+    pub fn failure(kind: SkippedKind, name: impl fmt::Display, reason: impl fmt::Display) -> Self {
         Self { is_failure: true, ..Self::warning(kind, name, reason) }
     }
 
     /// Whether it says that brokers list only the groups that the client may describe.
     #[must_use]
     pub fn is_of_hidden_groups(&self) -> bool {
-        self.kind == OmissionKind::Group && self.name.is_empty() && !self.is_failure
+        self.kind == SkippedKind::Group && self.name.is_empty() && !self.is_failure
     }
 }
 
-impl fmt::Display for Omission {
+impl fmt::Display for SkippedItem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let noun = match self.kind {
-            OmissionKind::Topic => "topic",
-            OmissionKind::Setting => "setting",
-            OmissionKind::Group if self.is_of_hidden_groups() => {
+            SkippedKind::Topic => "topic",
+            SkippedKind::Setting => "setting",
+            SkippedKind::Group if self.is_of_hidden_groups() => {
                 return write!(f, "groups may be missing: {}", self.reason);
             }
-            OmissionKind::Removal => return write!(f, "{}: {}", self.name, self.reason),
-            OmissionKind::Group => "group",
-            OmissionKind::GroupSettings => "group setting",
-            OmissionKind::TopicSettings => {
+            SkippedKind::Removal => return write!(f, "{}: {}", self.name, self.reason),
+            SkippedKind::Group => "group",
+            SkippedKind::GroupSettings => "group setting",
+            SkippedKind::TopicSettings => {
                 return write!(f, "the settings of topic {} are not copied: {}", self.name, self.reason);
             }
-            OmissionKind::Acl => "ACL",
-            OmissionKind::Quota => "quota",
-            OmissionKind::User => "user",
-            OmissionKind::Tombstones => {
+            SkippedKind::Acl => "ACL",
+            SkippedKind::Quota => "quota",
+            SkippedKind::User => "user",
+            SkippedKind::Tombstones => {
                 return write!(f, "tombstones of {} may be missing: {}", self.name, self.reason);
             }
         };

@@ -6,7 +6,7 @@ use std::{fmt, io};
 use klamm_types::{TopicName, TopicPartition};
 
 use super::partitions::Partitions;
-use super::{Gap, Omission, Report};
+use super::{Gap, Report, SkippedItem};
 
 /// All partitions wait while the copier calls it.
 pub trait Observer {
@@ -22,7 +22,7 @@ pub trait Observer {
 #[derive(Debug, Clone, Copy)]
 pub enum Event<'a> {
     /// Repeated in each round to which it applies.
-    Skipped(&'a Omission),
+    Skipped(&'a SkippedItem),
     Gap(&'a Gap),
     /// The source no longer has the topic. Its copy is kept.
     TopicDeleted(&'a TopicName),

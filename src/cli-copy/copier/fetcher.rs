@@ -10,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use super::reading::{Reading, Step};
-use super::{Cursor, Fault, Read, ReadLimits, Source};
+use super::{Cursor, PartitionError, Read, ReadLimits, Source};
 use crate::throttle::Throttle;
 
 /// The reads of one route that may be in flight, queued or being written.
@@ -118,7 +118,7 @@ impl Shared {
 async fn fetch(shared: Arc<Shared>, route: i32, mut inbox: mpsc::UnboundedReceiver<Vec<Assigned>>) {
     let room = Arc::new(Semaphore::new(READS_PER_ROUTE));
     let mut all = Vec::<Assigned>::new();
-    let mut answered_at = shared.clock.elapsed();
+    let mut responded_at = shared.clock.elapsed();
     let mut was_empty = false;
     while let Ok(permit) = Arc::clone(&room).acquire_owned().await {
         while let Ok(more) = inbox.try_recv() {
@@ -128,10 +128,10 @@ async fn fetch(shared: Arc<Shared>, route: i32, mut inbox: mpsc::UnboundedReceiv
         if all.is_empty() {
             let Some(more) = inbox.recv().await else { return };
             all = more;
-            answered_at = shared.clock.elapsed();
+            responded_at = shared.clock.elapsed();
         }
         let read_at = shared.clock.elapsed();
-        if read_at.saturating_sub(answered_at) > UNWATCHED_MAX {
+        if read_at.saturating_sub(responded_at) > UNWATCHED_MAX {
             all.iter_mut().for_each(|one| one.reading.distrust_without_id());
         }
         let cursors: Vec<Cursor> = all.iter().map(|one| one.reading.cursor()).collect();
@@ -142,7 +142,7 @@ async fn fetch(shared: Arc<Shared>, route: i32, mut inbox: mpsc::UnboundedReceiv
             wait: if waits { WAIT } else { Duration::ZERO },
         };
         let reads = shared.source.read(route, &cursors, limits).await;
-        answered_at = shared.clock.elapsed();
+        responded_at = shared.clock.elapsed();
         let read_bytes: usize = reads.iter().map(length).sum();
         let updates = take(&mut all, reads, shared.clock.now_ms());
         shared.throttle.admit(&*shared.clock, updates.iter().map(run_length).sum(), read_at).await;
@@ -156,7 +156,7 @@ async fn fetch(shared: Arc<Shared>, route: i32, mut inbox: mpsc::UnboundedReceiv
     }
 }
 
-fn length(read: &Result<Read, Fault>) -> usize {
+fn length(read: &Result<Read, PartitionError>) -> usize {
     if let Ok(Read::Batches { bytes, .. }) = read { bytes.len() } else { 0 }
 }
 
@@ -167,8 +167,8 @@ fn run_length(update: &Update) -> usize {
 
 /// Removes the partitions that are finished or have failed, and moves those that got batches to the end, so that none
 /// starves.
-fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, Fault>>, now_ms: i64) -> Vec<Update> {
-    let has_batch = |read: &Result<Read, Fault>| matches!(read, Ok(Read::Batches { bytes, .. }) if klamm_record::BatchRef::first(bytes).is_ok());
+fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, PartitionError>>, now_ms: i64) -> Vec<Update> {
+    let has_batch = |read: &Result<Read, PartitionError>| matches!(read, Ok(Read::Batches { bytes, .. }) if klamm_record::BatchRef::first(bytes).is_ok());
     let has_any_batch = reads.iter().any(has_batch);
     let mut updates = Vec::new();
     let mut served = Vec::new();
@@ -176,12 +176,14 @@ fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, Fault>>, now_ms: i64) -
         let is_served = has_batch(&read);
         one.partial_reads = if length(&read) > 0 && !has_any_batch { one.partial_reads + 1 } else { 0 };
         let step = match read {
-            Ok(_) if one.partial_reads >= PARTIAL_READS_MAX => Some(Step::Failed(Fault::Permanent(format!(
-                "the source's batch at offset {} is incomplete; check the source's log with 'klamm verify'",
-                one.reading.cursor().offset
-            )))),
+            Ok(_) if one.partial_reads >= PARTIAL_READS_MAX => {
+                Some(Step::Failed(PartitionError::Permanent(format!(
+                    "the source's batch at offset {} is incomplete; check the source's log with 'klamm verify'",
+                    one.reading.cursor().offset
+                ))))
+            }
             Ok(read) => one.reading.take(read, now_ms),
-            Err(fault) => Some(Step::Failed(fault)),
+            Err(error) => Some(Step::Failed(error)),
         };
         let continues = matches!(step, None | Some(Step::Progress(_))) && !one.reading.is_finished();
         let update =

@@ -9,8 +9,8 @@
 
 mod description;
 mod engine;
+mod error;
 mod event;
-mod fault;
 mod fetcher;
 mod notice;
 mod options;
@@ -22,11 +22,11 @@ mod source;
 mod target;
 
 pub use description::{
-    Acl, Bounds, Description, Group, GroupKind, GroupOffset, Omission, OmissionKind, Quota, Topic,
+    Acl, Bounds, Description, Group, GroupKind, GroupOffset, Quota, SkippedItem, SkippedKind, Topic,
 };
 pub use engine::{Stop, copy};
+pub use error::PartitionError;
 pub use event::{Divergence, Event, MissedTombstones, Observer, PartitionEvent, PartitionStatus, Status};
-pub use fault::Fault;
 pub use notice::{Notice, ReopenedTransactions};
 pub use options::Options;
 pub use report::{Gap, PartitionReport, Report};

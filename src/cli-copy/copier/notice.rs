@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use klamm_types::{TopicPartition, plural};
 
-use super::{Fault, Omission};
+use super::{PartitionError, SkippedItem};
 use crate::losses;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,11 +53,11 @@ pub enum Notice {
         groups: usize,
         file: PathBuf,
     },
-    GroupNotRewound(Omission),
+    GroupNotRewound(SkippedItem),
     /// A fail-back could not cut a partition that only the target has.
     PartitionNotCut {
         partition: TopicPartition,
-        error: Fault,
+        error: PartitionError,
     },
 }
 

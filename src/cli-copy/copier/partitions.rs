@@ -19,8 +19,8 @@ pub(super) enum State {
     Reading {
         _ticket: Ticket,
     },
-    /// The target has refused its topic in this round.
-    Refused(String),
+    /// The target has rejected its topic in this round.
+    Rejected(String),
     Stopped(String),
 }
 
@@ -28,7 +28,7 @@ pub(super) enum State {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tombstones {
     Watched,
-    /// It is being copied from its start, or the omission has been reported.
+    /// It is being copied from its start, or the skipped item has been reported.
     IgnoredUntilComplete,
 }
 
@@ -149,7 +149,7 @@ impl Partition {
         }
     }
 
-    /// Pauses after a transient fault, and returns how long it has been failing.
+    /// Pauses after a transient error, and returns how long it has been failing.
     pub(super) fn back_off(&mut self, now: Duration) -> Duration {
         self.failures += 1;
         // What the source has confirmed stays true for the groups while a broker restarts.
@@ -159,7 +159,7 @@ impl Partition {
 
     pub(super) fn error(&self) -> Option<&String> {
         match &self.state {
-            State::Refused(why) | State::Stopped(why) => Some(why),
+            State::Rejected(why) | State::Stopped(why) => Some(why),
             State::Waiting(_) | State::Reading { .. } => None,
         }
     }
@@ -222,9 +222,9 @@ impl Partitions {
     }
 
     /// The part of `description` that the target can take.
-    pub(super) fn applicable(&self, description: &Description, refused: &[TopicName]) -> Description {
+    pub(super) fn applicable(&self, description: &Description, rejected: &[TopicName]) -> Description {
         let mut applicable = description.clone();
-        applicable.topics.retain(|topic| refused.binary_search(&topic.name).is_err());
+        applicable.topics.retain(|topic| rejected.binary_search(&topic.name).is_err());
         for group in &mut applicable.groups {
             let clamped = |offset: &GroupOffset| self.all.get(&offset.topic_partition())?.clamp(offset);
             group.offsets = group.offsets.iter().filter_map(clamped).collect();

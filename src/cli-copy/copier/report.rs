@@ -5,7 +5,7 @@ use std::fmt;
 use klamm_types::{TopicName, TopicPartition};
 use serde::{Serialize, Serializer};
 
-use super::Omission;
+use super::SkippedItem;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Report {
@@ -24,7 +24,8 @@ pub struct Report {
     pub partitions: Vec<PartitionReport>,
     pub gaps: Vec<Gap>,
     /// Those of the source and of the target.
-    pub omissions: Vec<Omission>,
+    #[serde(rename = "omissions")]
+    pub skipped: Vec<SkippedItem>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -19,12 +19,12 @@ impl Selection {
     #[must_use]
     pub fn includes(&self, topic: &TopicName) -> bool {
         let name = topic.as_str();
-        let is_wanted = if self.topics.is_empty() {
+        let is_selected = if self.topics.is_empty() {
             !name.starts_with(RESERVED_PREFIX)
         } else {
             name == SCHEMAS_TOPIC || self.names(topic)
         };
-        is_wanted && !topic.is_internal() && !self.excludes(topic)
+        is_selected && !topic.is_internal() && !self.excludes(topic)
     }
 
     #[must_use]

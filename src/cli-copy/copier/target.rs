@@ -4,48 +4,49 @@ use bytes::Bytes;
 use klamm_record::BatchHeader;
 use klamm_types::{Boxed, TopicName, TopicPartition};
 
-use super::{Description, Fault, Gap, Omission, Report};
+use super::{Description, Gap, PartitionError, Report, SkippedItem};
 
 /// The copier makes one call at a time, on the main thread, while other threads read the source. A call may therefore
 /// block on file I/O. It should not retry for long, because all partitions wait for it.
 ///
-/// A [`Fault`] affects one partition or topic. The error of a whole call ends the copy, unless [`Fault::is_transient`].
+/// A [`PartitionError`] affects one partition or topic. The error of a whole call ends the copy, unless [`PartitionError::is_transient`].
 pub trait Target: Send {
     /// Creates the topics and partitions that are missing, and applies the topics' settings. Called at the start of each
-    /// round, mostly with nothing to change. If a topic's ID has changed, it is refused or handled as by
+    /// round, mostly with nothing to change. If a topic's ID has changed, it is rejected or handled as by
     /// [`Target::start_anew`].
     fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, anyhow::Result<Prepared>>;
 
     /// One result for each of these prepared partitions, in their order. Called before the first write, and again after
-    /// a transient fault or a cut.
+    /// a transient error or a cut.
     fn positions<'a>(
         &'a mut self,
         partitions: &'a [TopicPartition],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, Fault>>>>;
+    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, PartitionError>>>>;
 
     /// Appends at most one run to each partition. Returns one result for each run, in their order.
-    fn write<'a>(&'a mut self, runs: &'a [Run]) -> Boxed<'a, anyhow::Result<Vec<Result<(), Fault>>>>;
+    fn write<'a>(&'a mut self, runs: &'a [Run])
+    -> Boxed<'a, anyhow::Result<Vec<Result<(), PartitionError>>>>;
 
     /// Takes the end of a partition out of the log. A backup keeps it beside the log.
-    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), Fault>>;
+    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>>;
 
     /// The source's topic, which has no ID, was deleted and created again. A backup sets its copy aside, and other targets
-    /// refuse. [`Target::prepare`] is called next.
-    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), Fault>>;
+    /// reject. [`Target::prepare`] is called next.
+    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), PartitionError>>;
 
     /// Makes all writes durable, and then stores the groups, ACLs and quotas. Called at the end of each round, even of an
     /// interrupted one. Returns what could not be applied.
-    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<Omission>>>;
+    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<SkippedItem>>>;
 }
 
 #[derive(Debug, Clone, Default)]
 pub struct Prepared {
     /// The topics that cannot be written in this round.
-    pub refused: Vec<(TopicName, Fault)>,
+    pub rejected: Vec<(TopicName, PartitionError)>,
     /// The topics that are no longer copied, because they have been promoted. That is not a failure.
     pub promoted: Vec<TopicName>,
     /// For example, settings that the target does not know.
-    pub omissions: Vec<Omission>,
+    pub skipped: Vec<SkippedItem>,
 }
 
 /// What a target has of a partition, in the source's offsets.
@@ -126,7 +127,7 @@ pub enum CutCause {
 /// The result of a round.
 #[derive(Debug, Clone)]
 pub struct Checkpoint {
-    /// The source at the start of the round, without refused topics. Group offsets are clamped to what the target has;
+    /// The source at the start of the round, without rejected topics. Group offsets are clamped to what the target has;
     /// those in stopped partitions are left out.
     pub description: Description,
     /// The ends that were reached, and everything since the copier started.

@@ -11,7 +11,7 @@ use crate::copier::Report;
 /// A copy that follows its source can only be ended by a signal, so it need not be complete.
 pub fn exit_of(report: &Report, is_following: bool) -> Exit {
     let has_failed = report.partitions.iter().any(|partition| partition.error.is_some())
-        || report.omissions.iter().any(|omission| omission.is_failure);
+        || report.skipped.iter().any(|item| item.is_failure);
     if has_failed {
         Exit::Failed
     } else if !report.gaps.is_empty() {
@@ -23,7 +23,7 @@ pub fn exit_of(report: &Report, is_following: bool) -> Exit {
     }
 }
 
-/// Prints one row for each topic. Errors, gaps and omissions were printed when they were found.
+/// Prints one row for each topic. Errors, gaps and skipped items were printed when they were found.
 pub fn print_report(report: &Report, json: bool, output: &mut Output) -> io::Result<()> {
     if json {
         return output.json(report);

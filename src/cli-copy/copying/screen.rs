@@ -11,7 +11,7 @@ use klamm_cli_base::partitions::format_partitions;
 use klamm_types::{ByteSize, TopicName, TopicPartition, plural, print_duration};
 
 use super::lag_text;
-use crate::copier::{Event, Notice, Observer, Omission, PartitionEvent, Report, Status};
+use crate::copier::{Event, Notice, Observer, PartitionEvent, Report, SkippedItem, Status};
 
 const REDRAW: Duration = Duration::from_millis(200);
 /// Only the topics with the most to copy get their own bars.
@@ -34,9 +34,9 @@ pub(super) struct Screen<'a> {
     drawn_at: Duration,
     drawn_bytes: u64,
     bytes_per_second: f64,
-    /// Messages that wait for [`Self::flush`], so that a fault of many partitions takes one line.
+    /// Messages that wait for [`Self::flush`], so that an error of many partitions takes one line.
     pending: BTreeMap<(Level, String), Vec<TopicPartition>>,
-    listed: BTreeSet<Omission>,
+    listed: BTreeSet<SkippedItem>,
 }
 
 impl<'a> Screen<'a> {
@@ -57,7 +57,7 @@ impl<'a> Screen<'a> {
         }
     }
 
-    fn say(&mut self, level: Level, message: impl std::fmt::Display) {
+    fn print(&mut self, level: Level, message: impl std::fmt::Display) {
         self.lines.suspend(|| match level {
             Level::Info => self.output.info(message),
             Level::Warning => self.output.warn(message),
@@ -72,8 +72,8 @@ impl<'a> Screen<'a> {
                 by_topic.entry(one.topic.to_string()).or_default().push(one.partition);
             }
             match partitions.as_slice() {
-                [one] => self.say(level, format_args!("{one}: {message}")),
-                _ => self.say(level, format_args!("{}: {message}", format_partitions(&by_topic))),
+                [one] => self.print(level, format_args!("{one}: {message}")),
+                _ => self.print(level, format_args!("{}: {message}", format_partitions(&by_topic))),
             }
         }
     }
@@ -117,26 +117,26 @@ impl<'a> Screen<'a> {
 impl Observer for Screen<'_> {
     fn event(&mut self, event: Event<'_>) {
         match event {
-            Event::Skipped(omission) => {
-                if self.listed.insert(omission.clone()) {
-                    self.say(if omission.is_failure { Level::Error } else { Level::Warning }, omission);
+            Event::Skipped(item) => {
+                if self.listed.insert(item.clone()) {
+                    self.print(if item.is_failure { Level::Error } else { Level::Warning }, item);
                 }
             }
-            Event::Gap(gap) => self.say(Level::Error, gap),
+            Event::Gap(gap) => self.print(Level::Error, gap),
             Event::TopicDeleted(topic) => {
-                self.say(Level::Warning, Notice::TopicDeleted { topic: topic.to_string() })
+                self.print(Level::Warning, Notice::TopicDeleted { topic: topic.to_string() })
             }
             Event::TopicPromoted(topic) => {
-                self.say(
+                self.print(
                     Level::Info,
                     format_args!("topic {topic} has been promoted, and is no longer copied"),
                 );
             }
             Event::Retrying(error) => {
-                self.say(Level::Warning, format_args!("{}; retrying", in_one_line(error)))
+                self.print(Level::Warning, format_args!("{}; retrying", in_one_line(error)))
             }
             Event::RoundNotCommitted(error) => {
-                self.say(
+                self.print(
                     Level::Warning,
                     format_args!("a round is not committed: {}; retrying", in_one_line(error)),
                 );
@@ -144,7 +144,7 @@ impl Observer for Screen<'_> {
             Event::CaughtUp { partitions, elapsed } => {
                 let partitions = plural(partitions, "partition");
                 let elapsed = print_duration(Duration::from_secs(elapsed.as_secs().max(1)));
-                self.say(Level::Info, format_args!("caught up with {partitions} in {elapsed}; following"));
+                self.print(Level::Info, format_args!("caught up with {partitions} in {elapsed}; following"));
             }
             Event::Partition(partition, event) => {
                 self.pending.entry(message_of(event)).or_default().push(partition.clone());

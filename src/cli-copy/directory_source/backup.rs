@@ -43,7 +43,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         acls: catalog.acls.clone(),
         quotas: catalog.quotas.clone(),
         defects: Vec::new(),
-        warnings: run.omissions.iter().map(|omission| format!("in the backup, {omission}")).collect(),
+        warnings: run.skipped.iter().map(|item| format!("in the backup, {item}")).collect(),
     };
     if run.number == 0 {
         let defect = "no run of the backup has ended, so it has no groups and may lack records";
@@ -56,9 +56,9 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         let name = TopicName::new(name)?;
         let was_deleted =
             listed.deleted_ms.zip(choice.until_ms).is_some_and(|(deleted, until)| deleted <= until);
-        let is_current = listed.old_line.is_none() && !was_deleted;
+        let is_current = listed.superseded.is_none() && !was_deleted;
         if choice.selection.includes(&name) && (is_current || choice.is_named(&name)) {
-            let stored = reader.line_at_time(&name, listed, &mut contents.warnings)?;
+            let stored = reader.topic_at_time(&name, listed, &mut contents.warnings)?;
             reader.check_finished(&stored, &mut contents);
             contents.defects.extend(reader.losses(&stored)?);
             contents.topics.push(stored);
@@ -93,14 +93,14 @@ fn groups_of(run: &Run) -> BTreeMap<TopicName, Vec<Group>> {
     }))
 }
 
-/// The name under which a run lists a topic. It changes when the topic becomes an old line.
+/// The name under which a run lists a topic. It changes when the topic becomes a superseded log.
 fn name_in(run: &Run, id: Uuid) -> Option<&str> {
     run.catalog.topics.iter().find(|(_, listed)| listed.id == id).map(|(name, _)| name.as_str())
 }
 
 impl Reader<'_> {
-    /// The topic that had this name at the chosen time. If it was recreated since, that is an old line.
-    fn line_at_time(
+    /// The topic that had this name at the chosen time. If it was recreated since, that is a superseded log.
+    fn topic_at_time(
         &self,
         name: &TopicName,
         listed: &lists::Topic,
@@ -110,51 +110,53 @@ impl Reader<'_> {
         let mut stored = self.topic(name, listed)?;
         warnings.extend(self.expired(&stored));
         stored.cut(until_ms)?;
-        let lines = self
+        let superseded_logs = self
             .catalog
             .topics
             .iter()
-            .filter_map(|(line_name, it)| Some((it.old_line.as_ref()?, line_name, it)));
-        let mut lines: Vec<_> = lines.filter(|(line, ..)| line.topic == name.as_str()).collect();
-        let passed_over = |line_name: &str| {
+            .filter_map(|(superseded_name, it)| Some((it.superseded.as_ref()?, superseded_name, it)));
+        let mut superseded_logs: Vec<_> =
+            superseded_logs.filter(|(superseded, ..)| superseded.topic == name.as_str()).collect();
+        let passed_over = |superseded_name: &str| {
             format!(
-                "{line_name} has records that topic {name} had earlier; they are restored only if it is named"
+                "{superseded_name} has records that topic {name} had earlier; they are restored only if it is named"
             )
         };
         let Some(until_ms) = until_ms else {
-            lines.retain(|(line, line_name, _)| {
-                line.cut.is_none() && !self.choice.selection.topics.contains(line_name)
+            superseded_logs.retain(|(superseded, superseded_name, _)| {
+                superseded.cut.is_none() && !self.choice.selection.topics.contains(superseded_name)
             });
-            warnings.extend(lines.iter().map(|(_, line_name, _)| passed_over(line_name)));
+            warnings
+                .extend(superseded_logs.iter().map(|(_, superseded_name, _)| passed_over(superseded_name)));
             return Ok(stored);
         };
-        lines.retain(|(line, ..)| line.found_ms > until_ms);
-        lines.sort_by_key(|(line, ..)| std::cmp::Reverse(line.number));
+        superseded_logs.retain(|(superseded, ..)| superseded.found_ms > until_ms);
+        superseded_logs.sort_by_key(|(superseded, ..)| std::cmp::Reverse(superseded.number));
         let mut taken = Vec::new();
         let mut passed = Vec::new();
-        for (line, line_name, listed) in lines {
-            let line_name = TopicName::new(line_name)?;
-            match &line.cut {
+        for (superseded, superseded_name, listed) in superseded_logs {
+            let superseded_name = TopicName::new(superseded_name)?;
+            match &superseded.cut {
                 None if stored.logs.iter().all(|log| log.offsets.is_empty()) => {
-                    stored = self.topic(&line_name, listed)?;
+                    stored = self.topic(&superseded_name, listed)?;
                     stored.cut(Some(until_ms))?;
                     stored.rename(name);
                     stored.source_name = name.clone();
                     taken = vec![format!(
-                        "topic {name} was recreated after that time, so {line_name} is restored"
+                        "topic {name} was recreated after that time, so {superseded_name} is restored"
                     )];
                 }
                 // It begins with a loss, and what the source still had has been copied again.
                 Some(cut) if listed.losses.first().is_some_and(|lost| lost.start == cut.offset) => {
-                    passed.push(passed_over(line_name.as_str()));
+                    passed.push(passed_over(superseded_name.as_str()));
                 }
-                Some(cut) if self.undo_cut(&mut stored, &line_name, line, cut, until_ms)? => {
+                Some(cut) if self.undo_cut(&mut stored, &superseded_name, superseded, cut, until_ms)? => {
                     taken.push(format!(
-                        "{name}-{} was cut after that time, so its records from offset {} on are those of {line_name}",
+                        "{name}-{} was cut after that time, so its records from offset {} on are those of {superseded_name}",
                         cut.partition, cut.offset
                     ));
                 }
-                _ => passed.push(passed_over(line_name.as_str())),
+                _ => passed.push(passed_over(superseded_name.as_str())),
             }
         }
         warnings.extend(taken.into_iter().chain(passed));
@@ -165,25 +167,25 @@ impl Reader<'_> {
     fn undo_cut(
         &self,
         stored: &mut StoredTopic,
-        line_name: &TopicName,
-        line: &lists::OldLine,
+        superseded_name: &TopicName,
+        superseded: &lists::SupersededLog,
         cut: &lists::Cut,
         until_ms: i64,
     ) -> anyhow::Result<bool> {
         let offset = Offset(cut.offset);
-        let is_available = cut.is_done && self.backup.catalog.topics.contains_key(line_name.as_str());
+        let is_available = cut.is_done && self.backup.catalog.topics.contains_key(superseded_name.as_str());
         let log = usize::try_from(cut.partition).ok().and_then(|at| stored.logs.get_mut(at));
         let Some(log) = log.filter(|log| log.offsets.end <= offset) else { return Ok(false) };
         if !is_available || stored.topic.id != Some(cut.topic_id) {
             return Ok(false);
         }
-        let old_line = self.reader(&TopicPartition::new(line_name.clone(), cut.partition))?;
-        *log = log.before_move(old_line, offset, until_ms)?;
+        let moved = self.reader(&TopicPartition::new(superseded_name.clone(), cut.partition))?;
+        *log = log.before_move(moved, offset, until_ms)?;
         // Later offsets of groups count other records.
-        let run = self.backup.run(line.last_run)?.unwrap_or_default();
+        let run = self.backup.run(superseded.last_run)?.unwrap_or_default();
         for group in &mut stored.groups {
             let earlier = run.groups.get(&group.name).and_then(|then| {
-                then.offsets.iter().find(|it| it.topic == line.topic && it.partition == cut.partition)
+                then.offsets.iter().find(|it| it.topic == superseded.topic && it.partition == cut.partition)
             });
             for it in
                 group.offsets.iter_mut().filter(|it| it.partition == cut.partition && it.offset >= cut.offset)
@@ -203,7 +205,7 @@ impl Reader<'_> {
         };
         let offsets = name_in(self.run, listed.id).and_then(|name| self.run.offsets.get(name));
         let copied = offsets.into_iter().flatten().filter(|it| it.complete_ms.is_some()).count();
-        let is_cut = listed.old_line.as_ref().is_some_and(|line| line.cut.is_some());
+        let is_cut = listed.superseded.as_ref().is_some_and(|superseded| superseded.cut.is_some());
         if self.run.number == 0 || is_cut || copied >= stored.logs.len() {
             return;
         }
@@ -268,11 +270,15 @@ impl Reader<'_> {
         if let Some(groups) = in_run.and_then(|name| self.groups.get(&TopicName::new(name).ok()?)) {
             return Ok(groups.clone());
         }
-        let Some(line) = listed.old_line.as_ref().filter(|line| line.cut.is_none()) else {
+        let Some(superseded) = listed.superseded.as_ref().filter(|superseded| superseded.cut.is_none())
+        else {
             return Ok(Vec::new());
         };
-        let run = self.backup.run(line.last_run)?.filter(|run| name_in(run, listed.id) == Some(&line.topic));
-        let name = TopicName::new(&line.topic)?;
+        let run = self
+            .backup
+            .run(superseded.last_run)?
+            .filter(|run| name_in(run, listed.id) == Some(&superseded.topic));
+        let name = TopicName::new(&superseded.topic)?;
         Ok(run.and_then(|run| groups_of(&run).remove(&name)).unwrap_or_default())
     }
 

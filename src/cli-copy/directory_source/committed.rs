@@ -22,21 +22,21 @@ pub struct CommittedRecords {
     /// The number of the next record.
     count: i64,
     read_bytes: u64,
-    wanted: BTreeSet<Offset>,
+    requested: BTreeSet<Offset>,
     numbers: BTreeMap<Offset, i64>,
 }
 
 /// What is known after the last record.
 #[derive(Debug, Default)]
 pub struct Totals {
-    /// For each wanted offset, the number of committed records before it.
+    /// For each requested offset, the number of committed records before it.
     pub numbers: BTreeMap<Offset, i64>,
     /// The producers and first offsets of the transactions that are open at the end, whose records were skipped.
     pub open: Vec<(ProducerId, Offset)>,
 }
 
 impl CommittedRecords {
-    pub fn new(log: &StoredLog, wanted: BTreeSet<Offset>) -> Self {
+    pub fn new(log: &StoredLog, requested: BTreeSet<Offset>) -> Self {
         Self {
             batches: log.read_from(log.offsets.start),
             ahead: ReadAhead::default(),
@@ -47,7 +47,7 @@ impl CommittedRecords {
             peeked: None,
             count: 0,
             read_bytes: 0,
-            wanted,
+            requested,
             numbers: BTreeMap::new(),
         }
     }
@@ -78,7 +78,7 @@ impl CommittedRecords {
     /// Consumes the record that [`Self::peek`] has returned.
     pub fn advance(&mut self) {
         if let Some(record) = self.peeked.take() {
-            self.number_wanted(record.offset);
+            self.number_requested(record.offset);
             self.count += 1;
         }
     }
@@ -95,7 +95,7 @@ impl CommittedRecords {
             let records = i64::from(batch.header.record_count);
             let is_whole = header.base_offset >= self.batches.log().offsets.start
                 && self.count + records <= number
-                && self.wanted.first().is_none_or(|wanted| *wanted > header.last_offset());
+                && self.requested.first().is_none_or(|requested| *requested > header.last_offset());
             if is_whole {
                 self.count += records;
             } else {
@@ -107,14 +107,14 @@ impl CommittedRecords {
 
     /// Call when [`Self::peek`] has returned `None`.
     pub fn totals(mut self) -> Totals {
-        self.number_wanted(Offset(i64::MAX));
+        self.number_requested(Offset(i64::MAX));
         Totals { open: self.open.into_sorted(), numbers: self.numbers }
     }
 
-    fn number_wanted(&mut self, up_to: Offset) {
-        while let Some(wanted) = self.wanted.first().copied().filter(|wanted| *wanted <= up_to) {
-            self.wanted.remove(&wanted);
-            self.numbers.insert(wanted, self.count);
+    fn number_requested(&mut self, up_to: Offset) {
+        while let Some(requested) = self.requested.first().copied().filter(|requested| *requested <= up_to) {
+            self.requested.remove(&requested);
+            self.numbers.insert(requested, self.count);
         }
     }
 

@@ -16,8 +16,8 @@ pub(super) const READ_BYTES: usize = 1 << 20;
 pub enum ReadError {
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("{place}: the batch at offset {offset} cannot be restored: {source}")]
-    Batch { place: String, offset: Offset, source: BatchError },
+    #[error("{location}: the batch at offset {offset} cannot be restored: {source}")]
+    Batch { location: String, offset: Offset, source: BatchError },
 }
 
 impl ReadError {
@@ -39,7 +39,7 @@ pub(super) struct Piece {
 #[derive(Debug, Clone)]
 pub struct StoredLog {
     topic_id: Uuid,
-    /// In offset order. There are several if the backup has moved records to an old line since.
+    /// In offset order. There are several if the backup has moved records to a superseded log since.
     pieces: Arc<[Piece]>,
     /// The first batch may begin before this range.
     pub offsets: Range<Offset>,
@@ -114,20 +114,20 @@ impl StoredLog {
         Ok(())
     }
 
-    /// The log as it was before its records from `offset` on were moved to `old_line`, cut at `until_ms`.
+    /// The log as it was before its records from `offset` on were moved to `superseded`, cut at `until_ms`.
     pub(super) fn before_move(
         &self,
-        old_line: LogReader,
+        superseded: LogReader,
         offset: Offset,
         until_ms: i64,
     ) -> Result<Self, ReadError> {
-        let moved = offset.max(old_line.log_start_offset()?)..old_line.log_end_offset()?;
+        let moved = offset.max(superseded.log_start_offset()?)..superseded.log_end_offset()?;
         let offsets = self.offsets.start.min(moved.start)..moved.end;
         let shortened = |it: &Piece| Piece {
             reader: it.reader.clone(),
             offsets: it.offsets.start..it.offsets.end.min(offset),
         };
-        let pieces = self.pieces.iter().map(shortened).chain([Piece { reader: old_line, offsets: moved }]);
+        let pieces = self.pieces.iter().map(shortened).chain([Piece { reader: superseded, offsets: moved }]);
         let mut log = Self::new(self.topic_id, pieces.collect(), offsets);
         log.cut(until_ms)?;
         Ok(log)
@@ -169,8 +169,8 @@ impl StoredLog {
 
     pub(super) fn batch_error(&self, offset: Offset, source: BatchError) -> ReadError {
         let piece = self.pieces.iter().rfind(|piece| piece.offsets.start <= offset).or(self.pieces.first());
-        let place = piece.map(|piece| piece.reader.dir().display().to_string()).unwrap_or_default();
-        ReadError::Batch { place, offset, source }
+        let location = piece.map(|piece| piece.reader.dir().display().to_string()).unwrap_or_default();
+        ReadError::Batch { location, offset, source }
     }
 }
 

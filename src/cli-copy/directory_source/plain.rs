@@ -47,8 +47,8 @@ pub(super) fn read(
     for view in directory.topics()? {
         let name = TopicName::new(&view.topic)?;
         let listed = backup.and_then(|backup| backup.catalog.topics.get(&view.topic));
-        let is_old_line = listed.is_some_and(|listed| listed.old_line.is_some());
-        if choice.selection.includes(&name) && (!is_old_line || choice.is_named(&name)) {
+        let is_superseded = listed.is_some_and(|listed| listed.superseded.is_some());
+        if choice.selection.includes(&name) && (!is_superseded || choice.is_named(&name)) {
             let mut topic = topic_of(directory, &name, &view)?;
             topic.groups = groups.remove(&name).unwrap_or_default();
             topic.topic.replication_factor =

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::log::{Batches, READ_BYTES, ReadError, StoredLog};
 use super::{StoredTopic, merged_groups};
-use crate::copier::{Bounds, Cursor, Description, Fault, Read, ReadLimits, Source};
+use crate::copier::{Bounds, Cursor, Description, PartitionError, Read, ReadLimits, Source};
 
 /// Each has a file open. Without one, a read lists the partition's segments again.
 const READERS_MAX: usize = 128;
@@ -57,27 +57,30 @@ impl Source for DirectorySource {
         _: i32,
         cursors: &'a [Cursor],
         limits: ReadLimits,
-    ) -> Boxed<'a, Vec<Result<Read, Fault>>> {
+    ) -> Boxed<'a, Vec<Result<Read, PartitionError>>> {
         let logs = Arc::clone(&self.logs);
         let owned = cursors.to_vec();
         Box::pin(async move {
             let reads = tokio::task::spawn_blocking(move || logs.read_all(&owned, limits.bytes_max)).await;
-            reads.unwrap_or_else(|error| vec![Err(Fault::Permanent(error.to_string())); cursors.len()])
+            reads.unwrap_or_else(|error| {
+                vec![Err(PartitionError::Permanent(error.to_string())); cursors.len()]
+            })
         })
     }
 }
 
 impl Logs {
-    fn read_all(&self, cursors: &[Cursor], bytes_max: usize) -> Vec<Result<Read, Fault>> {
+    fn read_all(&self, cursors: &[Cursor], bytes_max: usize) -> Vec<Result<Read, PartitionError>> {
         // Several partitions get a share, so that several of the target's leaders work at a time.
         let share = READ_BYTES.max(bytes_max / cursors.len().max(1));
         let mut room = bytes_max.max(1);
         let read = |cursor: &Cursor| {
             let log = self.all.get(&cursor.partition);
-            let log = log.ok_or_else(|| Fault::Permanent("it is not in the directory".to_owned()))?;
+            let log =
+                log.ok_or_else(|| PartitionError::Permanent("it is not in the directory".to_owned()))?;
             let read = self.read(cursor, log, share.min(room)).map_err(|error| {
                 self.is_damaged.fetch_or(error.is_damage(), Ordering::Relaxed);
-                Fault::Permanent(error.to_string())
+                PartitionError::Permanent(error.to_string())
             })?;
             if let Read::Batches { bytes, .. } = &read {
                 room = room.saturating_sub(bytes.len());

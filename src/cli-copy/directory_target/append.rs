@@ -129,7 +129,7 @@ impl Slot {
         let end = self.log.log_end_offset();
         ensure!(end.0 == run.next, "the log ends at offset {end}, not at {}", run.next);
         if was_empty {
-            self.wanted_start = Offset(run.source_start).min(end);
+            self.pending_start = Offset(run.source_start).min(end);
         }
         Ok(())
     }
@@ -137,7 +137,7 @@ impl Slot {
     /// Empties the log, and lets it begin at `offset`.
     pub(super) fn restart_at(&mut self, offset: Offset, now_ms: i64) -> anyhow::Result<()> {
         self.log.truncate_fully_and_start_at(offset, now_ms)?;
-        self.wanted_start = Offset::ZERO;
+        self.pending_start = Offset::ZERO;
         // If a power cut brought the old segment back, recovery would drop the new one for the hole between them.
         Ok(self.flush()?)
     }

@@ -118,15 +118,15 @@ impl CoordinatorLogs {
         };
         let hashes =
             |(key, value): &Record| (self.hasher.hash_one(&key[..]), self.hasher.hash_one(&value[..]));
-        let wanted: HashMap<u64, u64> = records.iter().map(hashes).collect();
-        let has_changed = wanted != written;
+        let desired: HashMap<u64, u64> = records.iter().map(hashes).collect();
+        let has_changed = desired != written;
         if has_changed {
             let bytes: usize = records.iter().map(|(key, value)| key.len() + value.len()).sum();
-            let rewrites = written.keys().any(|key| !wanted.contains_key(key))
+            let rewrites = written.keys().any(|key| !desired.contains_key(key))
                 || slot.log.size_bytes() > REWRITE_BYTES_MIN.max(4 * bytes as u64);
             if rewrites {
                 slot.log.roll(now_ms)?;
-                slot.wanted_start = slot.log.log_end_offset();
+                slot.pending_start = slot.log.log_end_offset();
             }
             let is_new = |record: &&Record| {
                 let (key, value) = hashes(record);
@@ -134,7 +134,7 @@ impl CoordinatorLogs {
             };
             append(slot, records.iter().filter(is_new), now_ms)?;
         }
-        self.written.insert(slot.log.partition().clone(), wanted);
+        self.written.insert(slot.log.partition().clone(), desired);
         Ok(has_changed)
     }
 

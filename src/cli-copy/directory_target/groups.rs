@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klamm_log_reader::backup::{Catalog, Group, GroupOffset, Run};
 use klamm_types::TopicPartition;
 
-use crate::copier::{Description, GroupKind, OmissionKind};
+use crate::copier::{Description, GroupKind, SkippedKind};
 
 /// Each group's offsets are sorted by topic and partition.
 #[derive(Debug, Default)]
@@ -17,12 +17,12 @@ impl Groups {
         let mut groups = Self(run.groups.clone());
         let id_in = |catalog: &Catalog, name: &str| catalog.topics.get(name).map(|topic| topic.id);
         groups.retain(|offset| id_in(&run.catalog, &offset.topic) == id_in(catalog, &offset.topic));
-        let lines = catalog.topics.values().filter_map(|topic| topic.old_line.as_ref());
-        for line in lines.filter(|line| line.last_run >= run.number) {
+        let superseded_logs = catalog.topics.values().filter_map(|topic| topic.superseded.as_ref());
+        for superseded in superseded_logs.filter(|superseded| superseded.last_run >= run.number) {
             if let Some(cut) =
-                line.cut.as_ref().filter(|cut| id_in(catalog, &line.topic) == Some(cut.topic_id))
+                superseded.cut.as_ref().filter(|cut| id_in(catalog, &superseded.topic) == Some(cut.topic_id))
             {
-                groups.clamp_named(&line.topic, cut.partition, cut.offset);
+                groups.clamp_named(&superseded.topic, cut.partition, cut.offset);
             }
         }
         groups
@@ -68,7 +68,7 @@ impl Groups {
     /// Forgets the groups that have not moved since `before_ms` and that the source has deleted, unless it has also
     /// deleted one of their topics.
     pub(super) fn expire(&mut self, description: &Description, before_ms: i64) {
-        if description.omissions.iter().any(|omission| omission.kind == OmissionKind::Group) {
+        if description.skipped.iter().any(|item| item.kind == SkippedKind::Group) {
             return;
         }
         let is_old =

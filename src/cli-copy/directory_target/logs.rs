@@ -19,7 +19,7 @@ use super::store::partitions_of;
 pub(super) struct Slot {
     pub(super) log: Log,
     /// Becomes the log start offset once the records after it are synced.
-    pub(super) wanted_start: Offset,
+    pub(super) pending_start: Offset,
     pub(super) complete_ms: Option<i64>,
     /// Segments that were closed since the last flush. Flushing opens the files of all of them at once.
     pub(super) unflushed_segments: usize,
@@ -27,11 +27,11 @@ pub(super) struct Slot {
 
 impl Slot {
     fn new(log: Log) -> Self {
-        Self { log, wanted_start: Offset::ZERO, complete_ms: None, unflushed_segments: 0 }
+        Self { log, pending_start: Offset::ZERO, complete_ms: None, unflushed_segments: 0 }
     }
 
     pub(super) fn start(&self) -> Offset {
-        self.log.log_start_offset().max(self.wanted_start)
+        self.log.log_start_offset().max(self.pending_start)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -91,7 +91,7 @@ impl Logs {
     }
 
     pub(super) fn recall_completion(&mut self, run: &Run, catalog: &Catalog) {
-        // A topic may have become an old line since.
+        // A topic may have become a superseded log since.
         let names: BTreeMap<_, _> = run.catalog.topics.iter().map(|(name, topic)| (topic.id, name)).collect();
         for (partition, slot) in &mut self.slots {
             if let Some(name) = catalog.topics.get(partition.topic.as_str()).and_then(|it| names.get(&it.id))
@@ -131,8 +131,8 @@ impl Logs {
         let mut has_moved = false;
         for slot in self.slots.values_mut() {
             slot.log.expire_producers(now_ms);
-            has_moved |= slot.wanted_start > slot.log.log_start_offset();
-            slot.log.delete_records_before(std::mem::take(&mut slot.wanted_start))?;
+            has_moved |= slot.pending_start > slot.log.log_start_offset();
+            slot.log.delete_records_before(std::mem::take(&mut slot.pending_start))?;
         }
         self.write_checkpoints(Vec::new())?;
         let mut deleted = 0;
@@ -236,11 +236,11 @@ fn check_intact(directory: &LogDirectory, ids: &BTreeMap<TopicPartition, Uuid>) 
     let disk = &directory.context().disk;
     let path = directory.path();
     let reader = DirectoryReader::open(Arc::clone(disk), path)?;
-    for folder in reader.dirs()?.into_iter().filter(|it| it.kind == klamm_storage::DirKind::Current) {
+    for dir in reader.dirs()?.into_iter().filter(|it| it.kind == klamm_storage::DirKind::Current) {
         ensure!(
-            ids.contains_key(&folder.partition) || folder.path.ends_with(super::metadata::folder()),
+            ids.contains_key(&dir.partition) || dir.path.ends_with(super::metadata::partition_dir()),
             "{} is not in {CATALOG_FILE}: take that file from another copy of the backup, or move the directory away",
-            folder.path.display()
+            dir.path.display()
         );
     }
     for partition in ids.keys() {

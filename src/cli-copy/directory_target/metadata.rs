@@ -38,21 +38,21 @@ const FEATURES: [(&str, i16); 6] = [
 ];
 
 /// Relative to the log directory.
-pub(super) fn folder() -> PathBuf {
+pub(super) fn partition_dir() -> PathBuf {
     format!("{METADATA_TOPIC}-0").into()
 }
 
 pub(super) fn snapshot_path() -> PathBuf {
-    folder().join(SNAPSHOT.file_name())
+    partition_dir().join(SNAPSHOT.file_name())
 }
 
 /// Whether a broker has run on the directory. Apache Kafka does not know the marker, and leaves it unchanged.
 pub(super) fn has_log(disk: &dyn Disk, dir: &Path) -> anyhow::Result<bool> {
-    let folder = dir.join(folder());
-    match disk.list(&folder) {
+    let dir = dir.join(partition_dir());
+    match disk.list(&dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         entries => {
-            let entries = entries.with_context(|| format!("cannot read {}", folder.display()))?;
+            let entries = entries.with_context(|| format!("cannot read {}", dir.display()))?;
             Ok(entries.iter().any(|entry| parse_file_name(&entry.name).is_some()))
         }
     }

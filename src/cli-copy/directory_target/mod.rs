@@ -13,12 +13,12 @@ mod coordinator_logs;
 mod groups;
 mod logs;
 mod metadata;
-mod old_lines;
 mod opening;
 mod repaired;
 mod retention;
 mod runs;
 mod store;
+mod superseded;
 mod topics;
 mod unchanged;
 
@@ -34,7 +34,8 @@ use klamm_types::{Boxed, TopicName, TopicPartition};
 use store::Store;
 
 use crate::copier::{
-    Checkpoint, Cut, Description, Fault, Gap, Notice, Omission, Position, Prepared, Run, Selection, Target,
+    Checkpoint, Cut, Description, Gap, Notice, PartitionError, Position, Prepared, Run, Selection,
+    SkippedItem, Target,
 };
 
 #[derive(Debug, Clone)]
@@ -138,8 +139,8 @@ fn explain_full_disk(error: anyhow::Error, path: &Path) -> anyhow::Error {
     }
 }
 
-fn permanent(error: &anyhow::Error) -> Fault {
-    Fault::Permanent(in_one_line(error))
+fn permanent(error: &anyhow::Error) -> PartitionError {
+    PartitionError::Permanent(in_one_line(error))
 }
 
 impl Target for DirectoryTarget {
@@ -150,27 +151,30 @@ impl Target for DirectoryTarget {
     fn positions<'a>(
         &'a mut self,
         partitions: &'a [TopicPartition],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, Fault>>>> {
+    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, PartitionError>>>> {
         Box::pin(ready(self.with_store(|store| {
             Ok(partitions.iter().map(|it| store.position(it).map_err(|error| permanent(&error))).collect())
         })))
     }
 
-    fn write<'a>(&'a mut self, runs: &'a [Run]) -> Boxed<'a, anyhow::Result<Vec<Result<(), Fault>>>> {
+    fn write<'a>(
+        &'a mut self,
+        runs: &'a [Run],
+    ) -> Boxed<'a, anyhow::Result<Vec<Result<(), PartitionError>>>> {
         let written = self.with_store(|store| store.write(runs));
         Box::pin(ready(written.map(|()| vec![Ok(()); runs.len()])))
     }
 
-    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), Fault>> {
+    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>> {
         Box::pin(ready(self.with_store(|store| store.cut(cut)).map_err(|error| permanent(&error))))
     }
 
-    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), Fault>> {
+    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), PartitionError>> {
         let moved = self.with_store(|store| store.set_aside(topic.as_str()));
         Box::pin(ready(moved.map_err(|error| permanent(&error))))
     }
 
-    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<Omission>>> {
+    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<SkippedItem>>> {
         Box::pin(ready(self.with_store(|store| store.commit(checkpoint)).map(|()| Vec::new())))
     }
 }

@@ -142,15 +142,16 @@ fn claim(directory: &LogDirectory, cluster_id: &str) -> anyhow::Result<Marker> {
             directory_id: Some(random::id()),
         })?;
     }
-    let folder = path.join(metadata::folder());
-    create_dir_durably(disk, &folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    let dir = path.join(metadata::partition_dir());
+    create_dir_durably(disk, &dir).with_context(|| format!("cannot create {}", dir.display()))?;
     directory.sync_entries()?;
     Ok(marker)
 }
 
 fn gaps_since(run: &Run, catalog: &Catalog) -> Vec<Gap> {
     let mut gaps = Vec::new();
-    for (name, topic) in catalog.topics.iter().filter(|(_, it)| !it.gaps.is_empty() && it.old_line.is_none())
+    for (name, topic) in
+        catalog.topics.iter().filter(|(_, it)| !it.gaps.is_empty() && it.superseded.is_none())
     {
         let Ok(name) = TopicName::new(name) else { continue };
         let listed = run.catalog.topics.get(name.as_str()).map_or(&[][..], |then| &then.gaps);

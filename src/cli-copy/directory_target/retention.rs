@@ -21,7 +21,8 @@ impl Store {
         let Some(keep_ms) = self.settings.keep_ms() else { return Ok(()) };
         let before_ms = self.now_ms.saturating_sub(keep_ms);
         let expired = self.catalog.topics.iter().filter(|(_, topic)| {
-            let gone_ms = topic.old_line.as_ref().map(|line| line.found_ms).or(topic.deleted_ms);
+            let gone_ms =
+                topic.superseded.as_ref().map(|superseded| superseded.found_ms).or(topic.deleted_ms);
             gone_ms.is_some_and(|gone_ms| gone_ms < before_ms)
         });
         for name in expired.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
@@ -61,7 +62,7 @@ impl Slot {
             self.log.roll(now_ms)?;
         }
         let start = self.log.segment_base_offsets().filter(|base| *base <= limit).last();
-        self.wanted_start = self.wanted_start.max(start.unwrap_or_default());
+        self.pending_start = self.pending_start.max(start.unwrap_or_default());
         self.log.limit_open_files();
         Ok(())
     }

@@ -47,7 +47,7 @@ impl Runs {
     fn thin(&mut self, now_ms: i64, keep_ms: Option<i64>) -> Vec<u64> {
         let mut dropped = Vec::new();
         let mut newer = None;
-        for (place, (&number, &time_ms)) in
+        for (rank, (&number, &time_ms)) in
             self.0.iter().rev().enumerate().filter(|(_, (_, time))| **time < i64::MAX)
         {
             let age_ms = now_ms.saturating_sub(time_ms);
@@ -55,8 +55,8 @@ impl Runs {
                 PERIODS.iter().find(|(age_max, _)| age_ms <= *age_max).map_or(HOUR_MS, |(_, period)| *period);
             let is_last_of_period =
                 newer.is_none_or(|newer: i64| newer.div_euclid(period_ms) != time_ms.div_euclid(period_ms));
-            let is_expired = place > 0 && keep_ms.is_some_and(|keep_ms| age_ms > keep_ms);
-            if is_expired || (place >= NEWEST_KEPT && !is_last_of_period) {
+            let is_expired = rank > 0 && keep_ms.is_some_and(|keep_ms| age_ms > keep_ms);
+            if is_expired || (rank >= NEWEST_KEPT && !is_last_of_period) {
                 dropped.push(number);
             }
             newer = Some(time_ms);
@@ -83,7 +83,7 @@ impl Store {
             catalog: self.catalog.clone(),
             offsets: self.offsets()?,
             groups: std::mem::take(&mut self.groups.0),
-            omissions: report.omissions.iter().map(ToString::to_string).chain(stopped).collect(),
+            skipped: report.skipped.iter().map(ToString::to_string).chain(stopped).collect(),
         };
         let json = serde_json::to_vec(&run);
         self.groups.0 = run.groups;

@@ -16,7 +16,7 @@ use super::groups::Groups;
 use super::logs::Logs;
 use super::runs::Runs;
 use super::{Settings, metadata};
-use crate::copier::{Checkpoint, Description, Gap, Notice, OmissionKind};
+use crate::copier::{Checkpoint, Description, Gap, Notice, SkippedKind};
 
 /// The distance that the next producer ID keeps from those in the logs. The source has also given out IDs that are in no
 /// log yet, and their producers may turn to a served backup.
@@ -118,7 +118,7 @@ impl Store {
         if let Some(quotas) = &description.quotas {
             catalog.quotas.clone_from(quotas);
         }
-        let has_settings = description.omissions.iter().all(|it| it.kind != OmissionKind::GroupSettings);
+        let has_settings = description.skipped.iter().all(|it| it.kind != SkippedKind::GroupSettings);
         for group in description.groups.iter().filter(|_| has_settings) {
             catalog.group_settings.insert(group.name.clone(), group.settings.clone());
         }

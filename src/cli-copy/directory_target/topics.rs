@@ -4,7 +4,7 @@ use klamm_log_reader::backup as lists;
 use klamm_types::{TopicName, Uuid, random};
 
 use super::store::Store;
-use crate::copier::{Description, Notice, OmissionKind, Topic};
+use crate::copier::{Description, Notice, SkippedKind, Topic};
 
 impl Store {
     pub(super) fn prepare(&mut self, description: &Description) -> anyhow::Result<()> {
@@ -23,7 +23,7 @@ impl Store {
             });
             follow(copy, topic);
         }
-        for (name, copy) in catalog.topics.iter_mut().filter(|(_, copy)| copy.old_line.is_none()) {
+        for (name, copy) in catalog.topics.iter_mut().filter(|(_, copy)| copy.superseded.is_none()) {
             if copy.deleted_ms.is_none() && self.is_deleted(name, description) {
                 // The copier tells of a topic that vanishes between two of its rounds.
                 if is_first_round {
@@ -55,9 +55,9 @@ impl Store {
     fn is_deleted(&self, name: &str, description: &Description) -> bool {
         let is_unread = || {
             description
-                .omissions
+                .skipped
                 .iter()
-                .any(|it| it.kind == OmissionKind::Topic && [name, ""].contains(&it.name.as_str()))
+                .any(|it| it.kind == SkippedKind::Topic && [name, ""].contains(&it.name.as_str()))
         };
         description.topic(name).is_none()
             && TopicName::new(name).is_ok_and(|name| self.settings.selection.includes(&name))
@@ -71,7 +71,7 @@ fn source_id(copy: &lists::Topic) -> Option<Uuid> {
 
 /// Without IDs, the copier also compares the last batches.
 fn is_copy_of(copy: &lists::Topic, topic: &Topic) -> bool {
-    copy.old_line.is_none()
+    copy.superseded.is_none()
         && match source_id(copy).zip(topic.id) {
             Some((copied, id)) => copied == id,
             None => usize::try_from(copy.partitions).is_ok_and(|copied| copied <= topic.partitions.len()),

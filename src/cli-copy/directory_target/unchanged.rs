@@ -27,10 +27,10 @@ pub(super) fn is_unchanged(disk: &Arc<dyn Disk>, path: &Path) -> anyhow::Result<
         return Ok(false);
     }
     let directory = DirectoryReader::open(Arc::clone(disk), path)?;
-    for folder in directory.dirs()?.into_iter().filter(|it| !it.path.ends_with(metadata::folder())) {
-        let name = folder.partition.topic.as_str();
-        let number = folder.partition.partition;
-        let Some(log) = directory.log(&folder.partition)?.filter(|_| folder.kind == DirKind::Current) else {
+    for dir in directory.dirs()?.into_iter().filter(|it| !it.path.ends_with(metadata::partition_dir())) {
+        let name = dir.partition.topic.as_str();
+        let number = dir.partition.partition;
+        let Some(log) = directory.log(&dir.partition)?.filter(|_| dir.kind == DirKind::Current) else {
             return Ok(false);
         };
         let log = log.of_topic(CleanupPolicy::Compact, false);
@@ -58,7 +58,7 @@ fn has_unchanged_metadata(disk: &Arc<dyn Disk>, path: &Path, catalog: &Catalog) 
     if disk.stat(&path.join(metadata::snapshot_path()))?.is_none() {
         return Ok(false);
     }
-    let log = LogReader::in_dir(Arc::clone(disk), &path.join(metadata::folder()));
+    let log = LogReader::in_dir(Arc::clone(disk), &path.join(metadata::partition_dir()));
     let Some(first) = log.segments()?.first().map(|segment| segment.base) else { return Ok(true) };
     if first > Offset(1) {
         return Ok(false);
@@ -116,13 +116,13 @@ fn is_added(topic: &str, catalog: &Catalog) -> bool {
 /// The caller holds the lock, and has found the directory unchanged. Durable on return.
 pub(super) fn remove_traces(disk: &Arc<dyn Disk>, path: &Path) -> anyhow::Result<()> {
     let catalog = Backup::open(Arc::clone(disk), path)?.context("the marker has disappeared")?.catalog;
-    let added = |folder: &PartitionDir| is_added(folder.partition.topic.as_str(), &catalog);
-    for folder in DirectoryReader::open(Arc::clone(disk), path)?.dirs()?.into_iter().filter(added) {
-        disk.remove_dir(&folder.path)?;
+    let added = |dir: &PartitionDir| is_added(dir.partition.topic.as_str(), &catalog);
+    for dir in DirectoryReader::open(Arc::clone(disk), path)?.dirs()?.into_iter().filter(added) {
+        disk.remove_dir(&dir.path)?;
     }
     disk.sync_dir(path)?;
-    let folder = path.join(metadata::folder());
-    let mut names: Vec<String> = disk.list(&folder)?.into_iter().map(|entry| entry.name).collect();
+    let dir = path.join(metadata::partition_dir());
+    let mut names: Vec<String> = disk.list(&dir)?.into_iter().map(|entry| entry.name).collect();
     names.retain(|name| !metadata::snapshot_path().ends_with(name));
     // The first segment goes last, so that what a crash leaves is still the beginning of the log.
     names.sort_by_key(|name| {
@@ -131,8 +131,8 @@ pub(super) fn remove_traces(disk: &Arc<dyn Disk>, path: &Path) -> anyhow::Result
             .map(|(base, _)| std::cmp::Reverse(base))
     });
     for name in names {
-        disk.remove_file(&folder.join(name))?;
-        disk.sync_dir(&folder)?;
+        disk.remove_file(&dir.join(name))?;
+        disk.sync_dir(&dir)?;
     }
     Ok(())
 }

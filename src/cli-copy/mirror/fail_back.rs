@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::readiness::offset_in;
 use super::status::{cell, partitions_of};
 use super::target::describe;
-use super::{is_mirror_of, survey};
+use super::{is_mirror_of, snapshot};
 use crate::cluster_target::is_copy_of;
 use crate::copier::{Description, Group, GroupOffset, Selection};
 
@@ -58,13 +58,13 @@ impl FailBack {
         source: &Cluster,
         selection: &Selection,
     ) -> anyhow::Result<Self> {
-        let in_source = survey(source, selection).await?;
+        let in_source = snapshot(source, selection).await?;
         let mut plan = Self::default();
         plan.find_topics(target, source, &in_source).await?;
         if plan.topics.is_empty() {
             return Ok(plan);
         }
-        let in_target = survey(target, &Selection::exactly(plan.topics.iter().map(|it| &it.name))).await?;
+        let in_target = snapshot(target, &Selection::exactly(plan.topics.iter().map(|it| &it.name))).await?;
         let mut moved: BTreeMap<TopicPartition, usize> = BTreeMap::new();
         for group in &in_target.groups {
             let moves = |it: &&GroupOffset| {

@@ -20,12 +20,12 @@ use klamm_client::{ClientError, ClientOptions, Cluster, ConnectionError, Topics}
 use klamm_types::TopicName;
 
 use crate::cluster_source::ClusterSource;
-use crate::copier::{Description, OmissionKind, Selection, Source as _};
+use crate::copier::{Description, Selection, SkippedKind, Source as _};
 
 /// Copy another cluster's topics continuously, with identical offsets, and fail over to the copies.
 ///
 /// The source is any Kafka from 2.4 on, or klamm. The target (-b) is a klamm cluster, in which the mirrored topics are
-/// replicated as usual, can be consumed, and refuse producers until they are promoted. Group offsets are copied too, so
+/// replicated as usual, can be consumed, and reject producers until they are promoted. Group offsets are copied too, so
 /// consumers continue in the target where they were.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -191,10 +191,10 @@ async fn unmirrored(
 }
 
 /// The bounds and the groups of some topics, of which there is at least one. Fails if a group cannot be read.
-async fn survey(cluster: &Cluster, topics: &Selection) -> anyhow::Result<Description> {
+async fn snapshot(cluster: &Cluster, topics: &Selection) -> anyhow::Result<Description> {
     let description = ClusterSource::new(cluster.clone(), topics.clone()).without_access().describe().await?;
-    let mut omissions = description.omissions.iter();
-    if let Some(failed) = omissions.find(|it| it.is_failure && it.kind == OmissionKind::Group) {
+    let mut skipped = description.skipped.iter();
+    if let Some(failed) = skipped.find(|it| it.is_failure && it.kind == SkippedKind::Group) {
         bail!("cannot read the groups of {}: {} {}", cluster.bootstrap(), failed.name, failed.reason);
     }
     Ok(description)

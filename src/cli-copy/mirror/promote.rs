@@ -21,7 +21,7 @@ use crate::cluster_source::ClusterSource;
 use crate::cluster_target::TargetOptions;
 use crate::cluster_target::access::Scope;
 use crate::cluster_target::groups::{self, Existing};
-use crate::copier::{self, OmissionKind, Report, Selection, Source};
+use crate::copier::{self, Report, Selection, SkippedKind, Source};
 use crate::copying::{self, exit_of, parse_pattern};
 
 /// How long the source has to go without a write before its producers are taken to have stopped.
@@ -394,12 +394,12 @@ impl<'a> Promotion<'a> {
         let mut exit = Exit::Done;
         let mut previous = None;
         let mut deadline = None;
-        let mut told = None;
+        let mut reported = None;
         loop {
             let report = self.copy(source, self.target.options().api_timeout, output).await?;
             // A mirror that follows only warns of a group that has members in the target.
             let lacks_group =
-                report.omissions.iter().any(|it| it.kind == OmissionKind::Group && !it.name.is_empty());
+                report.skipped.iter().any(|it| it.kind == SkippedKind::Group && !it.name.is_empty());
             match exit_of(&report, false) {
                 _ if report.interrupted => return Err(Exit::Interrupted.into()),
                 Exit::Done if !lacks_group => {}
@@ -410,13 +410,13 @@ impl<'a> Promotion<'a> {
             let ends: BTreeMap<TopicPartition, Option<i64>> = ends.collect();
             let deadline = *deadline.get_or_insert(clock.elapsed() + self.args.wait);
             if let Some(previous) = &previous {
-                let Some(why) = self.obstacle(previous, &ends).await? else { return Ok(exit) };
+                let Some(why) = self.reason_to_wait(previous, &ends).await? else { return Ok(exit) };
                 if clock.elapsed() >= deadline {
                     let waited = print_duration(self.args.wait);
                     output.error(format_args!("nothing is promoted after {waited}: {why}, or use '--force'"));
                     return Err(Exit::Condition.into());
                 }
-                if told.replace(why.clone()).as_ref() != Some(&why) {
+                if reported.replace(why.clone()).as_ref() != Some(&why) {
                     output.info(format_args!("waiting: {why}"));
                 }
             }
@@ -425,7 +425,7 @@ impl<'a> Promotion<'a> {
         }
     }
 
-    async fn obstacle(
+    async fn reason_to_wait(
         &mut self,
         previous: &BTreeMap<TopicPartition, Option<i64>>,
         ends: &BTreeMap<TopicPartition, Option<i64>>,
@@ -518,11 +518,11 @@ impl<'a> Promotion<'a> {
             for group in &mut description.groups {
                 group.offsets.retain(|it| end(&it.topic_partition()).is_some_and(|end| it.offset <= end));
             }
-            let omissions = groups::commit(&self.target, description.groups, Existing::Advance).await;
-            for omission in omissions.iter().filter(|omission| omission.kind == OmissionKind::Group) {
+            let skipped = groups::commit(&self.target, description.groups, Existing::Advance).await;
+            for item in skipped.iter().filter(|item| item.kind == SkippedKind::Group) {
                 output.warn(format_args!(
                     "group {} could not be given the source's latest offsets, and may repeat records",
-                    omission.name
+                    item.name
                 ));
             }
         }

@@ -4,8 +4,8 @@ use klamm_cli_base::denial::{is_denial, not_authorized_message};
 use klamm_cli_base::groups::requests::{concurrently, describe};
 use klamm_client::{ClientError, Cluster};
 
-use super::survey;
-use crate::copier::{Description, Group, GroupOffset, Omission, Selection};
+use super::snapshot;
+use crate::copier::{Description, Group, GroupOffset, Selection, SkippedItem};
 
 /// A message for each group whose offsets in `mirrors` cannot be copied.
 pub(super) async fn stranded_groups(
@@ -13,10 +13,10 @@ pub(super) async fn stranded_groups(
     source: &Cluster,
     mirrors: &Selection,
 ) -> anyhow::Result<Vec<String>> {
-    let in_target = survey(target, mirrors).await?;
-    let in_source = survey(source, mirrors).await?;
+    let in_target = snapshot(target, mirrors).await?;
+    let in_source = snapshot(source, mirrors).await?;
     let mut messages = with_members(target, &in_target, &in_source).await?;
-    if in_source.omissions.iter().any(Omission::is_of_hidden_groups) {
+    if in_source.skipped.iter().any(SkippedItem::is_of_hidden_groups) {
         messages.extend(hidden(source, &in_target, &in_source).await?);
     }
     Ok(messages)

@@ -76,12 +76,12 @@ impl SaveDirectory {
         transactions: &BTreeMap<i64, i64>,
         saved: &Saved,
     ) -> anyhow::Result<()> {
-        let is_wanted = |batch: &BatchRef<'_>| {
+        let is_selected = |batch: &BatchRef<'_>| {
             transactions
                 .get(&batch.header.producer_id.0)
                 .is_some_and(|first| batch.header.base_offset.0 >= *first)
         };
-        self.write(cluster, assignment, &saved.directory, is_wanted).await.map(drop)
+        self.write(cluster, assignment, &saved.directory, is_selected).await.map(drop)
     }
 
     /// Writes and syncs the offsets in the format of `klamm groups export`, and returns the file.
@@ -105,16 +105,16 @@ impl SaveDirectory {
         Ok(file)
     }
 
-    /// Returns whether there was any batch. An empty one stands for each that is not wanted, because a hole looks like
+    /// Returns whether there was any batch. An empty one stands for each that is not selected, because a hole looks like
     /// damage.
     async fn write(
         &self,
         cluster: &Cluster,
         assignment: Assignment,
         directory: &Path,
-        mut is_wanted: impl FnMut(&BatchRef<'_>) -> bool,
+        mut is_selected: impl FnMut(&BatchRef<'_>) -> bool,
     ) -> anyhow::Result<bool> {
-        let folder = directory.join(assignment.partition.to_string());
+        let partition_dir = directory.join(assignment.partition.to_string());
         let options = ConsumerOptions {
             isolation: IsolationLevel::ReadUncommitted,
             offset_reset: OffsetReset::Earliest,
@@ -122,19 +122,20 @@ impl SaveDirectory {
         };
         let mut consumer = Consumer::start(cluster, &options, vec![assignment]);
         let mut segment = None;
-        let written =
-            |outcome: io::Result<()>| outcome.with_context(|| format!("cannot write {}", folder.display()));
+        let written = |outcome: io::Result<()>| {
+            outcome.with_context(|| format!("cannot write {}", partition_dir.display()))
+        };
         while let Some(event) = consumer.next().await {
             match event {
                 ConsumerEvent::Data(fetched) => {
                     for batch in batches(&fetched.batches).map_while(Result::ok) {
                         let header = &batch.header;
-                        let bytes = if is_wanted(&batch) {
+                        let bytes = if is_selected(&batch) {
                             Cow::Borrowed(batch.bytes)
                         } else {
                             gap_batches(header.base_offset, header.next_offset(), header.leader_epoch).into()
                         };
-                        written(self.append(&folder, &mut segment, header, &bytes))?;
+                        written(self.append(&partition_dir, &mut segment, header, &bytes))?;
                     }
                 }
                 ConsumerEvent::Failed(_, error) => bail!("cannot read the target: {error}"),
@@ -142,7 +143,7 @@ impl SaveDirectory {
             }
         }
         let Some(last) = segment else { return Ok(false) };
-        written(last.file.sync().and_then(|()| self.disk.sync_dir(&folder)))?;
+        written(last.file.sync().and_then(|()| self.disk.sync_dir(&partition_dir)))?;
         Ok(true)
     }
 
@@ -162,7 +163,7 @@ impl SaveDirectory {
 
     fn append(
         &self,
-        folder: &Path,
+        partition_dir: &Path,
         open: &mut Option<Segment>,
         header: &BatchHeader,
         bytes: &[u8],
@@ -178,9 +179,10 @@ impl SaveDirectory {
         let segment = match open {
             Some(segment) => segment,
             None => {
-                create_dir_durably(self.disk.as_ref(), folder)?;
+                create_dir_durably(self.disk.as_ref(), partition_dir)?;
                 let base_offset = header.base_offset.0;
-                let file = self.disk.open(&folder.join(format!("{base_offset:020}.log")), Access::Create)?;
+                let file =
+                    self.disk.open(&partition_dir.join(format!("{base_offset:020}.log")), Access::Create)?;
                 open.insert(Segment { file, base_offset, bytes: 0 })
             }
         };

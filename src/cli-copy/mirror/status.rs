@@ -209,11 +209,11 @@ async fn diverged(
     let assignments = || available.iter().filter_map(last_offset).collect();
     let (ours, theirs) =
         tokio::join!(last_batches::fetch(target, assignments()), last_batches::fetch(source, assignments()));
-    let place = |batch: &LastBatch| (batch.base_offset, batch.next_offset, batch.leader_epoch);
+    let identity = |batch: &LastBatch| (batch.base_offset, batch.next_offset, batch.leader_epoch);
     let mut diverged = Vec::new();
     for (partition, our) in ours {
         let (Ok(our), Some(Ok(their))) = (our, theirs.get(&partition)) else { continue };
-        if place(&our) != place(their)
+        if identity(&our) != identity(their)
             || (our.crc != their.crc && !may_be_compacted(source, &partition.topic).await)
         {
             diverged.push(partition);
@@ -267,7 +267,7 @@ fn in_target(name: &TopicName, topic: &MirrorTopic, copied: &AllBounds) -> Topic
 }
 
 async fn add_lags(source: &Cluster, available: AllBounds, statuses: &mut [TopicStatus]) {
-    let mut places = Vec::new();
+    let mut indexes = Vec::new();
     let mut positions = Vec::new();
     for (partition, found) in available {
         let Ok(at) = statuses.binary_search_by(|it| it.topic.as_str().cmp(partition.topic.as_str())) else {
@@ -282,7 +282,7 @@ async fn add_lags(source: &Cluster, available: AllBounds, statuses: &mut [TopicS
         }
         match (found, status.partitions.get(number)) {
             (Ok(Bounds { start, end }), Some(copy)) => {
-                places.push((at, number));
+                indexes.push((at, number));
                 positions.push(Position { partition, committed: copy.end_offset, start, end });
             }
             (found, _) => status.error = found.err().map(|error| format!("in the source, {error}")),
@@ -290,7 +290,7 @@ async fn add_lags(source: &Cluster, available: AllBounds, statuses: &mut [TopicS
     }
     let unread = source.unread(&positions).await;
     let now_ms = source.clock().now_ms();
-    for (((at, number), position), unread) in places.into_iter().zip(&positions).zip(unread) {
+    for (((at, number), position), unread) in indexes.into_iter().zip(&positions).zip(unread) {
         let status = &mut statuses[at];
         let name = &position.partition;
         let end = position.end;

@@ -16,8 +16,8 @@ use super::saved::{SaveDirectory, Saved};
 use crate::cluster_target::groups::{self, Existing};
 use crate::cluster_target::{ClusterTarget, TargetOptions, is_copy_of};
 use crate::copier::{
-    Checkpoint, Cut, CutCause, Description, Fault, Notice, Omission, Position, Prepared,
-    ReopenedTransactions, Run, Target,
+    Checkpoint, Cut, CutCause, Description, Notice, PartitionError, Position, Prepared, ReopenedTransactions,
+    Run, SkippedItem, Target,
 };
 
 pub(super) struct MirrorTarget {
@@ -65,11 +65,11 @@ impl MirrorTarget {
     async fn prepare_topics(&mut self, description: &Description) -> anyhow::Result<Prepared> {
         self.demote().await?;
         let mut prepared = self.inner.prepare(description).await?;
-        let present = describe(&self.mirrors, prepared.refused.iter().map(|(name, _)| name)).await?;
-        for (name, fault) in std::mem::take(&mut prepared.refused) {
+        let present = describe(&self.mirrors, prepared.rejected.iter().map(|(name, _)| name)).await?;
+        for (name, error) in std::mem::take(&mut prepared.rejected) {
             let Some((topic, present)) = description.topic(name.as_str()).zip(present.get(name.as_str()))
             else {
-                prepared.refused.push((name, fault));
+                prepared.rejected.push((name, error));
                 continue;
             };
             let source = self.inner.topics().source_of(description.cluster_id.as_deref(), topic);
@@ -78,9 +78,9 @@ impl MirrorTarget {
             } else if topic.id == Some(present.id) && !present.state.is_read_only() {
                 let why = "the target has this topic as an ordinary one; if the source is its promoted mirror, \
                            '--fail-back' reverses the mirror";
-                prepared.refused.push((name, Fault::Permanent(why.to_owned())));
+                prepared.rejected.push((name, PartitionError::Permanent(why.to_owned())));
             } else {
-                prepared.refused.push((name, fault));
+                prepared.rejected.push((name, error));
             }
         }
         Ok(prepared)
@@ -92,10 +92,10 @@ impl MirrorTarget {
         if let Some(saved) = self.saved.as_ref().filter(|_| !self.fail_back.groups.is_empty()) {
             let file = saved.save_groups(&self.fail_back.groups)?;
             (self.on_notice)(Notice::GroupsSaved { groups: self.fail_back.groups.len(), file });
-            for omission in
+            for item in
                 groups::commit(&self.cluster, self.fail_back.rewound_groups(), Existing::Replace).await
             {
-                (self.on_notice)(Notice::GroupNotRewound(omission));
+                (self.on_notice)(Notice::GroupNotRewound(item));
             }
             self.fail_back.groups.clear();
         }
@@ -124,18 +124,18 @@ impl MirrorTarget {
     async fn find_positions(
         &mut self,
         partitions: &[TopicPartition],
-    ) -> anyhow::Result<Vec<Result<Position, Fault>>> {
-        let mut faults = BTreeMap::new();
+    ) -> anyhow::Result<Vec<Result<Position, PartitionError>>> {
+        let mut errors = BTreeMap::new();
         for partition in partitions {
             let Some(&offset) = self.uncut.get(partition) else { continue };
             match self.save_and_cut(partition, self.inner.id_of(&partition.topic), offset).await {
                 Ok(()) => drop(self.uncut.remove(partition)),
-                Err(fault) => drop(faults.insert(partition, fault)),
+                Err(error) => drop(errors.insert(partition, error)),
             }
         }
         let positions = self.inner.positions(partitions).await?.into_iter().zip(partitions);
         let mut positions: Vec<_> =
-            positions.map(|(found, it)| faults.remove(it).map_or(found, Err)).collect();
+            positions.map(|(found, it)| errors.remove(it).map_or(found, Err)).collect();
         self.excuse_promoted(partitions.iter(), &mut positions).await?;
         Ok(positions)
     }
@@ -144,22 +144,23 @@ impl MirrorTarget {
     async fn excuse_promoted<T>(
         &self,
         partitions: impl Iterator<Item = &TopicPartition>,
-        outcomes: &mut [Result<T, Fault>],
+        outcomes: &mut [Result<T, PartitionError>],
     ) -> Result<(), ClientError> {
-        let failed =
-            partitions.zip(outcomes).filter(|(_, outcome)| matches!(outcome, Err(Fault::Permanent(_))));
+        let failed = partitions
+            .zip(outcomes)
+            .filter(|(_, outcome)| matches!(outcome, Err(PartitionError::Permanent(_))));
         let failed: Vec<_> = failed.collect();
         let names: BTreeSet<&TopicName> = failed.iter().map(|(partition, _)| &partition.topic).collect();
         let present = describe(&self.mirrors, names.into_iter()).await?;
         for (partition, outcome) in failed {
             if present.get(partition.topic.as_str()).is_some_and(is_promoted) {
-                *outcome = Err(Fault::Transient("the topic has been promoted".to_owned()));
+                *outcome = Err(PartitionError::Transient("the topic has been promoted".to_owned()));
             }
         }
         Ok(())
     }
 
-    async fn cut_diverged(&mut self, cut: &Cut) -> Result<(), Fault> {
+    async fn cut_diverged(&mut self, cut: &Cut) -> Result<(), PartitionError> {
         let offset = match cut.leader_epoch {
             Some(epoch) => {
                 self.epoch_end(&cut.partition, epoch).await?.map_or(cut.offset, |end| end.min(cut.offset))
@@ -181,11 +182,11 @@ impl MirrorTarget {
         partition: &TopicPartition,
         leader_epoch: i32,
     ) -> Result<Option<i64>, ClientError> {
-        let asked =
+        let requested =
             OffsetForLeaderPartition { partition: partition.partition, leader_epoch, ..Default::default() };
         let topic = OffsetForLeaderTopic {
             topic: partition.topic.as_str().into(),
-            partitions: vec![asked],
+            partitions: vec![requested],
             ..Default::default()
         };
         let request =
@@ -198,13 +199,18 @@ impl MirrorTarget {
         Ok(Some(found.end_offset).filter(|&end| end >= 0))
     }
 
-    async fn save_and_cut(&self, partition: &TopicPartition, id: Uuid, offset: i64) -> Result<(), Fault> {
+    async fn save_and_cut(
+        &self,
+        partition: &TopicPartition,
+        id: Uuid,
+        offset: i64,
+    ) -> Result<(), PartitionError> {
         let Some(saved) = self.save(partition, id, offset).await? else { return Ok(()) };
         self.mirrors.cut(partition, id, Offset(offset)).await?;
         self.save_reopened(partition, id, &saved).await
     }
 
-    /// The leader answers once it refuses producers, and has committed all that it holds.
+    /// The leader responds once it rejects producers, and has committed all that it holds.
     async fn log(&self, partition: &TopicPartition, id: Uuid) -> Result<Option<MirrorLog>, ClientError> {
         self.mirrors.write(vec![MirrorWrite::nothing(partition.clone(), id)]).await.pop().transpose()
     }
@@ -215,7 +221,7 @@ impl MirrorTarget {
         partition: &TopicPartition,
         topic_id: Uuid,
         offset: i64,
-    ) -> Result<Option<Saved>, Fault> {
+    ) -> Result<Option<Saved>, PartitionError> {
         let log = self.log(partition, topic_id).await?;
         let Some((log, directory)) = log.filter(|log| log.end.0 > offset).zip(self.saved.as_ref()) else {
             return Ok(None);
@@ -225,8 +231,8 @@ impl MirrorTarget {
         let assignment =
             Assignment { partition: partition.clone(), topic_id, start, start_epoch: None, end: Some(end) };
         let saved = directory.save(&self.cluster, assignment).await;
-        let saved =
-            saved.map_err(|error| Fault::Permanent(format!("nothing is cut: {}", in_one_line(&error))))?;
+        let saved = saved
+            .map_err(|error| PartitionError::Permanent(format!("nothing is cut: {}", in_one_line(&error))))?;
         if saved.has_batches {
             (self.on_notice)(Notice::RecordsSaved {
                 partition: partition.clone(),
@@ -244,7 +250,7 @@ impl MirrorTarget {
         partition: &TopicPartition,
         topic_id: Uuid,
         saved: &Saved,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), PartitionError> {
         let Some((log, directory)) = self.log(partition, topic_id).await?.zip(self.saved.as_ref()) else {
             return Ok(());
         };
@@ -262,7 +268,7 @@ impl MirrorTarget {
         let transactions = ReopenedTransactions { count: reopened.len(), first_offset: start };
         directory.add_transactions(&self.cluster, assignment, &reopened, saved).await.map_err(|error| {
             let why = in_one_line(&error);
-            Fault::Permanent(format!(
+            PartitionError::Permanent(format!(
                 "cannot save {transactions}: {why}; 'klamm consume --uncommitted' still reads the records"
             ))
         })?;
@@ -271,7 +277,7 @@ impl MirrorTarget {
     }
 
     /// A promotion has copied newer group offsets than those of a round that began before it.
-    async fn commit_unpromoted(&mut self, checkpoint: &Checkpoint) -> anyhow::Result<Vec<Omission>> {
+    async fn commit_unpromoted(&mut self, checkpoint: &Checkpoint) -> anyhow::Result<Vec<SkippedItem>> {
         let present =
             describe(&self.mirrors, checkpoint.description.topics.iter().map(|topic| &topic.name)).await?;
         let is_mirror =
@@ -302,11 +308,14 @@ impl Target for MirrorTarget {
     fn positions<'a>(
         &'a mut self,
         partitions: &'a [TopicPartition],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, Fault>>>> {
+    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, PartitionError>>>> {
         Box::pin(self.find_positions(partitions))
     }
 
-    fn write<'a>(&'a mut self, runs: &'a [Run]) -> Boxed<'a, anyhow::Result<Vec<Result<(), Fault>>>> {
+    fn write<'a>(
+        &'a mut self,
+        runs: &'a [Run],
+    ) -> Boxed<'a, anyhow::Result<Vec<Result<(), PartitionError>>>> {
         Box::pin(async move {
             let mut outcomes = self.inner.write(runs).await?;
             let partitions: Vec<&TopicPartition> = runs.iter().map(|run| &run.partition).collect();
@@ -315,7 +324,7 @@ impl Target for MirrorTarget {
         })
     }
 
-    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), Fault>> {
+    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>> {
         match cut.cause {
             CutCause::Diverged => Box::pin(self.cut_diverged(cut)),
             // The source still has every record that is to be kept.
@@ -323,11 +332,11 @@ impl Target for MirrorTarget {
         }
     }
 
-    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), Fault>> {
+    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), PartitionError>> {
         self.inner.start_anew(topic)
     }
 
-    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<Omission>>> {
+    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<SkippedItem>>> {
         Box::pin(self.commit_unpromoted(checkpoint))
     }
 }

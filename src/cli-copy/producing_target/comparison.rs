@@ -10,12 +10,12 @@ use klamm_client::{
 use klamm_record::{BatchError, BatchHeader, Record, RecordRef};
 use klamm_types::{ProducerId, TopicPartition, Uuid};
 
-use super::ledger::Entry;
+use super::resume_group::Entry;
 use crate::directory_source::{CommittedRecords, ReadError, StoredLog};
 
 /// What a target partition holds. The n-th committed record belongs at `base + n`.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Holding {
+pub(super) struct PartitionContents {
     pub(super) base: i64,
     pub(super) end: i64,
     /// How many records were compared and found equal.
@@ -33,7 +33,7 @@ struct Comparison<'a> {
     entry: Option<&'a Entry>,
     base: Option<i64>,
     last_producer: Option<ProducerId>,
-    holding: Holding,
+    contents: PartitionContents,
 }
 
 enum Failure {
@@ -47,7 +47,7 @@ impl From<(i64, BatchError)> for Failure {
     }
 }
 
-/// `offsets` are those of the target. If the ledger has an `entry` for the same log, the last record vouches for the
+/// `offsets` are those of the target. If the resume group has an `entry` for the same log, the last record vouches for the
 /// others by its sequence number; otherwise all are compared.
 pub(super) async fn compare(
     cluster: &Cluster,
@@ -55,13 +55,13 @@ pub(super) async fn compare(
     offsets: Range<i64>,
     log: &StoredLog,
     entry: Option<&Entry>,
-) -> anyhow::Result<Holding> {
+) -> anyhow::Result<PartitionContents> {
     let base = entry.map(|entry| entry.base).or((offsets.start == 0).then_some(0));
     if entry.is_some_and(|entry| entry.source == log.identity()) && !offsets.is_empty() {
         let last = offsets.end - 1..offsets.end;
-        let holding = Comparison::new(log, entry, base).run(cluster, partition, last).await?;
-        if holding.equal > 0 {
-            return Ok(holding);
+        let contents = Comparison::new(log, entry, base).run(cluster, partition, last).await?;
+        if contents.equal > 0 {
+            return Ok(contents);
         }
     }
     Comparison::new(log, None, base).run(cluster, partition, offsets).await
@@ -70,7 +70,7 @@ pub(super) async fn compare(
 impl<'a> Comparison<'a> {
     fn new(log: &StoredLog, entry: Option<&'a Entry>, base: Option<i64>) -> Self {
         let records = CommittedRecords::new(log, BTreeSet::new());
-        Self { records, entry, base, last_producer: None, holding: Holding::default() }
+        Self { records, entry, base, last_producer: None, contents: PartitionContents::default() }
     }
 
     async fn run(
@@ -78,17 +78,17 @@ impl<'a> Comparison<'a> {
         cluster: &Cluster,
         partition: &TopicPartition,
         offsets: Range<i64>,
-    ) -> anyhow::Result<Holding> {
+    ) -> anyhow::Result<PartitionContents> {
         if !offsets.is_empty() {
             self.read(cluster, partition, &offsets).await.with_context(|| partition.to_string())?;
         }
         let base = self.base.unwrap_or(0);
-        if self.holding.other_at.is_none() {
+        if self.contents.other_at.is_none() {
             self.records.skip_to(offsets.end - base)?;
-            self.holding.is_complete = self.records.peek()?.is_none();
-            self.holding.has_later = base + self.records.count() < offsets.end;
+            self.contents.is_complete = self.records.peek()?.is_none();
+            self.contents.has_later = base + self.records.count() < offsets.end;
         }
-        Ok(Holding { base, end: offsets.end, ..self.holding })
+        Ok(PartitionContents { base, end: offsets.end, ..self.contents })
     }
 
     async fn read(
@@ -137,13 +137,13 @@ impl<'a> Comparison<'a> {
         });
         match self.records.peek().map_err(Failure::Source)? {
             Some(stored) if offset >= base && is_in_sequence && is_equal(stored, found) => {
-                self.holding.equal += 1;
+                self.contents.equal += 1;
                 self.last_producer = Some(batch.producer_id);
                 return Ok(ControlFlow::Continue(()));
             }
             // The same producer has gone on if an earlier restore had a later end.
             None if self.last_producer != Some(batch.producer_id) => {}
-            _ => self.holding.other_at = Some(offset),
+            _ => self.contents.other_at = Some(offset),
         }
         Ok(ControlFlow::Break(()))
     }

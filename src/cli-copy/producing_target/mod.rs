@@ -2,8 +2,8 @@
 //! the n-th of a partition is n offsets after the first. That translates the offsets of groups, also in a resumed run.
 
 mod comparison;
-mod ledger;
 mod meter;
+mod resume_group;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use comparison::{Holding, compare};
+use comparison::{PartitionContents, compare};
 use klamm_cli_base::denial;
 use klamm_cli_base::groups::requests::concurrently;
 use klamm_client::{BrokerError, ClientError, Cluster};
@@ -20,13 +20,13 @@ use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
 use klamm_types::{Offset, ProducerId, TopicName, TopicPartition};
-use ledger::{Entry, Ledger, Producer};
 pub use meter::Meter;
+use resume_group::{Entry, Producer, ResumeGroup};
 use tokio::sync::Semaphore;
 use writer::Writer;
 
 use crate::cluster_target::settings::{self, Changes, Described, Settings};
-use crate::copier::{Group, Omission};
+use crate::copier::{Group, SkippedItem};
 use crate::directory_source::{CommittedRecords, StoredLog, StoredTopic, Totals};
 
 const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
@@ -50,13 +50,13 @@ const CREATE_TIMEOUT_MS: i32 = 30_000;
 #[derive(Debug, Clone, Default)]
 pub struct Inspection {
     /// By partition.
-    holdings: Vec<Holding>,
+    partitions: Vec<PartitionContents>,
     entries: BTreeMap<i32, Entry>,
     is_empty: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Standing {
+pub enum TargetState {
     Empty,
     Unfinished,
     Finished,
@@ -77,25 +77,25 @@ pub struct Produced {
     pub groups: Vec<Group>,
     /// The partitions, producers and first offsets of the transactions that had not ended, and were left out.
     pub open: Vec<(i32, ProducerId, Offset)>,
-    pub omissions: Vec<Omission>,
+    pub skipped: Vec<SkippedItem>,
     /// The values of the suspended settings from now on.
     settings: Changes,
 }
 
 impl Inspection {
-    pub fn standing(&self) -> Standing {
-        let holdings = || (0..).zip(&self.holdings);
-        if let Some((number, holding)) = holdings().find(|(_, it)| it.other_at.is_some()) {
-            return Standing::Other(number, holding.other_at);
+    pub fn target_state(&self) -> TargetState {
+        let partitions = || (0..).zip(&self.partitions);
+        if let Some((number, contents)) = partitions().find(|(_, it)| it.other_at.is_some()) {
+            return TargetState::Other(number, contents.other_at);
         }
-        let is_complete = self.holdings.iter().all(|it| it.is_complete);
-        let is_recognized = self.holdings.iter().any(|it| it.equal > 0) || !self.entries.is_empty();
-        match holdings().find(|(_, it)| it.has_later) {
-            Some((number, _)) if !is_complete || !is_recognized => Standing::Other(number, None),
-            _ if !self.entries.is_empty() => Standing::Unfinished,
-            _ if self.is_empty => Standing::Empty,
-            _ if is_complete => Standing::Finished,
-            _ => Standing::Unfinished,
+        let is_complete = self.partitions.iter().all(|it| it.is_complete);
+        let is_recognized = self.partitions.iter().any(|it| it.equal > 0) || !self.entries.is_empty();
+        match partitions().find(|(_, it)| it.has_later) {
+            Some((number, _)) if !is_complete || !is_recognized => TargetState::Other(number, None),
+            _ if !self.entries.is_empty() => TargetState::Unfinished,
+            _ if self.is_empty => TargetState::Empty,
+            _ if is_complete => TargetState::Finished,
+            _ => TargetState::Unfinished,
         }
     }
 
@@ -116,30 +116,32 @@ impl ProducingTarget {
 
     /// `offsets` are those of the target's partitions.
     pub async fn inspect(&self, stored: &StoredTopic, offsets: &[Range<i64>]) -> anyhow::Result<Inspection> {
-        let entries = Ledger::new(&self.cluster, stored.name()).read().await;
-        let mut entries = entries.map_err(|error| self.explain_ledger(error, stored.name()))?;
+        let entries = ResumeGroup::new(&self.cluster, stored.name()).read().await;
+        let mut entries = entries.map_err(|error| self.explain_resume_group(error, stored.name()))?;
         // Entries can outlast a deleted topic for a while.
         entries.retain(|number, entry| {
             let offsets = usize::try_from(*number).ok().and_then(|at| offsets.get(at));
             offsets.is_some_and(|offsets| entry.sequence_base <= offsets.end)
         });
         let is_empty = offsets.iter().all(Range::is_empty);
-        let mut holdings = Vec::new();
+        let mut partitions = Vec::new();
         for ((partition, log), offsets) in stored.partitions().zip(offsets) {
             let entry = entries.get(&partition.partition);
-            holdings.push(match entry {
-                None if is_empty => Holding { base: offsets.end, end: offsets.end, ..Holding::default() },
+            partitions.push(match entry {
+                None if is_empty => {
+                    PartitionContents { base: offsets.end, end: offsets.end, ..PartitionContents::default() }
+                }
                 _ => {
                     let _turn = self.turns.acquire().await?;
                     compare(&self.cluster, &partition, offsets.clone(), log, entry).await?
                 }
             });
         }
-        Ok(Inspection { holdings, entries, is_empty })
+        Ok(Inspection { partitions, entries, is_empty })
     }
 
-    fn explain_ledger(&self, error: ClientError, topic: &TopicName) -> anyhow::Error {
-        let group = format!("group:{}", ledger::group_of(topic));
+    fn explain_resume_group(&self, error: ClientError, topic: &TopicName) -> anyhow::Error {
+        let group = format!("group:{}", resume_group::group_of(topic));
         denial::explain(error, self.cluster.options(), "read,delete", &group)
     }
 
@@ -189,27 +191,30 @@ impl ProducingTarget {
         Ok(())
     }
 
-    /// Writes what the topic lacks. `wanted` are all the settings that it is to have in the end.
+    /// Writes what the topic lacks. `desired` are all the settings that it is to have in the end.
     pub async fn produce(
         &self,
         stored: &StoredTopic,
         inspection: &Inspection,
-        wanted: &Settings,
+        desired: &Settings,
         meter: &Arc<Meter>,
     ) -> anyhow::Result<Produced> {
         let cluster = &self.cluster;
         let resource = settings::topic(stored.name().as_str());
         let suspended = SUSPENDED.iter().map(|(key, _)| *key).chain([MAX_MESSAGE_BYTES]);
         let last_settings: Changes =
-            suspended.map(|key| (key.to_owned(), wanted.get(key).cloned())).collect();
-        let ledger = Ledger::new(cluster, stored.name());
+            suspended.map(|key| (key.to_owned(), desired.get(key).cloned())).collect();
+        let resume_group = ResumeGroup::new(cluster, stored.name());
         let entries = self.entries(stored, inspection, &last_settings).await?;
-        ledger.write(&entries).await.map_err(|error| self.explain_ledger(error, stored.name()))?;
+        resume_group
+            .write(&entries)
+            .await
+            .map_err(|error| self.explain_resume_group(error, stored.name()))?;
 
         let present = settings::describe(cluster, resource).await?;
-        let changes = present.lacking(while_restoring(wanted, &present));
-        let omissions = settings::change(cluster, resource, &changes).await?;
-        if omissions.is_empty() {
+        let changes = present.lacking(while_restoring(desired, &present));
+        let skipped = settings::change(cluster, resource, &changes).await?;
+        if skipped.is_empty() {
             settings::await_changes(cluster, resource, &changes).await;
         }
         let present = settings::describe(cluster, resource).await?;
@@ -221,12 +226,12 @@ impl ProducingTarget {
             stored.partitions().zip(entries.values()).enumerate().map(|(at, ((partition, log), entry))| {
                 Writer {
                     cluster: cluster.clone(),
-                    wanted: group_offsets(stored, &partition),
+                    requested: group_offsets(stored, &partition),
                     partition,
                     log: log.clone(),
-                    ledger: ledger.clone(),
+                    resume_group: resume_group.clone(),
                     entry: entry.clone(),
-                    end: inspection.holdings.get(at).map_or(0, |holding| holding.end),
+                    end: inspection.partitions.get(at).map_or(0, |contents| contents.end),
                     batch_bytes_max,
                     meter: Arc::clone(meter),
                 }
@@ -240,7 +245,7 @@ impl ProducingTarget {
             }
         });
         let totals = totals.await.into_iter().collect::<anyhow::Result<Vec<Totals>>>()?;
-        Ok(Produced { omissions, settings: last_settings, ..translated(stored, inspection, &totals) })
+        Ok(Produced { skipped, settings: last_settings, ..translated(stored, inspection, &totals) })
     }
 
     /// Keeps the producer of an earlier run, whose last request may still arrive.
@@ -255,7 +260,8 @@ impl ProducingTarget {
             _ => Producer::new(&self.cluster).await?,
         };
         let entry = |(at, (number, log)): (usize, (i32, &StoredLog))| {
-            let Holding { base, end, .. } = inspection.holdings.get(at).cloned().unwrap_or_default();
+            let PartitionContents { base, end, .. } =
+                inspection.partitions.get(at).cloned().unwrap_or_default();
             let earlier = inspection.entries.get(&number);
             let (producer, sequence_base) =
                 earlier.map_or((producer, end), |it| (it.producer, it.sequence_base));
@@ -270,11 +276,11 @@ impl ProducingTarget {
     /// The groups of a finished topic, with the target's offsets.
     pub fn translate(stored: &StoredTopic, inspection: &Inspection) -> anyhow::Result<Vec<Group>> {
         let totals = stored.partitions().map(|(partition, log)| {
-            let wanted = group_offsets(stored, &partition);
-            if wanted.is_empty() {
+            let requested = group_offsets(stored, &partition);
+            if requested.is_empty() {
                 return Ok(Totals::default());
             }
-            let mut records = CommittedRecords::new(log, wanted);
+            let mut records = CommittedRecords::new(log, requested);
             records.skip_to(i64::MAX)?;
             Ok(records.totals())
         });
@@ -282,20 +288,21 @@ impl ProducingTarget {
     }
 
     /// Gives the topic its own settings, and marks it as finished. Returns the settings that the target rejects.
-    pub async fn finish(&self, topic: &TopicName, produced: &Produced) -> anyhow::Result<Vec<Omission>> {
+    pub async fn finish(&self, topic: &TopicName, produced: &Produced) -> anyhow::Result<Vec<SkippedItem>> {
         let resource = settings::topic(topic.as_str());
         let changes = settings::describe(&self.cluster, resource).await?.lacking(produced.settings.clone());
-        let omissions = settings::change(&self.cluster, resource, &changes).await?;
-        if omissions.is_empty() {
+        let skipped = settings::change(&self.cluster, resource, &changes).await?;
+        if skipped.is_empty() {
             settings::await_changes(&self.cluster, resource, &changes).await;
         }
-        Ledger::new(&self.cluster, topic).delete().await?;
-        Ok(omissions)
+        ResumeGroup::new(&self.cluster, topic).delete().await?;
+        Ok(skipped)
     }
 }
 
-fn while_restoring(wanted: &Settings, present: &Described) -> Changes {
-    let mut changes: Changes = wanted.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+fn while_restoring(desired: &Settings, present: &Described) -> Changes {
+    let mut changes: Changes =
+        desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
     for (key, value) in SUSPENDED {
         changes.remove(key);
         if present.effective.get(key).is_some_and(|effective| effective != value) {
@@ -319,7 +326,7 @@ fn translated(stored: &StoredTopic, inspection: &Inspection, totals: &[Totals]) 
         group.offsets.retain_mut(|it| {
             let at = usize::try_from(it.partition).unwrap_or(usize::MAX);
             let number = totals.get(at).and_then(|totals| totals.numbers.get(&Offset(it.offset)));
-            let base = inspection.holdings.get(at).map_or(0, |holding| holding.base);
+            let base = inspection.partitions.get(at).map_or(0, |contents| contents.base);
             // The source's epochs mean nothing in the target.
             number.map(|number| (it.offset, it.leader_epoch) = (base + number, None)).is_some()
         });

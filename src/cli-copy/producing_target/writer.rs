@@ -17,7 +17,7 @@ use klamm_record::{BatchBuilder, Compression, Header, Record};
 use klamm_types::{Offset, TopicPartition};
 
 use super::comparison::compare;
-use super::ledger::{Entry, Ledger, Producer};
+use super::resume_group::{Entry, Producer, ResumeGroup};
 use super::{MAX_MESSAGE_BYTES, Meter};
 use crate::cluster_target::settings;
 use crate::directory_source::{CommittedRecords, StoredLog, Totals};
@@ -35,8 +35,8 @@ pub(super) struct Writer {
     pub(super) partition: TopicPartition,
     pub(super) log: StoredLog,
     /// The offsets of groups, to be translated.
-    pub(super) wanted: BTreeSet<Offset>,
-    pub(super) ledger: Ledger,
+    pub(super) requested: BTreeSet<Offset>,
+    pub(super) resume_group: ResumeGroup,
     pub(super) entry: Entry,
     /// The target's end offset.
     pub(super) end: i64,
@@ -68,16 +68,18 @@ impl Writer {
             };
             self.cluster.clock().wait(self.cluster.options().backoff.after(restarts)).await;
             let offsets = self.offset_at(queries::EARLIEST).await?..self.offset_at(queries::LATEST).await?;
-            let holding =
+            let contents =
                 compare(&self.cluster, &self.partition, offsets, &self.log, Some(&self.entry)).await?;
-            if let Some(offset) = holding.other_at {
+            if let Some(offset) = contents.other_at {
                 return Err(other_producer(offset));
             }
-            self.end = holding.end;
+            self.end = contents.end;
             if matches!(sent, Sent::ProducerUnknown) {
                 self.entry.producer = Producer::new(&self.cluster).await?;
                 self.entry.sequence_base = self.end;
-                self.ledger.write(&BTreeMap::from([(self.partition.partition, self.entry.clone())])).await?;
+                self.resume_group
+                    .write(&BTreeMap::from([(self.partition.partition, self.entry.clone())]))
+                    .await?;
             }
         }
         bail!(
@@ -88,7 +90,7 @@ impl Writer {
 
     /// Builds each batch while the previous one is on its way.
     async fn write_rest(&self) -> anyhow::Result<Result<Totals, Sent>> {
-        let mut records = CommittedRecords::new(&self.log, self.wanted.clone());
+        let mut records = CommittedRecords::new(&self.log, self.requested.clone());
         let mut built: Option<Built> = None;
         loop {
             let entry = self.entry.clone();
@@ -124,7 +126,7 @@ impl Writer {
         let mut failures = 0;
         loop {
             let error = match self.attempt(batch, failures > 0).await {
-                Ok(Some(answer)) => return check_place(batch, &answer).map(|()| Sent::Written),
+                Ok(Some(result)) => return check_offset(batch, &result).map(|()| Sent::Written),
                 Ok(None) => return Ok(Sent::Written),
                 Err(error) => error,
             };
@@ -178,12 +180,12 @@ impl Writer {
         let connection = self.cluster.connection(leader, Channel::Produce).await?;
         let version = connection.version_of::<ProduceRequest>(PRODUCE_VERSION_MAX)?;
         let response = connection.start(&request, version, timeout)?.answer().await?;
-        let answer = response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
+        let result = response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
         let missing = ErrorCode::UnknownServerError.code();
-        let answer = answer.unwrap_or(PartitionProduceResponse { error_code: missing, ..Default::default() });
+        let result = result.unwrap_or(PartitionProduceResponse { error_code: missing, ..Default::default() });
         let about = || format!("offset {}", batch.offsets.start);
-        BrokerError::check(answer.error_code, about, answer.error_message.as_deref())?;
-        Ok(Some(answer))
+        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
+        Ok(Some(result))
     }
 
     async fn offset_at(&self, timestamp: i64) -> Result<i64, ClientError> {
@@ -215,12 +217,12 @@ fn other_producer(offset: i64) -> anyhow::Error {
     )
 }
 
-fn check_place(batch: &Built, answer: &PartitionProduceResponse) -> anyhow::Result<()> {
-    if answer.base_offset != batch.offsets.start {
+fn check_offset(batch: &Built, result: &PartitionProduceResponse) -> anyhow::Result<()> {
+    if result.base_offset != batch.offsets.start {
         return Err(other_producer(batch.offsets.start));
     }
     anyhow::ensure!(
-        answer.log_append_time_ms < 0,
+        result.log_append_time_ms < 0,
         "the target has replaced the timestamps from offset {} on; delete the topic, and restore again with \
          '--config message.timestamp.type=CreateTime'",
         batch.offsets.start

@@ -16,7 +16,7 @@ use super::plan::{Action, Plan, Step};
 use crate::cluster_target::ClusterTarget;
 use crate::cluster_target::access::Access;
 use crate::cluster_target::groups::{self, Existing};
-use crate::copier::{Group, Omission, OmissionKind, Options};
+use crate::copier::{Group, Options, SkippedItem, SkippedKind};
 use crate::copying;
 use crate::directory_source::{self, DirectorySource, StoredTopic, merged_groups};
 use crate::producing_target::{Meter, Produced, ProducingTarget};
@@ -28,7 +28,7 @@ pub(super) struct Outcome {
     /// The topics that this run has finished, with the transactions that were open at their ends.
     pub(super) finished: BTreeMap<TopicName, Vec<OpenTransaction>>,
     pub(super) errors: BTreeMap<TopicName, String>,
-    pub(super) omissions: Vec<Omission>,
+    pub(super) skipped: Vec<SkippedItem>,
     is_damaged: bool,
     is_interrupted: bool,
 }
@@ -46,7 +46,7 @@ impl Outcome {
         match self {
             Self { is_damaged: true, .. } => Exit::Damage,
             Self { is_interrupted: true, .. } => Exit::Interrupted,
-            _ => Exit::failed_if(!self.errors.is_empty() || self.omissions.iter().any(|it| it.is_failure)),
+            _ => Exit::failed_if(!self.errors.is_empty() || self.skipped.iter().any(|it| it.is_failure)),
         }
     }
 }
@@ -60,7 +60,7 @@ struct Execution<'a> {
 
 pub(super) async fn execute(args: &Args, plan: &Plan, output: &mut Output) -> anyhow::Result<Outcome> {
     let mut execution = Execution { args, plan, output, outcome: Outcome::default() };
-    match plan.obstacle {
+    match plan.produce_reason {
         None => execution.restore_verbatim().await?,
         Some(_) => execution.restore_by_producing().await?,
     }
@@ -68,8 +68,8 @@ pub(super) async fn execute(args: &Args, plan: &Plan, output: &mut Output) -> an
 }
 
 impl<'a> Execution<'a> {
-    fn steps(&self, is_wanted: impl Fn(Action) -> bool) -> Vec<&'a Step> {
-        self.plan.steps.iter().filter(|step| is_wanted(step.action)).collect()
+    fn steps(&self, is_selected: impl Fn(Action) -> bool) -> Vec<&'a Step> {
+        self.plan.steps.iter().filter(|step| is_selected(step.action)).collect()
     }
 
     fn fail(&mut self, topic: &TopicName, error: &anyhow::Error) {
@@ -79,14 +79,14 @@ impl<'a> Execution<'a> {
         self.outcome.errors.insert(topic.clone(), message);
     }
 
-    fn omit(&mut self, omissions: Vec<Omission>) {
-        for omission in omissions {
-            if omission.is_failure {
-                self.output.error(&omission);
+    fn skip(&mut self, skipped: Vec<SkippedItem>) {
+        for item in skipped {
+            if item.is_failure {
+                self.output.error(&item);
             } else {
-                self.output.warn(&omission);
+                self.output.warn(&item);
             }
-            self.outcome.omissions.push(omission);
+            self.outcome.skipped.push(item);
         }
     }
 
@@ -98,20 +98,20 @@ impl<'a> Execution<'a> {
     ) -> anyhow::Result<()> {
         let cluster = &self.plan.cluster;
         for (groups, existing) in [(written, Existing::Advance), (finished, Existing::Keep)] {
-            let omissions = groups::commit(cluster, merged_groups(groups), existing).await;
-            self.omit(omissions);
+            let skipped = groups::commit(cluster, merged_groups(groups), existing).await;
+            self.skip(skipped);
         }
-        let omissions = self.plan.access.apply(cluster, &Access::default()).await?;
-        self.omit(omissions);
+        let skipped = self.plan.access.apply(cluster, &Access::default()).await?;
+        self.skip(skipped);
         Ok(())
     }
 
     /// Keeps a topic unfinished while one of its groups, an ACL or a quota is missing. The next run then stores them, and
     /// until then the topic is not in use.
     fn may_finish(&mut self, stored: &StoredTopic) -> bool {
-        let missing = self.outcome.omissions.iter().filter(|it| it.is_failure).find(|it| match it.kind {
-            OmissionKind::Group => stored.groups.iter().any(|group| group.name == it.name),
-            OmissionKind::Acl | OmissionKind::Quota => true,
+        let missing = self.outcome.skipped.iter().filter(|it| it.is_failure).find(|it| match it.kind {
+            SkippedKind::Group => stored.groups.iter().any(|group| group.name == it.name),
+            SkippedKind::Acl | SkippedKind::Quota => true,
             _ => false,
         });
         let Some(missing) = missing.map(ToString::to_string) else { return true };
@@ -180,7 +180,7 @@ impl<'a> Execution<'a> {
         outcome.records = report.records;
         outcome.bytes = report.bytes;
         outcome.is_interrupted = report.interrupted;
-        outcome.omissions = report.omissions;
+        outcome.skipped = report.skipped;
         outcome.is_damaged = source.is_damaged();
         for gap in report.gaps {
             let error = format!("the backup has deleted records since the restore began: {gap}");
@@ -229,10 +229,10 @@ impl<'a> Execution<'a> {
             async move { (target.finish(&name, &produced).await, name, produced) }
         });
         for (ended, name, produced) in ends.await {
-            self.omit(produced.omissions);
+            self.skip(produced.skipped);
             match ended {
-                Ok(omissions) => {
-                    self.omit(omissions);
+                Ok(skipped) => {
+                    self.skip(skipped);
                     let open = produced.open.into_iter().map(|(partition, producer, first)| {
                         OpenTransaction { partition, producer_id: producer.0, first_offset: first.0 }
                     });

@@ -4,8 +4,8 @@ mod execution;
 mod plan;
 mod readiness;
 mod retention;
-mod standing;
 mod summary;
+mod target_state;
 
 use std::path::PathBuf;
 

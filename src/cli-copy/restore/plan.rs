@@ -10,7 +10,7 @@ use klamm_client::mirror::Mirrors;
 use klamm_types::{Uuid, plural};
 use serde::Serialize;
 
-use super::standing::{Present, Survey};
+use super::target_state::{Present, TargetSnapshot};
 use super::{Args, retention};
 use crate::cluster_target::access::{Access, Scope, acls_of_topic};
 use crate::cluster_target::replication::Replication;
@@ -31,7 +31,7 @@ pub(super) enum Action {
     Promote,
     /// An earlier restore has finished.
     None,
-    /// The target has schemas of its own, and none were asked for.
+    /// The target has schemas of its own, and none were requested.
     Skip,
     Refuse,
 }
@@ -67,7 +67,7 @@ impl Step {
 pub(super) struct Plan {
     pub(super) cluster: Cluster,
     /// Why the target cannot keep offsets; `None` if it can.
-    pub(super) obstacle: Option<String>,
+    pub(super) produce_reason: Option<String>,
     pub(super) cluster_id: Option<String>,
     pub(super) run: Option<(u64, i64)>,
     pub(super) options: TargetOptions,
@@ -90,13 +90,13 @@ impl Plan {
             settings: args.config.iter().cloned().collect(),
             source_names: renamed.map(|stored| (stored.name().clone(), stored.source_name.clone())).collect(),
         };
-        let obstacle = if args.produce {
+        let produce_reason = if args.produce {
             Some("'--produce' is given".to_owned())
         } else {
             Mirrors::new(cluster.clone()).obstacle().await?
         };
         let mut plan = Self {
-            obstacle,
+            produce_reason,
             cluster,
             cluster_id: contents.cluster_id.take(),
             run: contents.run,
@@ -106,11 +106,11 @@ impl Plan {
             warnings: std::mem::take(&mut contents.warnings),
             refusals: Vec::new(),
         };
-        plan.survey(topics).await?;
+        plan.choose_actions(topics).await?;
         plan.skip_foreign_schemas(args);
         plan.choose_settings().await?;
         plan.choose_access(args, &contents);
-        plan.weigh_defects(args, contents.defects);
+        plan.check_defects(args, contents.defects);
         plan.check_groups().await;
         plan.check_acls().await?;
         plan.check_quotas().await;
@@ -121,13 +121,13 @@ impl Plan {
         !self.refusals.is_empty() || self.steps.iter().any(|step| step.action == Action::Refuse)
     }
 
-    async fn survey(&mut self, topics: Vec<StoredTopic>) -> anyhow::Result<()> {
+    async fn choose_actions(&mut self, topics: Vec<StoredTopic>) -> anyhow::Result<()> {
         let cluster = &self.cluster;
-        let verbatim = match self.obstacle {
+        let verbatim = match self.produce_reason {
             None => Some(ClusterTarget::new(cluster.clone(), self.options.clone()).await?.topics().clone()),
             Some(_) => None,
         };
-        let survey = Arc::new(Survey {
+        let snapshot = Arc::new(TargetSnapshot {
             present: Present::of_all(cluster, &topics, verbatim.is_some()).await?,
             cluster: cluster.clone(),
             cluster_id: self.cluster_id.clone(),
@@ -137,8 +137,8 @@ impl Plan {
             verbatim,
         });
         let steps = concurrently(topics, |stored| {
-            let survey = Arc::clone(&survey);
-            async move { survey.step(stored).await }
+            let snapshot = Arc::clone(&snapshot);
+            async move { snapshot.step(stored).await }
         });
         self.steps = steps.await.into_iter().collect::<anyhow::Result<_>>()?;
         Ok(())
@@ -147,9 +147,9 @@ impl Plan {
     /// Schemas come along with any topic, which must not keep it out of a cluster that has a registry.
     fn skip_foreign_schemas(&mut self, args: &Args) {
         let patterns = &args.selection.topics;
-        let is_asked_for = patterns.is_empty() || patterns.iter().any(|name| name == SCHEMAS_TOPIC);
+        let is_requested = patterns.is_empty() || patterns.iter().any(|name| name == SCHEMAS_TOPIC);
         let schemas = self.steps.iter_mut().find(|step| step.stored.name().as_str() == SCHEMAS_TOPIC);
-        if let Some(step) = schemas.filter(|step| step.action == Action::Refuse && !is_asked_for) {
+        if let Some(step) = schemas.filter(|step| step.action == Action::Refuse && !is_requested) {
             step.action = Action::Skip;
             self.warnings.push(format!(
                 "{SCHEMAS_TOPIC} is left as it is in the target, whose schema IDs may differ from those in the backup"
@@ -170,7 +170,7 @@ impl Plan {
             let may_lift = !chosen.contains_key(retention::RETENTION_MS);
             self.warnings.extend(retention::check(step, &defaults, may_lift, now_ms)?);
             let has_no_records = step.stored.logs.iter().all(|log| log.offsets.is_empty());
-            if self.obstacle.is_some()
+            if self.produce_reason.is_some()
                 && step.action == Action::Fill
                 && has_no_records
                 && step.settings == own

@@ -13,7 +13,7 @@ use klamm_security::authorization::Operation;
 
 use super::Args;
 use super::plan::Plan;
-use super::standing::allows;
+use super::target_state::allows;
 use crate::copier::Group;
 use crate::directory_source::merged_groups;
 
@@ -22,7 +22,7 @@ const CLUSTER_OPERATIONS: std::ops::RangeInclusive<i16> = 8..=10;
 
 impl Plan {
     /// A finished topic is in use, so a later restore cannot add what this one lacks.
-    pub(super) fn weigh_defects(&mut self, args: &Args, defects: Vec<String>) {
+    pub(super) fn check_defects(&mut self, args: &Args, defects: Vec<String>) {
         if args.partial {
             return self.warnings.extend(defects);
         }
@@ -59,7 +59,7 @@ impl Plan {
 
     /// A warning if a consumer has read from an unfinished topic, and has perhaps skipped records.
     async fn ahead(&self, group: &Group) -> Option<String> {
-        if self.obstacle.is_some() {
+        if self.produce_reason.is_some() {
             return None;
         }
         let present =

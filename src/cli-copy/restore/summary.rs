@@ -15,7 +15,7 @@ pub(super) fn announce(plan: &Plan, output: &mut Output) {
         let time = jiff::Timestamp::from_second(time_ms / 1_000).unwrap_or_default();
         output.info(format_args!("the backup is as of run {number}, at {time}"));
     }
-    if let Some(why) = &plan.obstacle {
+    if let Some(why) = &plan.produce_reason {
         output.warn(format_args!(
             "offsets are not kept ({why}): the committed records are produced again, and the offsets of groups are \
              translated"
@@ -50,7 +50,7 @@ pub(super) fn print(
         ));
         return Ok(());
     };
-    let verb = if plan.obstacle.is_none() { "aborted" } else { "left out" };
+    let verb = if plan.produce_reason.is_none() { "aborted" } else { "left out" };
     for (topic, open) in
         outcome.finished.iter().flat_map(|(topic, all)| all.iter().map(move |it| (topic, it)))
     {
@@ -107,7 +107,7 @@ fn table_of(plan: &Plan, outcome: Option<&Outcome>) -> Table {
             stored.logs.iter().map(|log| log.offsets.end - log.offsets.start).sum::<i64>().to_string(),
             stored.groups.len().to_string(),
             target.to_owned(),
-            if plan.obstacle.is_none() { "kept" } else { "translated" }.to_owned(),
+            if plan.produce_reason.is_none() { "kept" } else { "translated" }.to_owned(),
             action.to_owned(),
         ]);
     }
@@ -140,7 +140,7 @@ fn json_of(plan: &Plan, outcome: Option<&Outcome>) -> Value {
     };
     json!({
         "executed": outcome.is_some(),
-        "offsets_kept": plan.obstacle.is_none(),
+        "offsets_kept": plan.produce_reason.is_none(),
         "run": plan.run.map(|(number, _)| number),
         "topics": plan.steps.iter().map(topic).collect::<Vec<_>>(),
         "groups": group_names(plan),
@@ -150,6 +150,6 @@ fn json_of(plan: &Plan, outcome: Option<&Outcome>) -> Value {
         "bytes": outcome.map_or(0, |outcome| outcome.bytes),
         "warnings": plan.warnings,
         "refusals": plan.refusals,
-        "omissions": outcome.map(|outcome| outcome.omissions.as_slice()).unwrap_or_default(),
+        "omissions": outcome.map(|outcome| outcome.skipped.as_slice()).unwrap_or_default(),
     })
 }

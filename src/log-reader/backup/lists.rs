@@ -12,7 +12,7 @@ pub struct Catalog {
     pub next_producer_id: i64,
     /// Above the leader epoch of every batch and committed offset.
     pub leader_epoch: i32,
-    /// By their names in the directory, with the old lines and without the coordinators' topics.
+    /// By their names in the directory, with the superseded logs and without the coordinators' topics.
     pub topics: BTreeMap<String, Topic>,
     /// The topics that have the groups' offsets. They are written from the lists, not copied.
     pub coordinator_topics: BTreeMap<String, Topic>,
@@ -40,20 +40,20 @@ pub struct Topic {
     /// The empty batches that came from the source, which look like those that a repair leaves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub empty_at_source: Vec<Gap>,
-    /// In an old line, what a repair had dropped before the cut. Its `.kept` files stay in the partition that was cut.
+    /// In a superseded log, what a repair had dropped before the cut. Its `.kept` files stay in the partition that was cut.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<Gap>,
     /// When a run first found that the source no longer has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted_ms: Option<i64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub old_line: Option<OldLine>,
+    #[serde(default, skip_serializing_if = "Option::is_none", rename = "old_line")]
+    pub superseded: Option<SupersededLog>,
 }
 
 impl Topic {
     /// Whether the source still had it, under this name, in the last run.
     pub fn is_current(&self) -> bool {
-        self.old_line.is_none() && self.deleted_ms.is_none()
+        self.superseded.is_none() && self.deleted_ms.is_none()
     }
 }
 
@@ -70,8 +70,8 @@ pub struct Gap {
 /// Marks a topic `old.NUMBER.TOPIC`, which has records that the source has replaced: all those of a topic that was
 /// recreated, under its old ID, or those that were cut from one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OldLine {
-    /// Counts the old lines of the directory.
+pub struct SupersededLog {
+    /// Counts the superseded logs of the directory.
     pub number: u32,
     /// The name at the source.
     pub topic: String,
@@ -89,7 +89,7 @@ pub struct Cut {
     #[serde(with = "uuid_text")]
     pub topic_id: Uuid,
     pub partition: i32,
-    /// The old line has the records from this offset on, in the partition of the same number.
+    /// The superseded log has the records from this offset on, in the partition of the same number.
     pub offset: i64,
     /// `false` while the records are being moved.
     pub is_done: bool,
@@ -130,7 +130,8 @@ pub struct Run {
     /// With the groups that the source has deleted. No offset is beyond its partition's end.
     pub groups: BTreeMap<String, Group>,
     /// What the run could not read or copy, one sentence each.
-    pub omissions: Vec<String>,
+    #[serde(rename = "omissions")]
+    pub skipped: Vec<String>,
 }
 
 impl Run {

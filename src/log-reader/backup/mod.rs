@@ -13,7 +13,7 @@ use std::sync::Arc;
 use klamm_storage::backup::{CATALOG_FILE, Marker, parse_run_file_name, run_file_name};
 use klamm_storage::disk::read_small;
 use klamm_storage::{Disk, StorageError};
-pub use lists::{Acl, Catalog, Cut, Gap, Group, GroupOffset, Offsets, OldLine, Quota, Run, Topic};
+pub use lists::{Acl, Catalog, Cut, Gap, Group, GroupOffset, Offsets, Quota, Run, SupersededLog, Topic};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
@@ -82,10 +82,13 @@ impl Backup {
         };
         let dir = |name: &str| self.path.join(format!("{name}-{partition}"));
         let later_cuts = self.catalog.topics.iter().filter_map(|(name, now)| {
-            let (line, cut) = now.old_line.as_ref().and_then(|line| Some((line, line.cut.as_ref()?)))?;
+            let (superseded, cut) = now
+                .superseded
+                .as_ref()
+                .and_then(|superseded| Some((superseded, superseded.cut.as_ref()?)))?;
             let applies =
-                cut.topic_id == then.id && cut.partition == partition && line.last_run >= run.number;
-            applies.then_some((line.number, cut.offset, name))
+                cut.topic_id == then.id && cut.partition == partition && superseded.last_run >= run.number;
+            applies.then_some((superseded.number, cut.offset, name))
         });
         let mut cuts: Vec<_> = later_cuts.collect();
         cuts.sort_unstable();

@@ -13,13 +13,13 @@ use tokio::task::JoinSet;
 use super::fetcher::{Delivery, Fetchers};
 use super::partitions::{Partition, Partitions, State};
 use super::{
-    Bounds, Checkpoint, Description, Event, Fault, Gap, Observer, Omission, Options, PartitionEvent, Report,
-    Source, Status, Target,
+    Bounds, Checkpoint, Description, Event, Gap, Observer, Options, PartitionError, PartitionEvent, Report,
+    SkippedItem, Source, Status, Target,
 };
 
 /// The pause before a round that failed is tried again.
 const RETRY: Duration = Duration::from_millis(500);
-/// A transient fault is mentioned once it has lasted this long.
+/// A transient error is mentioned once it has lasted this long.
 const QUIET: Duration = Duration::from_secs(5);
 
 /// How a copy is asked to end. In both cases it commits what it has.
@@ -31,7 +31,7 @@ pub enum Stop {
 }
 
 /// Copies until the target has what the source had at the start or, when following, until every partition has stopped or
-/// been promoted; or until `stop` resolves. Errors of single partitions, gaps and omissions go to `observer` when they are
+/// been promoted; or until `stop` resolves. Errors of single partitions, gaps and skipped items go to `observer` when they are
 /// found, and are in the report.
 pub async fn copy(
     source: Arc<dyn Source>,
@@ -84,9 +84,9 @@ struct Engine<'a> {
 struct Round {
     description: Description,
     /// Sorted.
-    refused: Vec<TopicName>,
+    rejected: Vec<TopicName>,
     /// Those of [`Target::prepare`].
-    omissions: Vec<Omission>,
+    skipped: Vec<SkippedItem>,
     is_committed: bool,
 }
 
@@ -96,7 +96,7 @@ struct Totals {
     records: u64,
     bytes: u64,
     gaps: Vec<Gap>,
-    omissions: Vec<Omission>,
+    skipped: Vec<SkippedItem>,
 }
 
 impl Engine<'_> {
@@ -149,8 +149,8 @@ impl Engine<'_> {
         self.observer.status(&status).map(|interval| elapsed + interval)
     }
 
-    fn report_skipped(&mut self, omissions: &[Omission]) {
-        omissions.iter().for_each(|omission| self.observer.event(Event::Skipped(omission)));
+    fn report_skipped(&mut self, skipped: &[SkippedItem]) {
+        skipped.iter().for_each(|item| self.observer.event(Event::Skipped(item)));
     }
 
     fn wake_at(&self, may_describe: bool, status_at: Option<Duration>) -> Duration {
@@ -191,18 +191,18 @@ impl Engine<'_> {
         self.failing_since = None;
         self.has_warned = false;
         self.next_round_at = self.options.follow.map(|interval| self.clock.elapsed() + interval);
-        self.report_skipped(&description.omissions);
-        self.report_skipped(&prepared.omissions);
+        self.report_skipped(&description.skipped);
+        self.report_skipped(&prepared.skipped);
         self.forget_replaced_topics(&description);
         self.leave_promoted(&mut description, prepared.promoted.into_iter().collect());
-        let refused: BTreeMap<TopicName, Fault> = prepared.refused.into_iter().collect();
+        let rejected: BTreeMap<TopicName, PartitionError> = prepared.rejected.into_iter().collect();
         for topic in &description.topics {
             for (name, bounds) in topic.topic_partitions() {
-                self.admit(&name, bounds, refused.get(&topic.name));
+                self.admit(&name, bounds, rejected.get(&topic.name));
             }
         }
-        let refused = refused.into_keys().collect();
-        self.round = Some(Round { description, refused, omissions: prepared.omissions, is_committed: false });
+        let rejected = rejected.into_keys().collect();
+        self.round = Some(Round { description, rejected, skipped: prepared.skipped, is_committed: false });
         Ok(())
     }
 
@@ -240,7 +240,7 @@ impl Engine<'_> {
     fn tolerate(&mut self, error: anyhow::Error) -> anyhow::Result<()> {
         let now = self.clock.elapsed();
         let lasted = now.saturating_sub(*self.failing_since.get_or_insert(now));
-        if !Fault::is_transient(&error) || self.is_out_of_patience(lasted) {
+        if !PartitionError::is_transient(&error) || self.is_out_of_patience(lasted) {
             return Err(error);
         }
         if lasted >= QUIET && !std::mem::replace(&mut self.has_warned, true) {
@@ -258,7 +258,7 @@ impl Engine<'_> {
         round.is_committed = true;
         let report = match self.commit(false, false).await {
             Ok(report) => report,
-            Err(error) if Fault::is_transient(&error) => {
+            Err(error) if PartitionError::is_transient(&error) => {
                 self.observer.event(Event::RoundNotCommitted(&error));
                 return Ok(());
             }
@@ -286,9 +286,9 @@ impl Engine<'_> {
 
     async fn commit(&mut self, is_last: bool, interrupted: bool) -> anyhow::Result<Report> {
         let Some(round) = &self.round else { return Ok(Report { interrupted, ..Report::default() }) };
-        let description = self.partitions.applicable(&round.description, &round.refused);
+        let description = self.partitions.applicable(&round.description, &round.rejected);
         let partitions = self.partitions.reports(self.clock.now_ms());
-        let omissions = [&description.omissions, &round.omissions, &self.totals.omissions];
+        let skipped = [&description.skipped, &round.skipped, &self.totals.skipped];
         let report = Report {
             complete: partitions.iter().all(|partition| partition.complete),
             interrupted,
@@ -298,30 +298,30 @@ impl Engine<'_> {
             groups: description.groups.len(),
             partitions,
             gaps: self.totals.gaps.clone(),
-            omissions: omissions.into_iter().flatten().cloned().collect(),
+            skipped: skipped.into_iter().flatten().cloned().collect(),
         };
         let checkpoint = Checkpoint { description, report, is_last };
-        let omissions = self.target.commit(&checkpoint).await?;
-        self.report_skipped(&omissions);
+        let skipped = self.target.commit(&checkpoint).await?;
+        self.report_skipped(&skipped);
         let mut report = checkpoint.report;
-        report.omissions.extend(omissions);
+        report.skipped.extend(skipped);
         report.elapsed_ms = self.clock.elapsed_ms().unsigned_abs();
         Ok(report)
     }
 
     /// Gives a partition its state for a new round.
-    fn admit(&mut self, name: &TopicPartition, bounds: Option<Bounds>, refusal: Option<&Fault>) {
+    fn admit(&mut self, name: &TopicPartition, bounds: Option<Bounds>, rejection: Option<&PartitionError>) {
         let partition = self.partitions.all.entry(name.clone()).or_insert_with(Partition::new);
         partition.describe(bounds);
         let is_reading = matches!(partition.state, State::Reading { .. });
-        let why = match (&partition.state, refusal) {
-            (State::Refused(before), Some(Fault::Permanent(why))) if before == why => return,
-            (_, Some(Fault::Permanent(why))) => {
-                partition.set_state(State::Refused(why.clone()));
+        let why = match (&partition.state, rejection) {
+            (State::Rejected(before), Some(PartitionError::Permanent(why))) if before == why => return,
+            (_, Some(PartitionError::Permanent(why))) => {
+                partition.set_state(State::Rejected(why.clone()));
                 return self.observer.event(Event::Partition(name, PartitionEvent::Rejected(why)));
             }
             (State::Stopped(_), _) => return,
-            (_, Some(Fault::Transient(why))) => why.as_str(),
+            (_, Some(PartitionError::Transient(why))) => why.as_str(),
             (_, None) if is_reading && self.options.follow.is_some() => return,
             (_, None) if bounds.is_none() => "the source's partition has no leader",
             (State::Waiting(_), None) => return,
@@ -329,7 +329,7 @@ impl Engine<'_> {
         };
         // It waits for the next round, which has to come even if the copy does not follow.
         partition.bounds = None;
-        self.fail(name, Fault::Transient(why.to_owned()));
+        self.fail(name, PartitionError::Transient(why.to_owned()));
         if self.partitions.all.get(name).is_some_and(|partition| partition.error().is_none()) {
             self.hasten_round(if self.options.follow.is_some() { QUIET } else { RETRY });
         }

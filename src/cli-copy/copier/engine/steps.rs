@@ -1,4 +1,4 @@
-//! What the copier does for single partitions: it starts to read them, writes their runs and handles their faults.
+//! What the copier does for single partitions: it starts to read them, writes their runs and handles their errors.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +11,8 @@ use crate::copier::fetcher::{Delivery, Update};
 use crate::copier::partitions::{Partition, State, Tombstones};
 use crate::copier::reading::{Reading, Step};
 use crate::copier::{
-    Cut, CutCause, Divergence, Event, Fault, MissedTombstones, Omission, OmissionKind, PartitionEvent, Run,
+    Cut, CutCause, Divergence, Event, MissedTombstones, PartitionError, PartitionEvent, Run, SkippedItem,
+    SkippedKind,
 };
 
 impl Engine<'_> {
@@ -27,8 +28,8 @@ impl Engine<'_> {
         for (name, position) in due.into_iter().zip(positions) {
             let position = match position {
                 Ok(position) => position,
-                Err(fault) => {
-                    self.fail(&name, fault);
+                Err(error) => {
+                    self.fail(&name, error);
                     continue;
                 }
             };
@@ -71,8 +72,8 @@ impl Engine<'_> {
             if let Some(run) = run_of(update) {
                 // A write that seems to have failed may have moved the end over the gap.
                 self.note_gap(run);
-                if let Some(Err(fault)) = written.next() {
-                    self.fail(&update.partition, fault);
+                if let Some(Err(error)) = written.next() {
+                    self.fail(&update.partition, error);
                 }
             }
             if update.is_current() {
@@ -103,7 +104,7 @@ impl Engine<'_> {
             Step::Diverged { cut, end } => self.diverge(cut, *end).await,
             Step::Recreated => self.start_anew(&name.topic).await,
             Step::MissedTombstones { offset } => self.miss_tombstones(name, *offset).await,
-            Step::Failed(fault) => self.fail(name, fault.clone()),
+            Step::Failed(error) => self.fail(name, error.clone()),
         }
     }
 
@@ -112,12 +113,12 @@ impl Engine<'_> {
         let outcome = if self.options.cuts_diverged {
             self.target.cut(cut).await
         } else {
-            Err(Fault::Permanent(format!("{divergence}; {}", self.options.divergence_remedy)))
+            Err(PartitionError::Permanent(format!("{divergence}; {}", self.options.divergence_remedy)))
         };
         self.restart(&cut.partition);
         match outcome {
             Ok(()) => self.observer.event(Event::Partition(&cut.partition, PartitionEvent::Cut(divergence))),
-            Err(fault) => self.fail(&cut.partition, fault),
+            Err(error) => self.fail(&cut.partition, error),
         }
     }
 
@@ -128,14 +129,14 @@ impl Engine<'_> {
         for name in names {
             // Without bounds, the partition waits for the next round.
             self.partitions.all.insert(name.clone(), Partition::new());
-            if let Err(fault) = &outcome {
-                self.fail(&name, fault.clone());
+            if let Err(error) = &outcome {
+                self.fail(&name, error.clone());
             }
         }
         if let Some(round) = &mut self.round
-            && let Err(at) = round.refused.binary_search(topic)
+            && let Err(at) = round.rejected.binary_search(topic)
         {
-            round.refused.insert(at, topic.clone());
+            round.rejected.insert(at, topic.clone());
         }
         self.hasten_round(Duration::ZERO);
     }
@@ -146,9 +147,9 @@ impl Engine<'_> {
         let Some(partition) = self.partitions.all.get_mut(name) else { return };
         if !self.options.recopies_compacted {
             partition.tombstones = Tombstones::IgnoredUntilComplete;
-            let omission = Omission::warning(OmissionKind::Tombstones, name, missed);
-            self.observer.event(Event::Skipped(&omission));
-            return self.totals.omissions.push(omission);
+            let item = SkippedItem::warning(SkippedKind::Tombstones, name, missed);
+            self.observer.event(Event::Skipped(&item));
+            return self.totals.skipped.push(item);
         }
         let offset = partition.lowest_start();
         let cause = CutCause::MissedTombstones;
@@ -157,7 +158,7 @@ impl Engine<'_> {
                 partition.begin_again();
                 self.observer.event(Event::Partition(name, PartitionEvent::Recopied(missed)));
             }
-            Err(fault) => self.fail(name, fault),
+            Err(error) => self.fail(name, error),
         }
     }
 
@@ -167,11 +168,11 @@ impl Engine<'_> {
         }
     }
 
-    pub(super) fn fail(&mut self, name: &TopicPartition, fault: Fault) {
+    pub(super) fn fail(&mut self, name: &TopicPartition, error: PartitionError) {
         let Some(partition) = self.partitions.all.get_mut(name) else { return };
-        let why = match fault {
-            Fault::Permanent(why) => why,
-            Fault::Transient(why) => {
+        let why = match error {
+            PartitionError::Permanent(why) => why,
+            PartitionError::Transient(why) => {
                 let lasted = partition.back_off(self.clock.elapsed());
                 if self.options.follow.is_some() || lasted < self.options.patience {
                     if lasted >= QUIET && !std::mem::replace(&mut partition.has_warned, true) {
@@ -191,18 +192,18 @@ fn run_of(update: &Update) -> Option<&Run> {
     if let Step::Progress(progress) = &update.step { progress.run.as_ref() } else { None }
 }
 
-/// Turns the transient error of a whole call into a fault for each of its `count` partitions.
+/// Turns the transient error of a whole call into an error for each of its `count` partitions.
 fn for_each<T: Clone>(
     count: usize,
-    outcome: anyhow::Result<Vec<Result<T, Fault>>>,
-) -> anyhow::Result<Vec<Result<T, Fault>>> {
+    outcome: anyhow::Result<Vec<Result<T, PartitionError>>>,
+) -> anyhow::Result<Vec<Result<T, PartitionError>>> {
     match outcome {
         Ok(results) => {
             assert_eq!(results.len(), count, "a target returns one result for each partition");
             Ok(results)
         }
-        Err(error) if Fault::is_transient(&error) => {
-            Ok(vec![Err(Fault::Transient(in_one_line(&error))); count])
+        Err(error) if PartitionError::is_transient(&error) => {
+            Ok(vec![Err(PartitionError::Transient(in_one_line(&error))); count])
         }
         Err(error) => Err(error),
     }

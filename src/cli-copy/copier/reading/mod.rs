@@ -5,7 +5,8 @@ use klamm_record::{BatchError, BatchHeader, batches};
 use klamm_types::{TopicPartition, Uuid};
 
 use super::{
-    Bounds, Cursor, Cut, CutCause, EpochEnd, Fault, Gap, LastBatch, Options, Position, Read, Run, Topic,
+    Bounds, Cursor, Cut, CutCause, EpochEnd, Gap, LastBatch, Options, PartitionError, Position, Read, Run,
+    Topic,
 };
 
 const DELETE_RETENTION_MS_DEFAULT: i64 = 24 * 60 * 60 * 1_000;
@@ -25,7 +26,7 @@ pub(super) enum Step {
     MissedTombstones {
         offset: i64,
     },
-    Failed(Fault),
+    Failed(PartitionError),
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -185,7 +186,7 @@ impl Reading {
         if bounds.end < self.end {
             // A new leader's high watermark can be behind for a moment.
             let why = format!("the source ends at offset {}, but the copy at {}", bounds.end, self.end);
-            return Err(Step::Failed(Fault::Transient(why)));
+            return Err(Step::Failed(PartitionError::Transient(why)));
         }
         if !self.is_verified {
             return Ok(None);
@@ -197,7 +198,7 @@ impl Reading {
         Ok(step)
     }
 
-    /// Checks the batches. Those before a fault are accepted, so that the next read begins with the fault.
+    /// Checks the batches. Those before an error are accepted, so that the next read begins with the error.
     #[allow(clippy::result_large_err, reason = "the error is a step like the result")]
     fn accept(&mut self, bytes: &[u8], now_ms: i64) -> Result<Accepted, Step> {
         let mut accepted = Accepted::default();
@@ -231,7 +232,7 @@ impl Reading {
             {
                 let why =
                     format!("the source's batch at offset {base} is out of order: offset {next} is expected");
-                return Err(Step::Failed(Fault::Permanent(why)));
+                return Err(Step::Failed(PartitionError::Permanent(why)));
             }
             accepted.bytes.end += header.size();
             accepted.first_offset.get_or_insert(base);
@@ -259,12 +260,14 @@ impl Reading {
     #[allow(clippy::result_large_err, reason = "the error is a step like the result")]
     fn compare(&self, header: &BatchHeader, last: LastBatch) -> Result<(), Step> {
         let found = LastBatch::from(header);
-        let has_same_place = (found.base_offset, found.next_offset, found.leader_epoch)
+        let has_same_position = (found.base_offset, found.next_offset, found.leader_epoch)
             == (last.base_offset, last.next_offset, last.leader_epoch);
         let has_id = self.topic_id.is_some();
-        let is_rewritten = has_same_place && (has_id || found.max_timestamp_ms <= last.max_timestamp_ms);
+        let is_rewritten = has_same_position && (has_id || found.max_timestamp_ms <= last.max_timestamp_ms);
         let is_removed = found.base_offset >= last.next_offset && found.leader_epoch >= last.leader_epoch;
-        if (has_same_place && found.crc == last.crc) || is_removed || (self.may_be_compacted && is_rewritten)
+        if (has_same_position && found.crc == last.crc)
+            || is_removed
+            || (self.may_be_compacted && is_rewritten)
         {
             Ok(())
         } else if !has_id && found.leader_epoch == last.leader_epoch {
@@ -320,7 +323,7 @@ impl Reading {
 }
 
 fn unreadable(offset: i64, error: &BatchError) -> Step {
-    Step::Failed(Fault::Permanent(match error {
+    Step::Failed(PartitionError::Permanent(match error {
         BatchError::OldMagic { magic } => format!(
             "the record at offset {offset} has message format v{magic}, from before Kafka 0.11, which cannot be copied \
              as it is; save the old records with 'klamm consume' and delete them from the source, or exclude the topic"

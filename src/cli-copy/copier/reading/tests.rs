@@ -49,9 +49,9 @@ fn run(step: Option<Step>) -> Run {
 }
 
 #[track_caller]
-fn complaint(step: Option<Step>) -> String {
+fn error_message(step: Option<Step>) -> String {
     match step {
-        Some(Step::Failed(Fault::Permanent(why))) => why,
+        Some(Step::Failed(PartitionError::Permanent(why))) => why,
         other => panic!("{other:?}"),
     }
 }
@@ -90,7 +90,7 @@ fn the_batches_before_an_old_format_or_damage_are_copied_and_its_offset_is_named
     for (bad, words) in [(damaged, "offset 2 is corrupt"), (old, "offset 2 has message format v1")] {
         let mut reading = reading(None, None, Bounds { start: 0, end: 3 });
         assert_eq!(run(take(&mut reading, &[&good, &bad], 3)).next, 2);
-        assert!(complaint(take(&mut reading, &[&bad], 3)).contains(words), "{words}");
+        assert!(error_message(take(&mut reading, &[&bad], 3)).contains(words), "{words}");
     }
 }
 
@@ -114,9 +114,10 @@ fn a_copy_ends_at_its_end_even_if_no_batch_does() {
 }
 
 #[test]
-fn overlapping_batches_are_refused() {
+fn overlapping_batches_are_rejected() {
     let mut reading = reading(None, None, Bounds { start: 0, end: 9 });
     assert!(
-        complaint(take(&mut reading, &[&batch(0, 0, "abc"), &batch(2, 0, "de")], 9)).contains("out of order")
+        error_message(take(&mut reading, &[&batch(0, 0, "abc"), &batch(2, 0, "de")], 9))
+            .contains("out of order")
     );
 }

@@ -19,7 +19,7 @@ use crate::cluster_target::settings::{self, Settings};
 use crate::cluster_target::{Topics, is_copy_of};
 use crate::copier::SCHEMAS_TOPIC;
 use crate::directory_source::StoredTopic;
-use crate::producing_target::{Inspection, ProducingTarget, Standing};
+use crate::producing_target::{Inspection, ProducingTarget, TargetState};
 
 /// The first version of Metadata that tells the authorized operations.
 const OPERATIONS_FROM: i16 = 8;
@@ -40,7 +40,7 @@ pub(super) struct Present {
     mirror: Option<MirrorTopic>,
 }
 
-pub(super) struct Survey {
+pub(super) struct TargetSnapshot {
     pub(super) cluster: Cluster,
     /// The source's.
     pub(super) cluster_id: Option<String>,
@@ -53,7 +53,7 @@ pub(super) struct Survey {
 }
 
 /// The error is the reason for a refusal.
-type Verdict = Result<Action, String>;
+type Decision = Result<Action, String>;
 
 pub(super) fn allows(operations: i32, operation: Operation) -> bool {
     operations == OPERATIONS_UNKNOWN || operations & (1 << operation.id()) != 0
@@ -144,7 +144,7 @@ impl Present {
     }
 }
 
-impl Survey {
+impl TargetSnapshot {
     pub(super) async fn step(&self, stored: StoredTopic) -> anyhow::Result<Step> {
         let name = stored.name().clone();
         let present = self.present.get(stored.name());
@@ -161,18 +161,18 @@ impl Survey {
             bytes: stored.logs.iter().map(|log| log.size_bytes()).sum::<Result<_, _>>()?,
             stored: Arc::new(stored),
         };
-        let verdict = match present {
+        let decision = match present {
             None => self.of_missing(&mut step).await.map_err(anyhow::Error::from),
             Some(present) => self.of_present(&mut step, present).await,
         };
-        match verdict.with_context(|| format!("topic {name}"))? {
+        match decision.with_context(|| format!("topic {name}"))? {
             Ok(action) => step.action = action,
             Err(reason) => step.reason = Some(reason),
         }
         Ok(step)
     }
 
-    async fn of_missing(&self, step: &mut Step) -> Result<Verdict, ClientError> {
+    async fn of_missing(&self, step: &mut Step) -> Result<Decision, ClientError> {
         let topic = &step.stored.topic;
         let validated = match &self.verbatim {
             Some(topics) => {
@@ -194,7 +194,7 @@ impl Survey {
         }
     }
 
-    async fn of_present(&self, step: &mut Step, present: &Present) -> anyhow::Result<Verdict> {
+    async fn of_present(&self, step: &mut Step, present: &Present) -> anyhow::Result<Decision> {
         let stored = Arc::clone(&step.stored);
         if !present.may_write {
             let resource = format!("topic:{}", stored.name());
@@ -202,10 +202,10 @@ impl Survey {
         }
         let has = present.offsets.len();
         let needs = stored.logs.len();
-        let verdict = match (&self.verbatim, &present.mirror) {
+        let decision = match (&self.verbatim, &present.mirror) {
             (Some(topics), Some(mirror)) => {
                 let source = topics.source_of(self.cluster_id.as_deref(), &stored.topic);
-                verbatim_verdict(&stored, present, mirror, is_copy_of(mirror, &source))
+                verbatim_decision(&stored, present, mirror, is_copy_of(mirror, &source))
             }
             (None, Some(mirror)) if mirror.state == MirrorState::Mirror => Err(IS_MIRROR.to_owned()),
             (None, Some(mirror)) if mirror.state.is_read_only() => {
@@ -220,17 +220,17 @@ impl Survey {
             }
             _ => {
                 step.inspection = self.producing.inspect(&stored, &present.offsets).await?;
-                producing_verdict(&step.inspection)
+                producing_decision(&step.inspection)
             }
         };
         let may_grow = self.verbatim.is_some() && has < needs;
-        let verdict = verdict.and_then(|action| match action {
+        let decision = decision.and_then(|action| match action {
             Action::None | Action::Promote => Ok(action),
             Action::Resume if may_grow => Ok(action),
             _ if has == needs => Ok(action),
             _ => Err(format!("it has {} in the target, but {needs} in the backup", plural(has, "partition"))),
         });
-        Ok(verdict.map_err(|reason| match stored.name().as_str() {
+        Ok(decision.map_err(|reason| match stored.name().as_str() {
             SCHEMAS_TOPIC => {
                 format!("{reason}; stop the target's schema registry and delete the topic, or use '--exclude {SCHEMAS_TOPIC}'")
             }
@@ -239,7 +239,12 @@ impl Survey {
     }
 }
 
-fn verbatim_verdict(stored: &StoredTopic, present: &Present, mirror: &MirrorTopic, is_copy: bool) -> Verdict {
+fn verbatim_decision(
+    stored: &StoredTopic,
+    present: &Present,
+    mirror: &MirrorTopic,
+    is_copy: bool,
+) -> Decision {
     let ends = || stored.logs.iter().map(|log| log.offsets.end.0);
     let target_ends = || present.offsets.iter().map(|offsets| offsets.end);
     let promoted_at = mirror.partitions.iter().map_while(|it| it.promotions.last()).map(|it| it.offset.0);
@@ -268,14 +273,14 @@ fn verbatim_verdict(stored: &StoredTopic, present: &Present, mirror: &MirrorTopi
     }
 }
 
-fn producing_verdict(inspection: &Inspection) -> Verdict {
-    match inspection.standing() {
-        Standing::Empty => Ok(Action::Fill),
-        Standing::Unfinished => Ok(Action::Resume),
-        Standing::Finished => Ok(Action::None),
-        Standing::Other(number, offset) => {
-            let place = offset.map(|offset| format!(", offset {offset}")).unwrap_or_default();
-            Err(format!("it holds other records in the target (partition {number}{place})"))
+fn producing_decision(inspection: &Inspection) -> Decision {
+    match inspection.target_state() {
+        TargetState::Empty => Ok(Action::Fill),
+        TargetState::Unfinished => Ok(Action::Resume),
+        TargetState::Finished => Ok(Action::None),
+        TargetState::Other(number, offset) => {
+            let location = offset.map(|offset| format!(", offset {offset}")).unwrap_or_default();
+            Err(format!("it holds other records in the target (partition {number}{location})"))
         }
     }
 }

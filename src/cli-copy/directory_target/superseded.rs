@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use klamm_log_reader::backup::{self as lists, Catalog, OldLine};
+use klamm_log_reader::backup::{self as lists, Catalog, SupersededLog};
 use klamm_record::batches;
 use klamm_storage::backup::CATALOG_FILE;
 use klamm_storage::dir_name_for_delete;
@@ -28,16 +28,16 @@ const NEXT_METADATA: &str = "backup-metadata.next";
 impl Store {
     /// Renames a topic whose name now belongs to another one.
     pub(super) fn set_aside(&mut self, name: &str) -> anyhow::Result<()> {
-        let (old_name, line) = self.new_old_line(name, None);
+        let (old_name, superseded) = self.new_superseded_log(name, None);
         let mut topic = self.topic(name)?.clone();
-        topic.old_line.get_or_insert(line);
+        topic.superseded.get_or_insert(superseded);
         self.move_topic(name, Some((&old_name, topic)))?;
         self.notices.push(Notice::TopicRecreated { topic: name.to_owned(), kept_as: old_name });
         Ok(())
     }
 
     pub(super) fn bring_back(&mut self, old_name: &str, name: &str) -> anyhow::Result<()> {
-        let topic = lists::Topic { old_line: None, ..self.topic(old_name)?.clone() };
+        let topic = lists::Topic { superseded: None, ..self.topic(old_name)?.clone() };
         self.move_topic(old_name, Some((name, topic)))?;
         self.notices.push(Notice::TopicReturned { topic: name.to_owned(), kept_as: old_name.to_owned() });
         Ok(())
@@ -47,8 +47,9 @@ impl Store {
         self.catalog.topics.get(name).with_context(|| format!("the backup has no topic {name}"))
     }
 
-    fn new_old_line(&self, topic: &str, cut: Option<lists::Cut>) -> (String, OldLine) {
-        let numbers = self.catalog.topics.values().filter_map(|topic| Some(topic.old_line.as_ref()?.number));
+    fn new_superseded_log(&self, topic: &str, cut: Option<lists::Cut>) -> (String, SupersededLog) {
+        let numbers =
+            self.catalog.topics.values().filter_map(|topic| Some(topic.superseded.as_ref()?.number));
         let mut number = numbers.max().unwrap_or(0);
         loop {
             number += 1;
@@ -56,7 +57,7 @@ impl Store {
             if !self.catalog.topics.contains_key(&name) {
                 let topic = topic.to_owned();
                 let last_run = self.runs.last_number();
-                return (name, OldLine { number, topic, found_ms: self.now_ms, last_run, cut });
+                return (name, SupersededLog { number, topic, found_ms: self.now_ms, last_run, cut });
             }
         }
     }
@@ -74,7 +75,7 @@ impl Store {
         for partition in partitions_of(name, self.topic(name)?)? {
             let (mut point, complete_ms) = self.logs.take(&partition)?;
             points.push(point.clone());
-            let folder = match &new_name {
+            let dir = match &new_name {
                 Some(new_name) => {
                     point.partition.topic = new_name.clone();
                     points.push(point.clone());
@@ -83,7 +84,7 @@ impl Store {
                 }
                 None => dir_name_for_delete(&partition, random::id()),
             };
-            renames.push((PathBuf::from(partition.to_string()), PathBuf::from(folder)));
+            renames.push((PathBuf::from(partition.to_string()), PathBuf::from(dir)));
         }
         // With entries for both names, the checkpoints are right before and after the renames.
         self.logs.write_checkpoints(points)?;
@@ -95,9 +96,9 @@ impl Store {
             self.logs.reopen(&point, complete_ms, self.now_ms)?;
         }
         self.logs.write_checkpoints(Vec::new())?;
-        for (_, folder) in renames.iter().filter(|_| new_name.is_none()) {
-            let folder = self.path().join(folder);
-            self.disk().remove_dir(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
+        for (_, dir) in renames.iter().filter(|_| new_name.is_none()) {
+            let dir = self.path().join(dir);
+            self.disk().remove_dir(&dir).with_context(|| format!("cannot remove {}", dir.display()))?;
         }
         Ok(())
     }
@@ -152,27 +153,27 @@ impl Store {
             offset: offset.0,
             is_done: false,
         };
-        let (old_name, line) = self.new_old_line(name, Some(cut));
-        let old_line = lists::Topic {
+        let (old_name, superseded) = self.new_superseded_log(name, Some(cut));
+        let kept = lists::Topic {
             id: random::id(),
             partitions: partition.partition + 1,
             replication_factor: topic.replication_factor,
             settings: topic.settings.clone(),
             losses: lost.into_iter().map(loss).collect(),
-            old_line: Some(line),
+            superseded: Some(superseded),
             ..lists::Topic::default()
         };
         let mut catalog = self.catalog.clone();
-        catalog.topics.insert(old_name, old_line);
+        catalog.topics.insert(old_name, kept);
         self.update(catalog)?;
         self.finish_cuts()
     }
 
-    /// Moves the records of each unfinished cut to its old line. Every step can be repeated after a crash.
+    /// Moves the records of each unfinished cut to its superseded log. Every step can be repeated after a crash.
     pub(super) fn finish_cuts(&mut self) -> anyhow::Result<()> {
         let unfinished = self.catalog.topics.iter().filter_map(|(name, topic)| {
-            let line = topic.old_line.as_ref()?;
-            Some((name.clone(), line.topic.clone(), line.cut.clone().filter(|cut| !cut.is_done)?))
+            let superseded = topic.superseded.as_ref()?;
+            Some((name.clone(), superseded.topic.clone(), superseded.cut.clone().filter(|cut| !cut.is_done)?))
         });
         for (old_name, name, cut) in unfinished.collect::<Vec<_>>() {
             let [from, to] = [&name, &old_name]
@@ -192,7 +193,11 @@ impl Store {
             });
             if let Some(topic) = catalog.topics.get_mut(&old_name) {
                 [topic.gaps, topic.empty_at_source] = moved.unwrap_or_default();
-                topic.old_line.iter_mut().flat_map(|line| &mut line.cut).for_each(|cut| cut.is_done = true);
+                topic
+                    .superseded
+                    .iter_mut()
+                    .flat_map(|superseded| &mut superseded.cut)
+                    .for_each(|cut| cut.is_done = true);
             }
             self.update(catalog)?;
             self.notices.push(Notice::PartitionCut { partition: from, offset: offset.0, kept_in: to });
@@ -219,7 +224,7 @@ impl Store {
         while let Some(bytes) = cursor.read(READ_BYTES, end)? {
             target.append(&bytes, self.now_ms)?;
         }
-        target.wanted_start = start.min(target.log.log_end_offset());
+        target.pending_start = start.min(target.log.log_end_offset());
         self.logs.sync(self.now_ms)
     }
 

@@ -58,12 +58,12 @@ pub(super) fn group_of(topic: &TopicName) -> String {
 }
 
 #[derive(Clone)]
-pub(super) struct Ledger {
+pub(super) struct ResumeGroup {
     group: Group,
     topic: TopicName,
 }
 
-impl Ledger {
+impl ResumeGroup {
     pub(super) fn new(cluster: &Cluster, topic: &TopicName) -> Self {
         Self { group: Group::new(cluster, &group_of(topic)), topic: topic.clone() }
     }

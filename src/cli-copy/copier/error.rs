@@ -5,7 +5,7 @@ use thiserror::Error;
 
 /// The text gives the cause and the remedy. The copier adds the partition's name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum Fault {
+pub enum PartitionError {
     /// The copier pauses, asks the target for its position and continues there.
     #[error("{0}")]
     Transient(String),
@@ -14,8 +14,8 @@ pub enum Fault {
     Permanent(String),
 }
 
-impl Fault {
-    /// Whether the error of a whole call is caused by a transient fault or a retriable [`ClientError`].
+impl PartitionError {
+    /// Whether the error of a whole call is caused by a transient error or a retriable [`ClientError`].
     #[must_use]
     pub fn is_transient(error: &anyhow::Error) -> bool {
         error.chain().any(|cause| {
@@ -30,7 +30,7 @@ fn is_retriable(error: &ClientError) -> bool {
     error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_))
 }
 
-impl From<ClientError> for Fault {
+impl From<ClientError> for PartitionError {
     fn from(error: ClientError) -> Self {
         if is_retriable(&error) {
             Self::Transient(error.to_string())
