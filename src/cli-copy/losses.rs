@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use anyhow::Context as _;
 use klamm_log_reader::LogReader;
 use klamm_log_reader::backup::Topic;
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, NO_TIMESTAMP, batches};
 use klamm_storage::{DamageKind, Disk, StorageError};
 use klamm_types::{Offset, TopicPartition};
+
+use crate::copier::{Context as _, CopyError};
 
 const READ_BYTES: usize = 1 << 20;
 /// A segment that a repair has added has one empty batch for each leader epoch, and nothing else.
@@ -27,7 +28,7 @@ pub fn find(
     offsets: &Range<Offset>,
     topic: &Topic,
     partition: i32,
-) -> anyhow::Result<Vec<Range<i64>>> {
+) -> Result<Vec<Range<i64>>, CopyError> {
     let mut lost = repaired(disk, reader, offsets, topic)?;
     // A repair covers adjacent damaged batches with one empty batch.
     for gap in topic.gaps.iter().chain(&topic.empty_at_source).filter(|gap| gap.partition == partition) {
@@ -50,9 +51,8 @@ fn repaired(
     reader: &LogReader,
     offsets: &Range<Offset>,
     topic: &Topic,
-) -> anyhow::Result<Vec<Range<i64>>> {
-    let entries =
-        disk.list(reader.dir()).with_context(|| format!("cannot read {}", reader.dir().display()))?;
+) -> Result<Vec<Range<i64>>, CopyError> {
+    let entries = disk.list(reader.dir()).cannot("read", reader.dir())?;
     let kept = entries.iter().filter(|entry| entry.name.rsplit('.').next() == Some("kept"));
     let kept: BTreeSet<i64> = kept.filter_map(|entry| entry.name.split('.').next()?.parse().ok()).collect();
     // The copier also covers the end of a compacted log with an empty batch.

@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 
 use crate::cluster_source::ClusterSource;
 use crate::copier::{
-    Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, SkippedKind, Source,
+    CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, SkippedKind,
+    Source,
 };
 
 pub(super) struct BackupSource {
@@ -30,7 +31,7 @@ impl BackupSource {
         Self { source: ClusterSource::new(cluster.clone(), selection.clone()), cluster, known }
     }
 
-    async fn read_description(&self) -> anyhow::Result<Description> {
+    async fn read_description(&self) -> Result<Description, CopyError> {
         let mut description = self.source.describe().await?;
         let mut known = self.known.lock().clone();
         known.extend(description.topics.iter().map(|topic| topic.name.clone()));
@@ -67,7 +68,7 @@ impl BackupSource {
 }
 
 impl Source for BackupSource {
-    fn describe(&self) -> Boxed<'_, anyhow::Result<Description>> {
+    fn describe(&self) -> Boxed<'_, Result<Description, CopyError>> {
         Box::pin(self.read_description())
     }
 

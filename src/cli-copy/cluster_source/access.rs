@@ -7,7 +7,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 
-use crate::copier::{Acl, PartitionError, Quota, SkippedItem, SkippedKind};
+use crate::copier::{Acl, CopyError, Quota, SkippedItem, SkippedKind};
 
 /// Matches every resource type, pattern type, operation or permission type.
 const ANY: i8 = 1;
@@ -15,7 +15,7 @@ const ANY: i8 = 1;
 pub(super) async fn read(
     cluster: &Cluster,
     skipped: &mut Vec<SkippedItem>,
-) -> anyhow::Result<(Option<Vec<Acl>>, Option<Vec<Quota>>)> {
+) -> Result<(Option<Vec<Acl>>, Option<Vec<Quota>>), CopyError> {
     let acls = or_skipped(cluster, read_acls(cluster).await, SkippedKind::Acl, skipped)?;
     let quotas = or_skipped(cluster, read_quotas(cluster).await, SkippedKind::Quota, skipped)?;
     let users = or_skipped(cluster, read_users(cluster).await, SkippedKind::User, skipped)?;
@@ -28,34 +28,30 @@ pub(super) async fn read(
 /// Turns a rejection into a skipped item. A transient error fails the description, which is read again.
 fn or_skipped<T>(
     cluster: &Cluster,
-    outcome: anyhow::Result<T>,
+    outcome: Result<T, CopyError>,
     kind: SkippedKind,
     skipped: &mut Vec<SkippedItem>,
-) -> anyhow::Result<Option<T>> {
+) -> Result<Option<T>, CopyError> {
     let error = match outcome {
         Ok(found) => return Ok(Some(found)),
-        Err(error) if PartitionError::is_transient(&error) => return Err(error),
+        Err(error) if error.is_transient() => return Err(error),
         Err(error) => error,
     };
-    let why = if error
-        .downcast_ref()
-        .is_some_and(|error: &BrokerError| error.code == ErrorCode::ClusterAuthorizationFailed)
-    {
-        let right = if kind == SkippedKind::Quota { "describe-configs" } else { "describe" };
-        not_authorized_message(cluster.options(), right, "cluster")
-    } else if matches!(
-        error.downcast_ref(),
-        Some(ClientError::Connection(ConnectionError::UnsupportedVersion { .. }))
-    ) {
-        "the source is too old to list them".to_owned()
-    } else {
-        error.to_string()
+    let why = match error {
+        CopyError::Client(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+            let right = if kind == SkippedKind::Quota { "describe-configs" } else { "describe" };
+            not_authorized_message(cluster.options(), right, "cluster")
+        }
+        CopyError::Client(ClientError::Connection(ConnectionError::UnsupportedVersion { .. })) => {
+            "the source is too old to list them".to_owned()
+        }
+        error => error.to_string(),
     };
     skipped.push(SkippedItem::warning(kind, "", why));
     Ok(None)
 }
 
-pub async fn read_acls(cluster: &Cluster) -> anyhow::Result<Vec<Acl>> {
+pub async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, CopyError> {
     let request = DescribeAclsRequest {
         resource_type_filter: ANY,
         resource_name_filter: None,
@@ -86,14 +82,14 @@ pub async fn read_acls(cluster: &Cluster) -> anyhow::Result<Vec<Acl>> {
     Ok(acls)
 }
 
-pub async fn read_quotas(cluster: &Cluster) -> anyhow::Result<Vec<Quota>> {
+pub async fn read_quotas(cluster: &Cluster) -> Result<Vec<Quota>, CopyError> {
     let found = quotas::list(cluster, None).await?.into_iter();
     Ok(found
         .map(|(entity, values)| Quota { entity: entity.parts().iter().cloned().collect(), values })
         .collect())
 }
 
-async fn read_users(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
+async fn read_users(cluster: &Cluster) -> Result<Vec<String>, CopyError> {
     let response =
         cluster.any(&DescribeUserScramCredentialsRequest { users: None, ..Default::default() }).await?;
     BrokerError::check(response.error_code, String::new, response.error_message.as_deref())?;

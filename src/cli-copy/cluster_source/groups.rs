@@ -13,7 +13,7 @@ use klamm_security::authorization::Operation;
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::topics::{RESOURCES_PER_REQUEST, describe_configs};
-use crate::copier::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind, Topic};
+use crate::copier::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind, Topic, is_retriable};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// How long coordinators may take to move and to load their groups.
@@ -115,7 +115,7 @@ impl Attempt {
     }
 
     fn fail(&mut self, group: &str, error: &ClientError) {
-        self.may_improve |= error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_));
+        self.may_improve |= is_retriable(error);
         self.skipped.push(SkippedItem::failure(SkippedKind::Group, group, error));
     }
 }

@@ -16,7 +16,7 @@ use klamm_types::{Boxed, BrokerId, TopicPartition};
 use parking_lot::Mutex;
 
 pub use self::access::{read_acls, read_quotas};
-use crate::copier::{Cursor, Description, PartitionError, Read, ReadLimits, Selection, Source};
+use crate::copier::{CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, Source};
 
 pub struct ClusterSource {
     cluster: Cluster,
@@ -50,12 +50,14 @@ impl ClusterSource {
         Self { reads_access: false, ..self }
     }
 
-    async fn read_description(&self) -> anyhow::Result<Description> {
+    async fn read_description(&self) -> Result<Description, CopyError> {
         let time_ms = self.cluster.clock().now_ms();
         let metadata = self.cluster.metadata(Topics::All).await?;
-        if let Some((now, before)) = metadata.cluster_id.as_ref().zip(self.cluster_id.as_ref()) {
-            let bootstrap = self.cluster.bootstrap();
-            anyhow::ensure!(now == before, "{bootstrap} was cluster {before}, and is now cluster {now}");
+        if let Some((now, before)) = metadata.cluster_id.as_ref().zip(self.cluster_id.as_ref())
+            && now != before
+        {
+            let bootstrap = self.cluster.bootstrap().to_string();
+            return Err(CopyError::ClusterReplaced { bootstrap, before: before.clone(), now: now.clone() });
         }
         let mut skipped = Vec::new();
         let selected = topics::select(&self.cluster, &metadata, &self.selection, &mut skipped).await?;
@@ -89,7 +91,7 @@ impl ClusterSource {
 }
 
 impl Source for ClusterSource {
-    fn describe(&self) -> Boxed<'_, anyhow::Result<Description>> {
+    fn describe(&self) -> Boxed<'_, Result<Description, CopyError>> {
         Box::pin(self.read_description())
     }
 

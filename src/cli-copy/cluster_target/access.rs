@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::quotas::{self, QuotaEntity};
 use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_protocol::ErrorCode;
@@ -11,7 +10,7 @@ use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAcls
 use klamm_security::authorization::ResourceType;
 use klamm_security::authorization::acl::{ANY, PatternType};
 
-use crate::copier::{Acl, Description, PartitionError, Quota, SkippedItem, SkippedKind};
+use crate::copier::{Acl, CopyError, Description, Quota, SkippedItem, SkippedKind};
 
 /// A controller writes the ACLs of one request as one batch.
 const ACLS_PER_REQUEST: usize = 1_000;
@@ -63,7 +62,7 @@ impl Access {
 
     /// Applies the difference from `earlier`, which was applied before. Other ACLs and quotas of the target stay. Fails
     /// only with an error that may pass.
-    pub async fn apply(&self, cluster: &Cluster, earlier: &Self) -> anyhow::Result<Vec<SkippedItem>> {
+    pub async fn apply(&self, cluster: &Cluster, earlier: &Self) -> Result<Vec<SkippedItem>, CopyError> {
         let mut skipped = Vec::new();
         match self.apply_acls(cluster, earlier).await {
             Ok(()) => {}
@@ -76,8 +75,8 @@ impl Access {
         }
         match self.apply_quotas(cluster, earlier).await {
             Ok(()) => {}
-            Err(error) if PartitionError::is_transient(&error) => return Err(error),
-            Err(error) => skipped.push(SkippedItem::failure(SkippedKind::Quota, "", in_one_line(&error))),
+            Err(error) if error.is_transient() => return Err(error),
+            Err(error) => skipped.push(SkippedItem::failure(SkippedKind::Quota, "", error)),
         }
         Ok(skipped)
     }
@@ -104,7 +103,7 @@ impl Access {
         Ok(())
     }
 
-    async fn apply_quotas(&self, cluster: &Cluster, earlier: &Self) -> anyhow::Result<()> {
+    async fn apply_quotas(&self, cluster: &Cluster, earlier: &Self) -> Result<(), CopyError> {
         let by_entity = |quotas: &[Quota]| -> std::collections::BTreeMap<_, _> {
             quotas.iter().map(|it| (QuotaEntity::new(it.entity.clone()), it.values.clone())).collect()
         };

@@ -28,8 +28,8 @@ use topics::Copy;
 pub use topics::{Topics, is_copy_of};
 
 use crate::copier::{
-    Checkpoint, Cut, Description, Group, PartitionError, Position, Prepared, Run, SkippedItem, SkippedKind,
-    Target,
+    Checkpoint, CopyError, Cut, Description, Group, PartitionError, Position, Prepared, Run, SkippedItem,
+    SkippedKind, Target,
 };
 
 /// The target expires the offsets of groups without members, even if they still have members in the source.
@@ -119,7 +119,7 @@ impl ClusterTarget {
         self.copies.get(topic).map_or(Uuid::ZERO, |copy| copy.id)
     }
 
-    async fn prepare_topics(&mut self, description: &Description) -> anyhow::Result<Prepared> {
+    async fn prepare_topics(&mut self, description: &Description) -> Result<Prepared, CopyError> {
         let names: Vec<&str> = description.topics.iter().map(|topic| topic.name.as_str()).collect();
         let present = self.topics.mirrors.describe(Some(&names)).await?;
         let mut present: BTreeMap<String, MirrorTopic> =
@@ -268,7 +268,7 @@ impl ClusterTarget {
         skipped
     }
 
-    async fn store_access(&mut self, description: &Description) -> anyhow::Result<Vec<SkippedItem>> {
+    async fn store_access(&mut self, description: &Description) -> Result<Vec<SkippedItem>, CopyError> {
         let scope = self.topics.options.access;
         let earlier = &mut self.access;
         let skipped = &mut self.skipped_access;
@@ -291,21 +291,21 @@ impl ClusterTarget {
 }
 
 impl Target for ClusterTarget {
-    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, anyhow::Result<Prepared>> {
+    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, Result<Prepared, CopyError>> {
         Box::pin(self.prepare_topics(description))
     }
 
     fn positions<'a>(
         &'a mut self,
         partitions: &'a [TopicPartition],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, PartitionError>>>> {
+    ) -> Boxed<'a, Result<Vec<Result<Position, PartitionError>>, CopyError>> {
         Box::pin(async move { Ok(self.find_positions(partitions).await) })
     }
 
     fn write<'a>(
         &'a mut self,
         runs: &'a [Run],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<(), PartitionError>>>> {
+    ) -> Boxed<'a, Result<Vec<Result<(), PartitionError>>, CopyError>> {
         let writes = runs.iter().map(|run| self.write_of(run)).collect();
         Box::pin(async move { Ok(self.send(writes).await.into_iter().map(|log| log.map(drop)).collect()) })
     }
@@ -319,7 +319,10 @@ impl Target for ClusterTarget {
         Box::pin(std::future::ready(Err(PartitionError::Permanent(why.to_owned()))))
     }
 
-    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<SkippedItem>>> {
+    fn commit<'a>(
+        &'a mut self,
+        checkpoint: &'a Checkpoint,
+    ) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>> {
         Box::pin(async move {
             self.raise_epochs(&checkpoint.description).await?;
             if self.topics.options.mode == Mode::Restore {

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::quotas::QuotaEntity;
 use klamm_client::Cluster;
 use klamm_security::authorization::acl::{PatternType, Permission};
@@ -13,14 +12,14 @@ use klamm_security::authorization::{Operation, ResourceType};
 
 use super::access::{Access, Scope};
 use crate::cluster_source::{read_acls, read_quotas};
-use crate::copier::{Acl, Description, PartitionError, SkippedItem, SkippedKind};
+use crate::copier::{Acl, CopyError, Description, SkippedItem, SkippedKind};
 
 /// Fails only with an error that may pass.
 pub(super) async fn find(
     target: &Cluster,
     description: &Description,
     scope: Scope,
-) -> anyhow::Result<Vec<SkippedItem>> {
+) -> Result<Vec<SkippedItem>, CopyError> {
     let desired = Access::of(description, scope, &Access::default());
     let mut found = Vec::new();
     if scope != Scope::Nothing && description.acls.is_some() {
@@ -34,19 +33,19 @@ pub(super) async fn find(
 }
 
 fn skipped(
-    names: anyhow::Result<Vec<String>>,
+    names: Result<Vec<String>, CopyError>,
     kind: &str,
     command: &str,
-) -> anyhow::Result<Vec<SkippedItem>> {
+) -> Result<Vec<SkippedItem>, CopyError> {
     let why = format!("only the target has it; if the source has removed it, remove it with '{command}'");
     match names {
         Ok(names) => {
             Ok(names.iter().map(|name| SkippedItem::warning(SkippedKind::Removal, name, &why)).collect())
         }
-        Err(error) if PartitionError::is_transient(&error) => Err(error),
+        Err(error) if error.is_transient() => Err(error),
         Err(error) => {
             let name = format!("cannot tell whether the target has {kind} that the source has removed");
-            Ok(vec![SkippedItem::warning(SkippedKind::Removal, name, in_one_line(&error))])
+            Ok(vec![SkippedItem::warning(SkippedKind::Removal, name, error)])
         }
     }
 }
@@ -56,7 +55,7 @@ async fn acls(
     description: &Description,
     desired: &Access,
     scope: Scope,
-) -> anyhow::Result<Vec<String>> {
+) -> Result<Vec<String>, CopyError> {
     // The mirror's own user needs permissions in the target that it does not have in the source.
     let own =
         target.options().login.as_ref().and_then(|login| login.user()).map(|user| format!("User:{user}"));
@@ -87,7 +86,7 @@ fn acl_text(acl: &Acl) -> String {
     )
 }
 
-async fn quotas(target: &Cluster, desired: &Access) -> anyhow::Result<Vec<String>> {
+async fn quotas(target: &Cluster, desired: &Access) -> Result<Vec<String>, CopyError> {
     let present = read_quotas(target).await?;
     let mut names = Vec::new();
     let desired: BTreeSet<_> = desired

@@ -6,7 +6,7 @@ use std::{fmt, io};
 use klamm_types::{TopicName, TopicPartition};
 
 use super::partitions::Partitions;
-use super::{Gap, Report, SkippedItem};
+use super::{CopyError, Gap, Report, SkippedItem};
 
 /// All partitions wait while the copier calls it.
 pub trait Observer {
@@ -29,9 +29,9 @@ pub enum Event<'a> {
     /// The topic is no longer copied.
     TopicPromoted(&'a TopicName),
     /// Rounds have failed for some seconds. Not repeated until one has begun.
-    Retrying(&'a anyhow::Error),
+    Retrying(&'a CopyError),
     /// The next round will try again.
-    RoundNotCommitted(&'a anyhow::Error),
+    RoundNotCommitted(&'a CopyError),
     /// A copy that follows its source is complete for the first time.
     CaughtUp {
         partitions: usize,

@@ -25,7 +25,8 @@ pub use description::{
     Acl, Bounds, Description, Group, GroupKind, GroupOffset, Quota, SkippedItem, SkippedKind, Topic,
 };
 pub use engine::{Stop, copy};
-pub use error::PartitionError;
+pub(crate) use error::{Context, is_retriable};
+pub use error::{CopyError, PartitionError, ReadError};
 pub use event::{Divergence, Event, MissedTombstones, Observer, PartitionEvent, PartitionStatus, Status};
 pub use notice::{Notice, ReopenedTransactions};
 pub use options::Options;

@@ -5,14 +5,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_types::{Boxed, TopicPartition, Uuid};
 
-use super::{Bounds, Description, PartitionError};
+use super::{Bounds, CopyError, Description, PartitionError};
 
 /// A source keeps no positions. It selects and renames topics itself: the copier and the target see only the result.
 ///
 /// Reads run as tasks on the runtime's workers, so file I/O belongs in `spawn_blocking`.
 pub trait Source: Send + Sync + 'static {
-    /// Called once, or once a round when following. An error ends the copy unless [`PartitionError::is_transient`].
-    fn describe(&self) -> Boxed<'_, anyhow::Result<Description>>;
+    /// Called once, or once a round when following. An error ends the copy unless [`CopyError::is_transient`].
+    fn describe(&self) -> Boxed<'_, Result<Description, CopyError>>;
 
     /// Partitions with the same route are read in one call, and different routes at the same time. A cluster's routes
     /// are its leaders.

@@ -4,28 +4,30 @@ use bytes::Bytes;
 use klamm_record::BatchHeader;
 use klamm_types::{Boxed, TopicName, TopicPartition};
 
-use super::{Description, Gap, PartitionError, Report, SkippedItem};
+use super::{CopyError, Description, Gap, PartitionError, Report, SkippedItem};
 
 /// The copier makes one call at a time, on the main thread, while other threads read the source. A call may therefore
 /// block on file I/O. It should not retry for long, because all partitions wait for it.
 ///
-/// A [`PartitionError`] affects one partition or topic. The error of a whole call ends the copy, unless [`PartitionError::is_transient`].
+/// A [`PartitionError`] affects one partition or topic. The error of a whole call ends the copy, unless [`CopyError::is_transient`].
 pub trait Target: Send {
     /// Creates the topics and partitions that are missing, and applies the topics' settings. Called at the start of each
     /// round, mostly with nothing to change. If a topic's ID has changed, it is rejected or handled as by
     /// [`Target::start_anew`].
-    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, anyhow::Result<Prepared>>;
+    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, Result<Prepared, CopyError>>;
 
     /// One result for each of these prepared partitions, in their order. Called before the first write, and again after
     /// a transient error or a cut.
     fn positions<'a>(
         &'a mut self,
         partitions: &'a [TopicPartition],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, PartitionError>>>>;
+    ) -> Boxed<'a, Result<Vec<Result<Position, PartitionError>>, CopyError>>;
 
     /// Appends at most one run to each partition. Returns one result for each run, in their order.
-    fn write<'a>(&'a mut self, runs: &'a [Run])
-    -> Boxed<'a, anyhow::Result<Vec<Result<(), PartitionError>>>>;
+    fn write<'a>(
+        &'a mut self,
+        runs: &'a [Run],
+    ) -> Boxed<'a, Result<Vec<Result<(), PartitionError>>, CopyError>>;
 
     /// Takes the end of a partition out of the log. A backup keeps it beside the log.
     fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>>;
@@ -36,7 +38,8 @@ pub trait Target: Send {
 
     /// Makes all writes durable, and then stores the groups, ACLs and quotas. Called at the end of each round, even of an
     /// interrupted one. Returns what could not be applied.
-    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<SkippedItem>>>;
+    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint)
+    -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>>;
 }
 
 #[derive(Debug, Clone, Default)]

@@ -32,5 +32,5 @@ pub async fn copy(
             None => std::future::pending().await,
         }
     });
-    copier::copy(source, target, options, &mut Screen::new(output, json), stop).await
+    Ok(copier::copy(source, target, options, &mut Screen::new(output, json), stop).await?)
 }

@@ -5,7 +5,6 @@ use std::io;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar};
-use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::format_partitions;
 use klamm_types::{ByteSize, TopicName, TopicPartition, plural, print_duration};
@@ -132,14 +131,9 @@ impl Observer for Screen<'_> {
                     format_args!("topic {topic} has been promoted, and is no longer copied"),
                 );
             }
-            Event::Retrying(error) => {
-                self.print(Level::Warning, format_args!("{}; retrying", in_one_line(error)))
-            }
+            Event::Retrying(error) => self.print(Level::Warning, format_args!("{error}; retrying")),
             Event::RoundNotCommitted(error) => {
-                self.print(
-                    Level::Warning,
-                    format_args!("a round is not committed: {}; retrying", in_one_line(error)),
-                );
+                self.print(Level::Warning, format_args!("a round is not committed: {error}; retrying"));
             }
             Event::CaughtUp { partitions, elapsed } => {
                 let partitions = plural(partitions, "partition");

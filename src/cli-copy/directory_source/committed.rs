@@ -6,7 +6,8 @@ use klamm_log_reader::{OpenTransactions, ReadAhead, TransactionOutcome};
 use klamm_record::{Batch, BatchHeader, Codec, DecompressionLimits, OwnedRecords, Record};
 use klamm_types::{Offset, ProducerId};
 
-use super::log::{Batches, READ_BYTES, ReadError, StoredLog};
+use super::log::{Batches, READ_BYTES, StoredLog};
+use crate::copier::ReadError;
 
 #[derive(Debug)]
 pub struct CommittedRecords {

@@ -8,26 +8,10 @@ use klamm_log_reader::{LogCursor, LogReader};
 use klamm_record::{Batch, BatchError, BatchHeader, batches};
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Offset, Uuid};
-use thiserror::Error;
+
+use crate::copier::ReadError;
 
 pub(super) const READ_BYTES: usize = 1 << 20;
-
-#[derive(Debug, Error)]
-pub enum ReadError {
-    #[error(transparent)]
-    Storage(#[from] StorageError),
-    #[error("{location}: the batch at offset {offset} cannot be restored: {source}")]
-    Batch { location: String, offset: Offset, source: BatchError },
-}
-
-impl ReadError {
-    pub fn is_damage(&self) -> bool {
-        match self {
-            Self::Storage(error) => matches!(error, StorageError::Damaged(_)),
-            Self::Batch { source, .. } => !matches!(source, BatchError::OldMagic { .. }),
-        }
-    }
-}
 
 /// A partition directory, and the offsets that are read from it.
 #[derive(Debug, Clone)]

@@ -16,10 +16,12 @@ use klamm_log_reader::backup::Backup;
 use klamm_storage::backup::Stage;
 use klamm_storage::{RealDisk, StorageError};
 use klamm_types::{TopicName, TopicPartition};
-pub use log::{ReadError, StoredLog};
+pub use log::StoredLog;
 pub use reading::DirectorySource;
 
-use crate::copier::{Acl, Bounds, Gap, Group, GroupOffset, Quota, SCHEMAS_TOPIC, Selection, Topic};
+use crate::copier::{
+    Acl, Bounds, Gap, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Selection, Topic,
+};
 
 /// Which part of the directory is restored.
 #[derive(Debug, Clone, Copy)]

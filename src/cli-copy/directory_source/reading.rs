@@ -8,9 +8,11 @@ use bytes::Bytes;
 use klamm_types::{Boxed, Offset, TopicPartition};
 use parking_lot::Mutex;
 
-use super::log::{Batches, READ_BYTES, ReadError, StoredLog};
+use super::log::{Batches, READ_BYTES, StoredLog};
 use super::{StoredTopic, merged_groups};
-use crate::copier::{Bounds, Cursor, Description, PartitionError, Read, ReadLimits, Source};
+use crate::copier::{
+    Bounds, CopyError, Cursor, Description, PartitionError, Read, ReadError, ReadLimits, Source,
+};
 
 /// Each has a file open. Without one, a read lists the partition's segments again.
 const READERS_MAX: usize = 128;
@@ -48,7 +50,7 @@ impl DirectorySource {
 }
 
 impl Source for DirectorySource {
-    fn describe(&self) -> Boxed<'_, anyhow::Result<Description>> {
+    fn describe(&self) -> Boxed<'_, Result<Description, CopyError>> {
         Box::pin(std::future::ready(Ok(self.description.clone())))
     }
 

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use anyhow::{Context as _, bail, ensure};
 use klamm_log_reader::backup::Gap;
 use klamm_record::{BatchHeader, batches};
 use klamm_storage::backup::gap_batches;
@@ -10,7 +9,7 @@ use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
 use super::logs::Slot;
 use super::store::Store;
-use crate::copier::{LastBatch, Position, Run};
+use crate::copier::{Context as _, CopyError, LastBatch, Position, Run};
 use crate::losses::is_filler;
 
 /// Bounds what a power cut loses, and what the next run validates again after a kill.
@@ -18,9 +17,9 @@ const UNSYNCED_BYTES_MAX: u64 = 2 << 30;
 const UNFLUSHED_SEGMENTS_MAX: usize = 8;
 
 impl Store {
-    pub(super) fn position(&self, partition: &TopicPartition) -> anyhow::Result<Position> {
+    pub(super) fn position(&self, partition: &TopicPartition) -> Result<Position, CopyError> {
         if let Some(why) = self.stopped.get(partition) {
-            bail!("{why}");
+            return Err(CopyError::BackupStopped(why.clone()));
         }
         let slot = self.logs.get(partition)?;
         let end = slot.log.log_end_offset();
@@ -36,7 +35,7 @@ impl Store {
         })
     }
 
-    pub(super) fn write(&mut self, runs: &[Run]) -> anyhow::Result<()> {
+    pub(super) fn write(&mut self, runs: &[Run]) -> Result<(), CopyError> {
         self.store_gaps(runs)?;
         let mut producer_id = 0;
         let mut leader_epoch = 0;
@@ -63,8 +62,7 @@ impl Store {
         self.logs.note_compacted(&with_holes)?;
         for run in runs {
             let slot = self.logs.get_mut(&run.partition)?;
-            slot.append_run(run, self.now_ms)
-                .with_context(|| format!("cannot append to {}", run.partition))?;
+            slot.append_run(run, self.now_ms).context(|| format!("cannot append to {}", run.partition))?;
             self.logs.unsynced_bytes += run.batches.len() as u64;
         }
         if self.logs.unsynced_bytes >= UNSYNCED_BYTES_MAX {
@@ -73,7 +71,7 @@ impl Store {
         Ok(())
     }
 
-    fn store_empty_batches(&mut self, empty: Vec<(&TopicPartition, Range<i64>)>) -> anyhow::Result<()> {
+    fn store_empty_batches(&mut self, empty: Vec<(&TopicPartition, Range<i64>)>) -> Result<(), CopyError> {
         if empty.is_empty() {
             return Ok(());
         }
@@ -87,7 +85,7 @@ impl Store {
         self.update(catalog)
     }
 
-    fn store_gaps(&mut self, runs: &[Run]) -> anyhow::Result<()> {
+    fn store_gaps(&mut self, runs: &[Run]) -> Result<(), CopyError> {
         if runs.iter().all(|run| run.gap.is_none()) {
             return Ok(());
         }
@@ -112,7 +110,7 @@ impl Store {
 
 impl Slot {
     /// Accounts for the offsets between the log's end and the source's start.
-    fn lead_up_to(&mut self, run: &Run, now_ms: i64) -> anyhow::Result<()> {
+    fn lead_up_to(&mut self, run: &Run, now_ms: i64) -> Result<(), CopyError> {
         let first = BatchHeader::parse(&run.batches).map_or(run.next, |header| header.base_offset.0);
         let begins = Offset(first.min(run.source_start));
         if self.is_empty() && run.gap.is_none() && begins > self.log.log_end_offset() {
@@ -121,13 +119,15 @@ impl Slot {
         self.fill_to(begins, now_ms)
     }
 
-    fn append_run(&mut self, run: &Run, now_ms: i64) -> anyhow::Result<()> {
+    fn append_run(&mut self, run: &Run, now_ms: i64) -> Result<(), CopyError> {
         let was_empty = self.is_empty();
         self.append(&run.batches, now_ms)?;
         // Without a batch there, the end would not survive reopening the log.
         self.fill_to(Offset(run.next), now_ms)?;
         let end = self.log.log_end_offset();
-        ensure!(end.0 == run.next, "the log ends at offset {end}, not at {}", run.next);
+        if end.0 != run.next {
+            return Err(CopyError::UnexpectedEnd { end, expected: run.next });
+        }
         if was_empty {
             self.pending_start = Offset(run.source_start).min(end);
         }
@@ -135,20 +135,20 @@ impl Slot {
     }
 
     /// Empties the log, and lets it begin at `offset`.
-    pub(super) fn restart_at(&mut self, offset: Offset, now_ms: i64) -> anyhow::Result<()> {
+    pub(super) fn restart_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), CopyError> {
         self.log.truncate_fully_and_start_at(offset, now_ms)?;
         self.pending_start = Offset::ZERO;
         // If a power cut brought the old segment back, recovery would drop the new one for the hole between them.
         Ok(self.flush()?)
     }
 
-    fn fill_to(&mut self, end: Offset, now_ms: i64) -> anyhow::Result<()> {
+    fn fill_to(&mut self, end: Offset, now_ms: i64) -> Result<(), CopyError> {
         let epoch = self.log.leader_epochs().latest().unwrap_or(LeaderEpoch(0));
         self.append(&gap_batches(self.log.log_end_offset(), end, epoch), now_ms)
     }
 
     /// Appends batches with their offsets and leader epochs.
-    pub(super) fn append(&mut self, batches: &[u8], now_ms: i64) -> anyhow::Result<()> {
+    pub(super) fn append(&mut self, batches: &[u8], now_ms: i64) -> Result<(), CopyError> {
         let segments = self.log.segment_count();
         self.log.append_as_follower(batches, LeaderEpoch(i32::MAX), now_ms)?;
         // Completed transactions take memory until the high watermark has passed them.

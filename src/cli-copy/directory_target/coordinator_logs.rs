@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
 
-use anyhow::Context as _;
 use bytes::Bytes;
 use klamm_coordinator::share::ShareKey;
 use klamm_coordinator::share::state::{Change, State, StateRecord};
@@ -24,6 +23,7 @@ use klamm_types::{LeaderEpoch, TopicPartition, Uuid, random};
 
 use super::logs::Slot;
 use super::store::{Store, partitions_of};
+use crate::copier::{Context as _, CopyError};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const SHARE_TOPIC: &str = "__share_group_state";
@@ -51,7 +51,7 @@ pub(super) struct CoordinatorLogs {
 
 impl Store {
     /// Durable on return. The records that the offsets point to must be synced.
-    pub(super) fn write_groups(&mut self) -> anyhow::Result<()> {
+    pub(super) fn write_groups(&mut self) -> Result<(), CopyError> {
         let offsets = self.groups.0.values().flat_map(|group| &group.offsets);
         self.reserve(0, offsets.map(|offset| offset.leader_epoch).max().unwrap_or(0))?;
         self.add_coordinator_topics()?;
@@ -74,7 +74,7 @@ impl Store {
                 }
                 let slot = self.logs.get_mut(partition)?;
                 let written = self.coordinator_logs.write(slot, &records, self.now_ms);
-                has_changed |= written.with_context(|| format!("cannot write {partition}"))?;
+                has_changed |= written.context(|| format!("cannot write {partition}"))?;
             }
             if std::mem::take(&mut has_changed) {
                 self.logs.sync(self.now_ms)?;
@@ -83,7 +83,7 @@ impl Store {
         Ok(())
     }
 
-    fn add_coordinator_topics(&mut self) -> anyhow::Result<()> {
+    fn add_coordinator_topics(&mut self) -> Result<(), CopyError> {
         let needed = [
             (OFFSETS_TOPIC, &OFFSETS_SETTINGS[..], !self.groups.0.is_empty()),
             (SHARE_TOPIC, &SHARE_SETTINGS[..], self.groups.0.values().any(|group| group.is_share)),
@@ -111,7 +111,7 @@ impl Store {
 
 impl CoordinatorLogs {
     /// Makes `records` the content of the log. Returns whether that changed it.
-    fn write(&mut self, slot: &mut Slot, records: &[Record], now_ms: i64) -> anyhow::Result<bool> {
+    fn write(&mut self, slot: &mut Slot, records: &[Record], now_ms: i64) -> Result<bool, CopyError> {
         let written = match self.written.remove(slot.log.partition()) {
             Some(written) => written,
             None => self.read(slot)?,
@@ -138,7 +138,7 @@ impl CoordinatorLogs {
         Ok(has_changed)
     }
 
-    fn read(&self, slot: &Slot) -> anyhow::Result<HashMap<u64, u64>> {
+    fn read(&self, slot: &Slot) -> Result<HashMap<u64, u64>, CopyError> {
         let mut found = HashMap::new();
         let mut scratch = Scratch::new();
         let mut cursor = slot.reader().cursor(slot.start());
@@ -158,7 +158,11 @@ impl CoordinatorLogs {
     }
 }
 
-fn append<'a>(slot: &mut Slot, records: impl Iterator<Item = &'a Record>, now_ms: i64) -> anyhow::Result<()> {
+fn append<'a>(
+    slot: &mut Slot,
+    records: impl Iterator<Item = &'a Record>,
+    now_ms: i64,
+) -> Result<(), CopyError> {
     let mut batch = BatchBuilder::new(Compression::NONE);
     let mut records = records.peekable();
     while let Some((key, value)) = records.next() {
@@ -176,7 +180,7 @@ fn topic_id(catalog: &Catalog, topic: &str) -> Uuid {
 }
 
 /// The records of a group without members, as an offset reset leaves them.
-fn group_records(id: &str, group: &Group, catalog: &Catalog) -> anyhow::Result<Vec<Record>> {
+fn group_records(id: &str, group: &Group, catalog: &Catalog) -> Result<Vec<Record>, CopyError> {
     let mut records = Vec::new();
     if group.is_share {
         let topics = group.offsets.chunk_by(|one, other| one.topic == other.topic).map(|offsets| {
@@ -223,7 +227,7 @@ fn share_states(
     groups: &BTreeMap<String, Group>,
     catalog: &Catalog,
     partitions: i32,
-) -> anyhow::Result<BTreeMap<i32, Vec<Record>>> {
+) -> Result<BTreeMap<i32, Vec<Record>>, CopyError> {
     let mut states: BTreeMap<i32, Vec<Record>> = BTreeMap::new();
     for (id, group) in groups.iter().filter(|(_, group)| group.is_share) {
         for offset in &group.offsets {

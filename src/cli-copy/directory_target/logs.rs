@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread;
 
-use anyhow::{Context as _, anyhow, bail, ensure};
 use klamm_log_reader::backup::{Catalog, Run};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
-use klamm_storage::backup::{CATALOG_FILE, log_options};
+use klamm_storage::backup::log_options;
 use klamm_storage::{
     Checkpoint, DamageKind, Log, LogCheckpoint, LogDirectory, LogOptions, OpenHints, StorageError,
 };
@@ -15,6 +14,7 @@ use klamm_types::{Offset, TopicPartition, Uuid};
 
 use super::Settings;
 use super::store::partitions_of;
+use crate::copier::CopyError;
 
 pub(super) struct Slot {
     pub(super) log: Log,
@@ -67,7 +67,7 @@ impl Logs {
         catalog: &Catalog,
         settings: &Settings,
         now_ms: i64,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self, CopyError> {
         let ids = topic_ids(catalog)?;
         check_intact(directory, &ids)?;
         directory.remove_clean_shutdown_file()?;
@@ -102,7 +102,7 @@ impl Logs {
     }
 
     /// New logs are synced at once: a broker refuses records whose `partition.metadata` a power cut has lost.
-    pub(super) fn create_missing(&mut self, catalog: &Catalog, now_ms: i64) -> anyhow::Result<()> {
+    pub(super) fn create_missing(&mut self, catalog: &Catalog, now_ms: i64) -> Result<(), CopyError> {
         let mut created = Vec::new();
         for (partition, id) in topic_ids(catalog)?.into_iter().filter(|(it, _)| !self.slots.contains_key(it))
         {
@@ -116,16 +116,16 @@ impl Logs {
         Ok(())
     }
 
-    pub(super) fn get(&self, partition: &TopicPartition) -> anyhow::Result<&Slot> {
-        self.slots.get(partition).with_context(|| format!("the backup has no partition {partition}"))
+    pub(super) fn get(&self, partition: &TopicPartition) -> Result<&Slot, CopyError> {
+        self.slots.get(partition).ok_or_else(|| CopyError::UnknownPartition(partition.clone()))
     }
 
-    pub(super) fn get_mut(&mut self, partition: &TopicPartition) -> anyhow::Result<&mut Slot> {
-        self.slots.get_mut(partition).with_context(|| format!("the backup has no partition {partition}"))
+    pub(super) fn get_mut(&mut self, partition: &TopicPartition) -> Result<&mut Slot, CopyError> {
+        self.slots.get_mut(partition).ok_or_else(|| CopyError::UnknownPartition(partition.clone()))
     }
 
     /// Makes all records durable, and only then moves log start offsets and deletes the segments below them.
-    pub(super) fn sync(&mut self, now_ms: i64) -> anyhow::Result<()> {
+    pub(super) fn sync(&mut self, now_ms: i64) -> Result<(), CopyError> {
         in_parallel(self.slots.values_mut().collect(), self.sync_threads, Slot::flush)?;
         self.unsynced_bytes = 0;
         let mut has_moved = false;
@@ -160,7 +160,7 @@ impl Logs {
 
     /// Notes that the source has compacted a log, so that its holes are no damage whatever its policy becomes. The
     /// cleaner point stays at the start: the backup has records that the source's cleaner has removed since.
-    pub(super) fn note_compacted(&mut self, partitions: &[TopicPartition]) -> anyhow::Result<()> {
+    pub(super) fn note_compacted(&mut self, partitions: &[TopicPartition]) -> Result<(), CopyError> {
         let mut is_new = false;
         for partition in partitions {
             let log = &mut self.get_mut(partition)?.log;
@@ -177,8 +177,9 @@ impl Logs {
     pub(super) fn take(
         &mut self,
         partition: &TopicPartition,
-    ) -> anyhow::Result<(LogCheckpoint, Option<i64>)> {
-        let mut slot = self.slots.remove(partition).with_context(|| format!("{partition} is not open"))?;
+    ) -> Result<(LogCheckpoint, Option<i64>), CopyError> {
+        let mut slot =
+            self.slots.remove(partition).ok_or_else(|| CopyError::UnknownPartition(partition.clone()))?;
         slot.log.close_clean()?;
         Ok((slot.log.checkpoint(), slot.complete_ms))
     }
@@ -189,7 +190,7 @@ impl Logs {
         point: &LogCheckpoint,
         complete_ms: Option<i64>,
         now_ms: i64,
-    ) -> anyhow::Result<()> {
+    ) -> Result<(), CopyError> {
         let hints = OpenHints {
             clean: true,
             recovery_point: point.recovery_point,
@@ -207,7 +208,7 @@ impl Logs {
         Ok(())
     }
 
-    pub(super) fn close(&mut self, now_ms: i64) -> anyhow::Result<()> {
+    pub(super) fn close(&mut self, now_ms: i64) -> Result<(), CopyError> {
         self.sync(now_ms)?;
         in_parallel(self.slots.values_mut().collect(), self.sync_threads, |slot| slot.log.close_clean())?;
         Ok(self.write_checkpoints(Vec::new())?)
@@ -223,7 +224,7 @@ fn options_of(settings: &Settings) -> LogOptions {
     LogOptions { segment_bytes: settings.segment_bytes, segment_ms, ..options }
 }
 
-fn topic_ids(catalog: &Catalog) -> anyhow::Result<BTreeMap<TopicPartition, Uuid>> {
+fn topic_ids(catalog: &Catalog) -> Result<BTreeMap<TopicPartition, Uuid>, CopyError> {
     let mut ids = BTreeMap::new();
     for (name, topic) in catalog.topics.iter().chain(&catalog.coordinator_topics) {
         ids.extend(partitions_of(name, topic)?.into_iter().map(|partition| (partition, topic.id)));
@@ -232,29 +233,25 @@ fn topic_ids(catalog: &Catalog) -> anyhow::Result<BTreeMap<TopicPartition, Uuid>
 }
 
 /// Recovery would go on after lost records, and the run would end as if the backup were whole.
-fn check_intact(directory: &LogDirectory, ids: &BTreeMap<TopicPartition, Uuid>) -> anyhow::Result<()> {
+fn check_intact(directory: &LogDirectory, ids: &BTreeMap<TopicPartition, Uuid>) -> Result<(), CopyError> {
     let disk = &directory.context().disk;
     let path = directory.path();
     let reader = DirectoryReader::open(Arc::clone(disk), path)?;
     for dir in reader.dirs()?.into_iter().filter(|it| it.kind == klamm_storage::DirKind::Current) {
-        ensure!(
-            ids.contains_key(&dir.partition) || dir.path.ends_with(super::metadata::partition_dir()),
-            "{} is not in {CATALOG_FILE}: take that file from another copy of the backup, or move the directory away",
-            dir.path.display()
-        );
+        if !ids.contains_key(&dir.partition) && !dir.path.ends_with(super::metadata::partition_dir()) {
+            return Err(CopyError::LogNotInCatalog(dir.path));
+        }
     }
     for partition in ids.keys() {
         let synced = directory.hints(partition).recovery_point;
         let Some(log) = reader.log(partition)? else {
-            ensure!(
-                synced == Offset::ZERO,
-                "{} is missing: take it from another copy of the backup, or back up into a new directory",
-                path.join(partition.to_string()).display()
-            );
+            if synced != Offset::ZERO {
+                return Err(CopyError::LogMissing(path.join(partition.to_string())));
+            }
             continue;
         };
         if let Some(damage) = log.damage_at_end()?.filter(|damage| damage.kind != DamageKind::Possible) {
-            bail!("{damage}");
+            return Err(CopyError::LogDamaged(Box::new(damage)));
         }
     }
     Ok(())
@@ -264,7 +261,7 @@ fn in_parallel(
     mut slots: Vec<&mut Slot>,
     threads: usize,
     work: impl Fn(&mut Slot) -> Result<(), StorageError> + Sync,
-) -> anyhow::Result<()> {
+) -> Result<(), CopyError> {
     if threads == 1 || slots.len() <= 1 {
         return Ok(slots.into_iter().try_for_each(work)?);
     }
@@ -275,8 +272,8 @@ fn in_parallel(
         let drain = || std::iter::from_fn(next).try_for_each(|slot| work(slot));
         let workers: Vec<_> =
             (0..threads).map(|_| thread::Builder::new().spawn_scoped(scope, drain)).collect();
-        workers.into_iter().try_for_each(|worker| {
-            Ok(worker?.join().map_err(|_| anyhow!("a thread that syncs the logs has panicked"))??)
-        })
+        workers
+            .into_iter()
+            .try_for_each(|worker| Ok(worker?.join().map_err(|_| CopyError::SyncPanicked)??))
     })
 }

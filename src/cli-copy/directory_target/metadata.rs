@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log_reader::backup::{Acl, Catalog, Quota, Topic};
 use klamm_metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
@@ -22,6 +21,8 @@ use klamm_protocol::messages::voters_record::{Endpoint, KRaftVersionFeature, Vot
 use klamm_storage::log_files::parse_file_name;
 use klamm_storage::{Disk, METADATA_TOPIC};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
+
+use crate::copier::{Context as _, CopyError};
 
 pub(super) const NODE_ID: i32 = 1;
 /// A snapshot at offset 0 would count as bootstrap records, which no reader applies.
@@ -47,19 +48,19 @@ pub(super) fn snapshot_path() -> PathBuf {
 }
 
 /// Whether a broker has run on the directory. Apache Kafka does not know the marker, and leaves it unchanged.
-pub(super) fn has_log(disk: &dyn Disk, dir: &Path) -> anyhow::Result<bool> {
+pub(super) fn has_log(disk: &dyn Disk, dir: &Path) -> Result<bool, CopyError> {
     let dir = dir.join(partition_dir());
     match disk.list(&dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         entries => {
-            let entries = entries.with_context(|| format!("cannot read {}", dir.display()))?;
+            let entries = entries.cannot("read", &dir)?;
             Ok(entries.iter().any(|entry| parse_file_name(&entry.name).is_some()))
         }
     }
 }
 
 /// The same catalog gives the same bytes.
-pub(super) fn render(catalog: &Catalog, directory_id: Uuid) -> anyhow::Result<Vec<u8>> {
+pub(super) fn render(catalog: &Catalog, directory_id: Uuid) -> Result<Vec<u8>, CopyError> {
     let voters = Some(voters(directory_id));
     let head = SnapshotHead { id: SNAPSHOT, last_contained_timestamp_ms: 0, now_ms: 0, voters };
     let mut records: Vec<MetadataRecord> = Vec::new();

@@ -27,14 +27,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
-use klamm_cli_base::exit::in_one_line;
 use klamm_storage::{Disk, disk_full_hint};
 use klamm_types::{Boxed, TopicName, TopicPartition};
 use store::Store;
 
 use crate::copier::{
-    Checkpoint, Cut, Description, Gap, Notice, PartitionError, Position, Prepared, Run, Selection,
+    Checkpoint, CopyError, Cut, Description, Gap, Notice, PartitionError, Position, Prepared, Run, Selection,
     SkippedItem, Target,
 };
 
@@ -84,7 +82,7 @@ impl DirectoryTarget {
         path: &Path,
         settings: Settings,
         on_notice: impl Fn(Notice) + Send + 'static,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self, CopyError> {
         opening::check(&disk, path)?;
         let on_notice = Box::new(on_notice);
         Ok(Self { disk, path: path.to_owned(), settings, store: None, failure: None, on_notice })
@@ -92,24 +90,27 @@ impl DirectoryTarget {
 
     /// Closes the logs and marks the directory clean. Returns the gaps that an earlier process stored but did not live to
     /// report.
-    pub fn close(mut self) -> anyhow::Result<Vec<Gap>> {
+    pub fn close(mut self) -> Result<Vec<Gap>, CopyError> {
         match self.store {
             Some(_) => self.with_store(Store::close),
             None => Ok(Vec::new()),
         }
     }
 
-    fn with_store<T>(&mut self, work: impl FnOnce(&mut Store) -> anyhow::Result<T>) -> anyhow::Result<T> {
+    fn with_store<T>(
+        &mut self,
+        work: impl FnOnce(&mut Store) -> Result<T, CopyError>,
+    ) -> Result<T, CopyError> {
         if let Some(failure) = &self.failure {
-            anyhow::bail!("{failure}");
+            return Err(CopyError::BackupStopped(failure.clone()));
         }
-        let store = self.store.as_mut().context("the backup was not prepared")?;
+        let store = self.store.as_mut().ok_or(CopyError::BackupNotPrepared)?;
         let result = work(store).map_err(|error| explain_full_disk(error, &self.path));
         store.notices.drain(..).for_each(&self.on_notice);
-        result.inspect_err(|error| self.failure = Some(in_one_line(error)))
+        result.inspect_err(|error| self.failure = Some(error.to_string()))
     }
 
-    fn open_and_prepare(&mut self, description: &Description) -> anyhow::Result<Prepared> {
+    fn open_and_prepare(&mut self, description: &Description) -> Result<Prepared, CopyError> {
         let cluster_id = description.cluster_id.as_deref().unwrap_or_default();
         let is_first = self.store.is_none();
         match &self.store {
@@ -129,29 +130,26 @@ impl DirectoryTarget {
 }
 
 /// The storage layer advises a broker's operator to delete topics, which would end the backup.
-fn explain_full_disk(error: anyhow::Error, path: &Path) -> anyhow::Error {
-    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<std::io::Error>());
-    match causes.find(|cause| !disk_full_hint(cause).is_empty()) {
-        Some(cause) => {
-            anyhow!("cannot write to {}: {cause}; make room, and the next run continues", path.display())
-        }
+fn explain_full_disk(error: CopyError, path: &Path) -> CopyError {
+    match error.io_cause().filter(|cause| !disk_full_hint(cause).is_empty()) {
+        Some(cause) => CopyError::DiskFull { path: path.to_owned(), cause: cause.to_string() },
         None => error,
     }
 }
 
-fn permanent(error: &anyhow::Error) -> PartitionError {
-    PartitionError::Permanent(in_one_line(error))
+fn permanent(error: &CopyError) -> PartitionError {
+    PartitionError::Permanent(error.to_string())
 }
 
 impl Target for DirectoryTarget {
-    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, anyhow::Result<Prepared>> {
+    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, Result<Prepared, CopyError>> {
         Box::pin(ready(self.open_and_prepare(description)))
     }
 
     fn positions<'a>(
         &'a mut self,
         partitions: &'a [TopicPartition],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, PartitionError>>>> {
+    ) -> Boxed<'a, Result<Vec<Result<Position, PartitionError>>, CopyError>> {
         Box::pin(ready(self.with_store(|store| {
             Ok(partitions.iter().map(|it| store.position(it).map_err(|error| permanent(&error))).collect())
         })))
@@ -160,7 +158,7 @@ impl Target for DirectoryTarget {
     fn write<'a>(
         &'a mut self,
         runs: &'a [Run],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<(), PartitionError>>>> {
+    ) -> Boxed<'a, Result<Vec<Result<(), PartitionError>>, CopyError>> {
         let written = self.with_store(|store| store.write(runs));
         Box::pin(ready(written.map(|()| vec![Ok(()); runs.len()])))
     }
@@ -174,7 +172,10 @@ impl Target for DirectoryTarget {
         Box::pin(ready(moved.map_err(|error| permanent(&error))))
     }
 
-    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<SkippedItem>>> {
+    fn commit<'a>(
+        &'a mut self,
+        checkpoint: &'a Checkpoint,
+    ) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>> {
         Box::pin(ready(self.with_store(|store| store.commit(checkpoint)).map(|()| Vec::new())))
     }
 }

@@ -5,7 +5,6 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context as _, bail, ensure};
 use klamm_log_reader::backup::{Backup, Catalog, Run};
 use klamm_storage::backup::{CATALOG_FILE, MARKER_FILE, Marker, Stage};
 use klamm_storage::checkpoint::{LOCK_FILE, MetaProperties};
@@ -19,45 +18,42 @@ use super::logs::Logs;
 use super::runs::Runs;
 use super::store::Store;
 use super::{Settings, metadata, unchanged};
-use crate::copier::Gap;
+use crate::copier::{Context as _, CopyError, Gap};
 
 /// Returns the marker, or `None` for a directory that is missing or empty.
-pub(super) fn check(shared: &Arc<dyn Disk>, path: &Path) -> anyhow::Result<Option<Marker>> {
+pub(super) fn check(shared: &Arc<dyn Disk>, path: &Path) -> Result<Option<Marker>, CopyError> {
     let disk = &**shared;
-    let dir = path.display();
     let entries = match disk.list(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        entries => entries.with_context(|| format!("cannot read {dir}"))?,
+        entries => entries.cannot("read", path)?,
     };
     let Some(marker) = Marker::read(disk, path)? else {
         let unfinished = format!("{MARKER_FILE}.tmp");
         let is_empty =
             entries.iter().all(|it| [LOCK_FILE, "lost+found", &unfinished].contains(&it.name.as_str()));
-        ensure!(is_empty, "{dir} is not a backup and is not empty: name a new or empty directory");
-        return Ok(None);
+        return if is_empty { Ok(None) } else { Err(CopyError::NotABackup(path.to_owned())) };
     };
     let is_continuable = match marker.stage {
         Stage::Backup => !metadata::has_log(disk, path)?,
         _ => !marker.has_listened && !marker.is_released && unchanged::is_unchanged(shared, path)?,
     };
     if !is_continuable {
-        bail!(
-            "{dir} has been written to since its last backup, by a broker or by a command with -d, and cannot be \
-            continued: back up into a new directory, and serve only copies of it"
-        );
+        return Err(CopyError::BackupChanged(path.to_owned()));
     }
-    let is_locked = disk.is_locked(&path.join(LOCK_FILE)).with_context(|| format!("cannot lock {dir}"))?;
-    ensure!(!is_locked, "{dir} is in use by another process, probably another backup: wait until it ends");
+    if disk.is_locked(&path.join(LOCK_FILE)).cannot("lock", path)? {
+        return Err(CopyError::BackupInUse(path.to_owned()));
+    }
     Ok(Some(marker))
 }
 
-pub(super) fn check_source(marker: &Marker, path: &Path, cluster_id: &str) -> anyhow::Result<()> {
-    ensure!(
-        marker.source_cluster_id == cluster_id,
-        "{} is a backup of cluster {}, but this is cluster {cluster_id}: check -b, or back up into a new directory",
-        path.display(),
-        marker.source_cluster_id
-    );
+pub(super) fn check_source(marker: &Marker, path: &Path, cluster_id: &str) -> Result<(), CopyError> {
+    if marker.source_cluster_id != cluster_id {
+        return Err(CopyError::BackupOfOtherCluster {
+            path: path.to_owned(),
+            expected: marker.source_cluster_id.clone(),
+            found: cluster_id.to_owned(),
+        });
+    }
     Ok(())
 }
 
@@ -68,11 +64,11 @@ impl Store {
         settings: Settings,
         cluster_id: &str,
         now_ms: i64,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self, CopyError> {
         take_back(disk, path, cluster_id)?;
         let directory = LogDirectory::open(disk, path)?;
         let marker = claim(&directory, cluster_id)?;
-        let backup = Backup::open(Arc::clone(disk), path)?.context("the marker has disappeared")?;
+        let backup = Backup::open(Arc::clone(disk), path)?.ok_or(CopyError::MarkerMissing)?;
         let last_run = backup.last_run()?.unwrap_or_default();
         let runs = Runs::list(&**disk, path, &backup.run_numbers()?)?;
         let catalog = backup.catalog;
@@ -103,37 +99,36 @@ impl Store {
 }
 
 /// Makes a directory a backup again after commands that changed nothing. The marker comes last, so a crash repeats this.
-fn take_back(disk: &Arc<dyn Disk>, path: &Path, cluster_id: &str) -> anyhow::Result<()> {
+fn take_back(disk: &Arc<dyn Disk>, path: &Path, cluster_id: &str) -> Result<(), CopyError> {
     if Marker::read(&**disk, path)?.is_none_or(|marker| marker.stage == Stage::Backup) {
         return Ok(());
     }
     let _lock = disk.lock(&path.join(LOCK_FILE))?;
-    let marker = check(disk, path)?.context("the marker has disappeared")?;
+    let marker = check(disk, path)?.ok_or(CopyError::MarkerMissing)?;
     check_source(&marker, path, cluster_id)?;
-    unchanged::remove_traces(disk, path).with_context(|| format!("cannot continue {}", path.display()))?;
+    unchanged::remove_traces(disk, path).cannot("continue", path)?;
     Ok(Marker { stage: Stage::Backup, ..marker }.write(&**disk, path)?)
 }
 
 /// Checks the directory again now that it is locked, and writes the files that identify it.
-fn claim(directory: &LogDirectory, cluster_id: &str) -> anyhow::Result<Marker> {
+fn claim(directory: &LogDirectory, cluster_id: &str) -> Result<Marker, CopyError> {
     let disk = &*directory.context().disk;
     let path = directory.path();
     let found = check(&directory.context().disk, path)?;
     let mut marker = found.clone().unwrap_or_else(|| Marker::new(cluster_id.to_owned()));
     check_source(&marker, path, cluster_id)?;
-    ensure!(
-        marker.stage == Stage::Backup,
-        "a command has just used {}: run the backup again",
-        path.display()
-    );
+    if marker.stage != Stage::Backup {
+        return Err(CopyError::BackupJustUsed(path.to_owned()));
+    }
     marker.is_released = false;
     if found.as_ref() != Some(&marker) {
         marker.write(disk, path)?;
     }
     marker.finish_renames(disk, path)?;
     if directory.meta().is_none() {
-        let has_catalog = disk.stat(&path.join(CATALOG_FILE))?.is_some();
-        ensure!(!has_catalog, "{} has lost meta.properties: take it from another copy", path.display());
+        if disk.stat(&path.join(CATALOG_FILE))?.is_some() {
+            return Err(CopyError::MetaPropertiesMissing(path.to_owned()));
+        }
         // A served backup is a cluster of its own: its logs go on differently from the source's.
         directory.write_meta(MetaProperties {
             version: 1,
@@ -143,7 +138,7 @@ fn claim(directory: &LogDirectory, cluster_id: &str) -> anyhow::Result<Marker> {
         })?;
     }
     let dir = path.join(metadata::partition_dir());
-    create_dir_durably(disk, &dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    create_dir_durably(disk, &dir).cannot("create", &dir)?;
     directory.sync_entries()?;
     Ok(marker)
 }

@@ -6,11 +6,11 @@ use std::ops::Range;
 use klamm_types::TopicPartition;
 
 use super::store::Store;
-use crate::copier::{Cut, CutCause, Description, Notice};
+use crate::copier::{CopyError, Cut, CutCause, Description, Notice};
 use crate::losses;
 
 impl Store {
-    pub(super) fn check_for_losses(&mut self, description: &Description) -> anyhow::Result<()> {
+    pub(super) fn check_for_losses(&mut self, description: &Description) -> Result<(), CopyError> {
         for (partition, bounds) in description.topics.iter().flat_map(|topic| topic.topic_partitions()) {
             let source_start = bounds.map_or(0, |bounds| bounds.start);
             let (gone, available): (Vec<_>, Vec<_>) =
@@ -37,7 +37,7 @@ impl Store {
         Ok(())
     }
 
-    pub(super) fn losses(&self, partition: &TopicPartition) -> anyhow::Result<Vec<Range<i64>>> {
+    pub(super) fn losses(&self, partition: &TopicPartition) -> Result<Vec<Range<i64>>, CopyError> {
         let Some(topic) = self.catalog.topics.get(partition.topic.as_str()) else { return Ok(Vec::new()) };
         let slot = self.logs.get(partition)?;
         let offsets = slot.start()..slot.log.log_end_offset();

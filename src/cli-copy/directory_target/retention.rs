@@ -7,7 +7,7 @@ use klamm_types::Offset;
 use super::Settings;
 use super::logs::Slot;
 use super::store::Store;
-use crate::copier::{Description, Notice};
+use crate::copier::{CopyError, Description, Notice};
 
 impl Settings {
     pub(super) fn keep_ms(&self) -> Option<i64> {
@@ -17,7 +17,7 @@ impl Settings {
 
 impl Store {
     /// The segments go with the next sync.
-    pub(super) fn apply_retention(&mut self, description: &Description) -> anyhow::Result<()> {
+    pub(super) fn apply_retention(&mut self, description: &Description) -> Result<(), CopyError> {
         let Some(keep_ms) = self.settings.keep_ms() else { return Ok(()) };
         let before_ms = self.now_ms.saturating_sub(keep_ms);
         let expired = self.catalog.topics.iter().filter(|(_, topic)| {

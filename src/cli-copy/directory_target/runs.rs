@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use anyhow::Context as _;
 use klamm_log_reader::backup::{Offsets, Run};
 use klamm_storage::Disk;
 use klamm_storage::backup::run_file_name;
 use klamm_storage::disk::{Access, replace_file};
 
 use super::store::{Store, partitions_of};
-use crate::copier::Checkpoint;
+use crate::copier::{Checkpoint, Context as _, CopyError};
 
 const NEWEST_KEPT: usize = 10;
 const HOUR_MS: i64 = 3_600_000;
@@ -24,13 +23,13 @@ pub(super) struct Runs(BTreeMap<u64, i64>);
 
 impl Runs {
     /// Reads only the beginning of each list. One without a time there is never removed.
-    pub(super) fn list(disk: &dyn Disk, dir: &Path, numbers: &[u64]) -> anyhow::Result<Self> {
+    pub(super) fn list(disk: &dyn Disk, dir: &Path, numbers: &[u64]) -> Result<Self, CopyError> {
         let mut runs = Self::default();
         for &number in numbers {
             let path = dir.join(run_file_name(number));
             let mut head = [0; 128];
             let read = disk.open(&path, Access::Read).and_then(|file| file.read_at(&mut head, 0));
-            let head = String::from_utf8_lossy(&head[..read.with_context(|| path.display().to_string())?]);
+            let head = String::from_utf8_lossy(&head[..read.context(|| path.display().to_string())?]);
             let time = head
                 .split_once("\"time_ms\":")
                 .and_then(|(_, rest)| rest.split_once(',')?.0.trim().parse().ok());
@@ -67,7 +66,7 @@ impl Runs {
 }
 
 impl Store {
-    pub(super) fn write_run(&mut self, checkpoint: &Checkpoint) -> anyhow::Result<()> {
+    pub(super) fn write_run(&mut self, checkpoint: &Checkpoint) -> Result<(), CopyError> {
         let Checkpoint { description, report, .. } = checkpoint;
         let stopped = report.partitions.iter().filter_map(|partition| {
             Some(format!(
@@ -88,17 +87,16 @@ impl Store {
         let json = serde_json::to_vec(&run);
         self.groups.0 = run.groups;
         let path = self.path().join(run_file_name(run.number));
-        replace_file(self.disk(), &path, &json?)
-            .with_context(|| format!("cannot write {}", path.display()))?;
+        replace_file(self.disk(), &path, &json?).cannot("write", &path)?;
         self.runs.0.insert(run.number, run.time_ms);
         for number in self.runs.thin(run.time_ms, self.settings.keep_ms()) {
             let path = self.path().join(run_file_name(number));
-            self.disk().remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))?;
+            self.disk().remove_file(&path).cannot("remove", &path)?;
         }
         Ok(())
     }
 
-    fn offsets(&self) -> anyhow::Result<BTreeMap<String, Vec<Offsets>>> {
+    fn offsets(&self) -> Result<BTreeMap<String, Vec<Offsets>>, CopyError> {
         let mut all = BTreeMap::new();
         for (name, topic) in &self.catalog.topics {
             let offsets = partitions_of(name, topic)?.into_iter().map(|partition| {
@@ -109,7 +107,7 @@ impl Store {
                     complete_ms: slot.complete_ms,
                 })
             });
-            all.insert(name.clone(), offsets.collect::<anyhow::Result<_>>()?);
+            all.insert(name.clone(), offsets.collect::<Result<_, CopyError>>()?);
         }
         Ok(all)
     }

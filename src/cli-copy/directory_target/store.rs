@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use klamm_log_reader::backup::{self as lists, Catalog};
 use klamm_storage::backup::{CATALOG_FILE, Marker};
 use klamm_storage::disk::{read_small, replace_file};
@@ -16,7 +15,7 @@ use super::groups::Groups;
 use super::logs::Logs;
 use super::runs::Runs;
 use super::{Settings, metadata};
-use crate::copier::{Checkpoint, Description, Gap, Notice, SkippedKind};
+use crate::copier::{Checkpoint, Context as _, CopyError, Description, Gap, Notice, SkippedKind};
 
 /// The distance that the next producer ID keeps from those in the logs. The source has also given out IDs that are in no
 /// log yet, and their producers may turn to a served backup.
@@ -53,7 +52,7 @@ impl Store {
     }
 
     /// Replaces the catalog and the cluster metadata, and creates the logs that are new in it.
-    pub(super) fn update(&mut self, catalog: Catalog) -> anyhow::Result<()> {
+    pub(super) fn update(&mut self, catalog: Catalog) -> Result<(), CopyError> {
         if catalog == self.catalog {
             return Ok(());
         }
@@ -62,25 +61,24 @@ impl Store {
         self.logs.create_missing(&self.catalog, self.now_ms)
     }
 
-    pub(super) fn write_catalog(&self) -> anyhow::Result<()> {
+    pub(super) fn write_catalog(&self) -> Result<(), CopyError> {
         let snapshot = metadata::render(&self.catalog, self.directory.id().unwrap_or_default())?;
         self.replace(Path::new(CATALOG_FILE), &serde_json::to_vec(&self.catalog)?)?;
         self.replace(&metadata::snapshot_path(), &snapshot)
     }
 
     /// Durable on return. An unchanged file keeps its modification time.
-    pub(super) fn replace(&self, file: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+    pub(super) fn replace(&self, file: &Path, bytes: &[u8]) -> Result<(), CopyError> {
         let path = self.path().join(file);
-        let named = || format!("cannot write {}", path.display());
-        if read_small(self.disk(), &path).with_context(named)?.as_deref() == Some(bytes) {
+        if read_small(self.disk(), &path).cannot("write", &path)?.as_deref() == Some(bytes) {
             // A killed process may have renamed it without a sync.
-            return self.disk().sync_dir(path.parent().unwrap_or(&path)).with_context(named);
+            return self.disk().sync_dir(path.parent().unwrap_or(&path)).cannot("write", &path);
         }
-        replace_file(self.disk(), &path, bytes).with_context(named)
+        replace_file(self.disk(), &path, bytes).cannot("write", &path)
     }
 
     /// Makes room in the metadata for a producer ID and a leader epoch that are about to be stored.
-    pub(super) fn reserve(&mut self, producer_id: i64, leader_epoch: i32) -> anyhow::Result<()> {
+    pub(super) fn reserve(&mut self, producer_id: i64, leader_epoch: i32) -> Result<(), CopyError> {
         let Catalog { next_producer_id, leader_epoch: next_epoch, .. } = self.catalog;
         // Rewriting only after half of a margin is used makes it rare.
         let lacks_ids = producer_id.saturating_add(PRODUCER_ID_MARGIN / 2) > next_producer_id;
@@ -95,7 +93,7 @@ impl Store {
         })
     }
 
-    pub(super) fn commit(&mut self, checkpoint: &Checkpoint) -> anyhow::Result<()> {
+    pub(super) fn commit(&mut self, checkpoint: &Checkpoint) -> Result<(), CopyError> {
         let Checkpoint { description, report, .. } = checkpoint;
         for partition in report.partitions.iter().filter(|it| it.complete && it.error.is_none()) {
             self.logs.get_mut(&partition.topic_partition())?.complete_ms = Some(description.time_ms);
@@ -126,7 +124,7 @@ impl Store {
         catalog
     }
 
-    pub(super) fn close(&mut self) -> anyhow::Result<Vec<Gap>> {
+    pub(super) fn close(&mut self) -> Result<Vec<Gap>, CopyError> {
         self.logs.close(self.now_ms)?;
         self.directory.mark_clean(-1)?;
         Ok(std::mem::take(&mut self.unreported_gaps))
@@ -134,7 +132,7 @@ impl Store {
 }
 
 /// The partitions of a topic of the catalog.
-pub(super) fn partitions_of(name: &str, topic: &lists::Topic) -> anyhow::Result<Vec<TopicPartition>> {
-    let name = TopicName::new(name).with_context(|| format!("{CATALOG_FILE} is damaged"))?;
+pub(super) fn partitions_of(name: &str, topic: &lists::Topic) -> Result<Vec<TopicPartition>, CopyError> {
+    let name = TopicName::new(name).context(|| format!("{CATALOG_FILE} is damaged"))?;
     Ok((0..topic.partitions).map(|number| TopicPartition::new(name.clone(), number)).collect())
 }

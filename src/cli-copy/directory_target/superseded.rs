@@ -4,7 +4,6 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
 use klamm_log_reader::backup::{self as lists, Catalog, SupersededLog};
 use klamm_record::batches;
 use klamm_storage::backup::CATALOG_FILE;
@@ -16,7 +15,7 @@ use klamm_types::{Offset, TopicName, TopicPartition, random};
 use super::logs::Slot;
 use super::metadata;
 use super::store::{Store, partitions_of};
-use crate::copier::{Cut, Notice};
+use crate::copier::{Context as _, CopyError, Cut, Notice};
 
 const TOPIC_NAME_BYTES_MAX: usize = 249;
 const READ_BYTES: usize = 1 << 20;
@@ -27,7 +26,7 @@ const NEXT_METADATA: &str = "backup-metadata.next";
 
 impl Store {
     /// Renames a topic whose name now belongs to another one.
-    pub(super) fn set_aside(&mut self, name: &str) -> anyhow::Result<()> {
+    pub(super) fn set_aside(&mut self, name: &str) -> Result<(), CopyError> {
         let (old_name, superseded) = self.new_superseded_log(name, None);
         let mut topic = self.topic(name)?.clone();
         topic.superseded.get_or_insert(superseded);
@@ -36,15 +35,15 @@ impl Store {
         Ok(())
     }
 
-    pub(super) fn bring_back(&mut self, old_name: &str, name: &str) -> anyhow::Result<()> {
+    pub(super) fn bring_back(&mut self, old_name: &str, name: &str) -> Result<(), CopyError> {
         let topic = lists::Topic { superseded: None, ..self.topic(old_name)?.clone() };
         self.move_topic(old_name, Some((name, topic)))?;
         self.notices.push(Notice::TopicReturned { topic: name.to_owned(), kept_as: old_name.to_owned() });
         Ok(())
     }
 
-    fn topic(&self, name: &str) -> anyhow::Result<&lists::Topic> {
-        self.catalog.topics.get(name).with_context(|| format!("the backup has no topic {name}"))
+    fn topic(&self, name: &str) -> Result<&lists::Topic, CopyError> {
+        self.catalog.topics.get(name).ok_or_else(|| CopyError::UnknownTopic(name.to_owned()))
     }
 
     fn new_superseded_log(&self, topic: &str, cut: Option<lists::Cut>) -> (String, SupersededLog) {
@@ -63,7 +62,11 @@ impl Store {
     }
 
     /// Renames or removes a topic: its partitions, the catalog and the metadata change together or not at all.
-    pub(super) fn move_topic(&mut self, name: &str, to: Option<(&str, lists::Topic)>) -> anyhow::Result<()> {
+    pub(super) fn move_topic(
+        &mut self,
+        name: &str,
+        to: Option<(&str, lists::Topic)>,
+    ) -> Result<(), CopyError> {
         self.groups.forget_topic(name);
         self.stopped.retain(|partition, _| partition.topic.as_str() != name);
         self.write_groups()?;
@@ -98,7 +101,7 @@ impl Store {
         self.logs.write_checkpoints(Vec::new())?;
         for (_, dir) in renames.iter().filter(|_| new_name.is_none()) {
             let dir = self.path().join(dir);
-            self.disk().remove_dir(&dir).with_context(|| format!("cannot remove {}", dir.display()))?;
+            self.disk().remove_dir(&dir).cannot("remove", &dir)?;
         }
         Ok(())
     }
@@ -107,7 +110,7 @@ impl Store {
         &mut self,
         mut renames: Vec<(PathBuf, PathBuf)>,
         catalog: Catalog,
-    ) -> anyhow::Result<()> {
+    ) -> Result<(), CopyError> {
         self.replace(Path::new(NEXT_CATALOG), &serde_json::to_vec(&catalog)?)?;
         self.replace(
             Path::new(NEXT_METADATA),
@@ -126,7 +129,7 @@ impl Store {
         Ok(())
     }
 
-    pub(super) fn cut(&mut self, cut: &Cut) -> anyhow::Result<()> {
+    pub(super) fn cut(&mut self, cut: &Cut) -> Result<(), CopyError> {
         self.logs.sync(self.now_ms)?;
         let partition = &cut.partition;
         let name = cut.partition.topic.as_str();
@@ -170,7 +173,7 @@ impl Store {
     }
 
     /// Moves the records of each unfinished cut to its superseded log. Every step can be repeated after a crash.
-    pub(super) fn finish_cuts(&mut self) -> anyhow::Result<()> {
+    pub(super) fn finish_cuts(&mut self) -> Result<(), CopyError> {
         let unfinished = self.catalog.topics.iter().filter_map(|(name, topic)| {
             let superseded = topic.superseded.as_ref()?;
             Some((name.clone(), superseded.topic.clone(), superseded.cut.clone().filter(|cut| !cut.is_done)?))
@@ -205,7 +208,12 @@ impl Store {
         Ok(())
     }
 
-    fn copy_end(&mut self, from: &TopicPartition, to: &TopicPartition, offset: Offset) -> anyhow::Result<()> {
+    fn copy_end(
+        &mut self,
+        from: &TopicPartition,
+        to: &TopicPartition,
+        offset: Offset,
+    ) -> Result<(), CopyError> {
         let source = self.logs.get(from)?;
         let reader = source.reader();
         let start = source.start();
@@ -229,14 +237,14 @@ impl Store {
     }
 
     /// The segment that is shortened is first replaced by a copy, so that a hard link to it keeps its records.
-    fn truncate(&mut self, partition: &TopicPartition, offset: Offset) -> anyhow::Result<()> {
+    fn truncate(&mut self, partition: &TopicPartition, offset: Offset) -> Result<(), CopyError> {
         let log = &self.logs.get(partition)?.log;
         let holder = log.segment_base_offsets().filter(|base| *base <= offset).last();
         let dir = log.dir().to_owned();
         let (point, complete_ms) = self.logs.take(partition)?;
         for suffix in [Suffix::Log, Suffix::OffsetIndex, Suffix::TimeIndex, Suffix::TransactionIndex] {
             let Some(path) = holder.map(|base| dir.join(file_name(base, suffix))) else { break };
-            self.replace_by_copy(&path).with_context(|| format!("cannot copy {}", path.display()))?;
+            self.replace_by_copy(&path).cannot("copy", &path)?;
         }
         self.logs.reopen(&point, complete_ms, self.now_ms)?;
         self.logs.get_mut(partition)?.log.truncate_to(offset, self.now_ms)?;
@@ -264,7 +272,7 @@ impl Store {
 
 impl Slot {
     /// Where the log ends after the cut: after a whole batch, because an end inside a hole would not survive reopening.
-    fn end_after(&self, cut: &Cut) -> anyhow::Result<Offset> {
+    fn end_after(&self, cut: &Cut) -> Result<Offset, CopyError> {
         let epochs = self.log.leader_epochs().entries();
         let later = epochs.iter().find(|(epoch, _)| cut.leader_epoch.is_some_and(|last| epoch.0 > last));
         let offset = later.map_or(cut.offset, |(_, start)| start.0.min(cut.offset));

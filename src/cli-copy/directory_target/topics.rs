@@ -4,10 +4,10 @@ use klamm_log_reader::backup as lists;
 use klamm_types::{TopicName, Uuid, random};
 
 use super::store::Store;
-use crate::copier::{Description, Notice, SkippedKind, Topic};
+use crate::copier::{CopyError, Description, Notice, SkippedKind, Topic};
 
 impl Store {
-    pub(super) fn prepare(&mut self, description: &Description) -> anyhow::Result<()> {
+    pub(super) fn prepare(&mut self, description: &Description) -> Result<(), CopyError> {
         let is_first_round = std::mem::replace(&mut self.now_ms, description.time_ms) == description.time_ms;
         let epochs = description.topics.iter().flat_map(|topic| &topic.leader_epochs);
         self.reserve(0, epochs.copied().max().unwrap_or(0))?;
@@ -36,7 +36,7 @@ impl Store {
     }
 
     /// Leaves under the topic's name either its own copy or nothing.
-    fn make_way_for(&mut self, topic: &Topic) -> anyhow::Result<()> {
+    fn make_way_for(&mut self, topic: &Topic) -> Result<(), CopyError> {
         let name = topic.name.as_str();
         match self.catalog.topics.get(name) {
             Some(copy) if is_copy_of(copy, topic) => return Ok(()),

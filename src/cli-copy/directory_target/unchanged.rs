@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use bytes::Bytes;
 use klamm_log_reader::backup::{Backup, Catalog};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
@@ -16,11 +15,12 @@ use klamm_storage::{DirKind, Disk, PartitionDir};
 use klamm_types::{Offset, TopicName, Uuid};
 
 use super::metadata;
+use crate::copier::CopyError;
 
 const READ_BYTES: usize = 1 << 20;
 
-pub(super) fn is_unchanged(disk: &Arc<dyn Disk>, path: &Path) -> anyhow::Result<bool> {
-    let backup = Backup::open(Arc::clone(disk), path)?.context("the marker has disappeared")?;
+pub(super) fn is_unchanged(disk: &Arc<dyn Disk>, path: &Path) -> Result<bool, CopyError> {
+    let backup = Backup::open(Arc::clone(disk), path)?.ok_or(CopyError::MarkerMissing)?;
     let catalog = &backup.catalog;
     let run = backup.last_run()?.unwrap_or_default();
     if !has_unchanged_metadata(disk, path, catalog)? {
@@ -44,7 +44,7 @@ pub(super) fn is_unchanged(disk: &Arc<dyn Disk>, path: &Path) -> anyhow::Result<
     Ok(true)
 }
 
-fn last_epoch(log: &LogReader) -> anyhow::Result<Option<i32>> {
+fn last_epoch(log: &LogReader) -> Result<Option<i32>, CopyError> {
     if log.size_bytes()? == 0 {
         return Ok(None);
     }
@@ -54,7 +54,7 @@ fn last_epoch(log: &LogReader) -> anyhow::Result<Option<i32>> {
 }
 
 /// Whether the metadata log has only what a broker writes to start and to stop, and coordinator topics.
-fn has_unchanged_metadata(disk: &Arc<dyn Disk>, path: &Path, catalog: &Catalog) -> anyhow::Result<bool> {
+fn has_unchanged_metadata(disk: &Arc<dyn Disk>, path: &Path, catalog: &Catalog) -> Result<bool, CopyError> {
     if disk.stat(&path.join(metadata::snapshot_path()))?.is_none() {
         return Ok(false);
     }
@@ -114,8 +114,8 @@ fn is_added(topic: &str, catalog: &Catalog) -> bool {
 }
 
 /// The caller holds the lock, and has found the directory unchanged. Durable on return.
-pub(super) fn remove_traces(disk: &Arc<dyn Disk>, path: &Path) -> anyhow::Result<()> {
-    let catalog = Backup::open(Arc::clone(disk), path)?.context("the marker has disappeared")?.catalog;
+pub(super) fn remove_traces(disk: &Arc<dyn Disk>, path: &Path) -> Result<(), CopyError> {
+    let catalog = Backup::open(Arc::clone(disk), path)?.ok_or(CopyError::MarkerMissing)?.catalog;
     let added = |dir: &PartitionDir| is_added(dir.partition.topic.as_str(), &catalog);
     for dir in DirectoryReader::open(Arc::clone(disk), path)?.dirs()?.into_iter().filter(added) {
         disk.remove_dir(&dir.path)?;

@@ -474,10 +474,7 @@ impl<'a> Promotion<'a> {
             match ClusterSource::new(source.clone(), topics).without_access().describe().await {
                 Ok(description) => description,
                 Err(error) => {
-                    output.warn(format_args!(
-                        "cannot tell whether the source has more records: {}",
-                        in_one_line(&error)
-                    ));
+                    output.warn(format_args!("cannot tell whether the source has more records: {error}"));
                     return BTreeMap::new();
                 }
             };

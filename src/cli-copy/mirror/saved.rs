@@ -6,7 +6,6 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context as _, bail};
 use klamm_client::{
     Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, OffsetReset,
 };
@@ -14,7 +13,7 @@ use klamm_record::{BatchHeader, BatchRef, batches};
 use klamm_storage::backup::gap_batches;
 use klamm_storage::disk::{Access, Disk, DiskFile, RealDisk, create_dir_durably, replace_file};
 
-use crate::copier::Group;
+use crate::copier::{Context as _, CopyError, Group};
 
 const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 const GROUPS_FILE: &str = "groups.json";
@@ -55,7 +54,7 @@ impl SaveDirectory {
     }
 
     /// Writes and syncs the batches of `assignment`.
-    pub(super) async fn save(&self, cluster: &Cluster, assignment: Assignment) -> anyhow::Result<Saved> {
+    pub(super) async fn save(&self, cluster: &Cluster, assignment: Assignment) -> Result<Saved, CopyError> {
         let directory = self.unused_for(&assignment.partition.to_string())?;
         let mut first_markers = BTreeMap::new();
         let note = |batch: &BatchRef<'_>| {
@@ -75,7 +74,7 @@ impl SaveDirectory {
         assignment: Assignment,
         transactions: &BTreeMap<i64, i64>,
         saved: &Saved,
-    ) -> anyhow::Result<()> {
+    ) -> Result<(), CopyError> {
         let is_selected = |batch: &BatchRef<'_>| {
             transactions
                 .get(&batch.header.producer_id.0)
@@ -85,7 +84,7 @@ impl SaveDirectory {
     }
 
     /// Writes and syncs the offsets in the format of `klamm groups export`, and returns the file.
-    pub(super) fn save_groups(&self, groups: &[Group]) -> anyhow::Result<PathBuf> {
+    pub(super) fn save_groups(&self, groups: &[Group]) -> Result<PathBuf, CopyError> {
         let mut lines = Vec::new();
         for group in groups {
             for it in &group.offsets {
@@ -101,7 +100,7 @@ impl SaveDirectory {
         let file = directory.join(GROUPS_FILE);
         create_dir_durably(disk, &directory)
             .and_then(|()| replace_file(disk, &file, lines.concat().as_bytes()))
-            .with_context(|| format!("nothing is failed back: cannot write {}", file.display()))?;
+            .context(|| format!("nothing is failed back: cannot write {}", file.display()))?;
         Ok(file)
     }
 
@@ -113,7 +112,7 @@ impl SaveDirectory {
         assignment: Assignment,
         directory: &Path,
         mut is_selected: impl FnMut(&BatchRef<'_>) -> bool,
-    ) -> anyhow::Result<bool> {
+    ) -> Result<bool, CopyError> {
         let partition_dir = directory.join(assignment.partition.to_string());
         let options = ConsumerOptions {
             isolation: IsolationLevel::ReadUncommitted,
@@ -122,9 +121,7 @@ impl SaveDirectory {
         };
         let mut consumer = Consumer::start(cluster, &options, vec![assignment]);
         let mut segment = None;
-        let written = |outcome: io::Result<()>| {
-            outcome.with_context(|| format!("cannot write {}", partition_dir.display()))
-        };
+        let written = |outcome: io::Result<()>| outcome.cannot("write", &partition_dir);
         while let Some(event) = consumer.next().await {
             match event {
                 ConsumerEvent::Data(fetched) => {
@@ -138,7 +135,9 @@ impl SaveDirectory {
                         written(self.append(&partition_dir, &mut segment, header, &bytes))?;
                     }
                 }
-                ConsumerEvent::Failed(_, error) => bail!("cannot read the target: {error}"),
+                ConsumerEvent::Failed(_, error) => {
+                    return Err(error).context(|| "cannot read the target".to_owned());
+                }
                 _ => {}
             }
         }
@@ -148,12 +147,10 @@ impl SaveDirectory {
     }
 
     /// A partition that is cut again gets another directory, because its offsets may repeat.
-    fn unused_for(&self, entry: &str) -> anyhow::Result<PathBuf> {
+    fn unused_for(&self, entry: &str) -> Result<PathBuf, CopyError> {
         let mut directory = self.parent.join(&self.name);
         let mut number = 1;
-        let exists = |path: PathBuf| {
-            self.disk.stat(&path).with_context(|| format!("cannot access {}", path.display()))
-        };
+        let exists = |path: PathBuf| self.disk.stat(&path).cannot("access", &path);
         while exists(directory.join(entry))?.is_some() {
             number += 1;
             directory = self.parent.join(format!("{}.{number}", self.name));

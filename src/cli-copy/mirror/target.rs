@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use klamm_cli_base::exit::in_one_line;
 use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
 use klamm_client::{Assignment, BrokerError, ClientError, Cluster};
 use klamm_protocol::messages::offset_for_leader_epoch_request::{
@@ -16,8 +15,8 @@ use super::saved::{SaveDirectory, Saved};
 use crate::cluster_target::groups::{self, Existing};
 use crate::cluster_target::{ClusterTarget, TargetOptions, is_copy_of};
 use crate::copier::{
-    Checkpoint, Cut, CutCause, Description, Notice, PartitionError, Position, Prepared, ReopenedTransactions,
-    Run, SkippedItem, Target,
+    Checkpoint, CopyError, Cut, CutCause, Description, Notice, PartitionError, Position, Prepared,
+    ReopenedTransactions, Run, SkippedItem, Target,
 };
 
 pub(super) struct MirrorTarget {
@@ -62,7 +61,7 @@ impl MirrorTarget {
         self.fail_back = plan;
     }
 
-    async fn prepare_topics(&mut self, description: &Description) -> anyhow::Result<Prepared> {
+    async fn prepare_topics(&mut self, description: &Description) -> Result<Prepared, CopyError> {
         self.demote().await?;
         let mut prepared = self.inner.prepare(description).await?;
         let present = describe(&self.mirrors, prepared.rejected.iter().map(|(name, _)| name)).await?;
@@ -88,7 +87,7 @@ impl MirrorTarget {
 
     /// Saves the groups, and makes the topics mirrors. If the process is killed before it cuts them, the next one finds
     /// that they have diverged.
-    async fn demote(&mut self) -> anyhow::Result<()> {
+    async fn demote(&mut self) -> Result<(), CopyError> {
         if let Some(saved) = self.saved.as_ref().filter(|_| !self.fail_back.groups.is_empty()) {
             let file = saved.save_groups(&self.fail_back.groups)?;
             (self.on_notice)(Notice::GroupsSaved { groups: self.fail_back.groups.len(), file });
@@ -124,7 +123,7 @@ impl MirrorTarget {
     async fn find_positions(
         &mut self,
         partitions: &[TopicPartition],
-    ) -> anyhow::Result<Vec<Result<Position, PartitionError>>> {
+    ) -> Result<Vec<Result<Position, PartitionError>>, CopyError> {
         let mut errors = BTreeMap::new();
         for partition in partitions {
             let Some(&offset) = self.uncut.get(partition) else { continue };
@@ -231,8 +230,7 @@ impl MirrorTarget {
         let assignment =
             Assignment { partition: partition.clone(), topic_id, start, start_epoch: None, end: Some(end) };
         let saved = directory.save(&self.cluster, assignment).await;
-        let saved = saved
-            .map_err(|error| PartitionError::Permanent(format!("nothing is cut: {}", in_one_line(&error))))?;
+        let saved = saved.map_err(|error| PartitionError::Permanent(format!("nothing is cut: {error}")))?;
         if saved.has_batches {
             (self.on_notice)(Notice::RecordsSaved {
                 partition: partition.clone(),
@@ -267,9 +265,8 @@ impl MirrorTarget {
         };
         let transactions = ReopenedTransactions { count: reopened.len(), first_offset: start };
         directory.add_transactions(&self.cluster, assignment, &reopened, saved).await.map_err(|error| {
-            let why = in_one_line(&error);
             PartitionError::Permanent(format!(
-                "cannot save {transactions}: {why}; 'klamm consume --uncommitted' still reads the records"
+                "cannot save {transactions}: {error}; 'klamm consume --uncommitted' still reads the records"
             ))
         })?;
         (self.on_notice)(Notice::TransactionsSaved { partition: partition.clone(), transactions });
@@ -277,7 +274,7 @@ impl MirrorTarget {
     }
 
     /// A promotion has copied newer group offsets than those of a round that began before it.
-    async fn commit_unpromoted(&mut self, checkpoint: &Checkpoint) -> anyhow::Result<Vec<SkippedItem>> {
+    async fn commit_unpromoted(&mut self, checkpoint: &Checkpoint) -> Result<Vec<SkippedItem>, CopyError> {
         let present =
             describe(&self.mirrors, checkpoint.description.topics.iter().map(|topic| &topic.name)).await?;
         let is_mirror =
@@ -301,21 +298,21 @@ pub(super) async fn describe(
 }
 
 impl Target for MirrorTarget {
-    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, anyhow::Result<Prepared>> {
+    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, Result<Prepared, CopyError>> {
         Box::pin(self.prepare_topics(description))
     }
 
     fn positions<'a>(
         &'a mut self,
         partitions: &'a [TopicPartition],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, PartitionError>>>> {
+    ) -> Boxed<'a, Result<Vec<Result<Position, PartitionError>>, CopyError>> {
         Box::pin(self.find_positions(partitions))
     }
 
     fn write<'a>(
         &'a mut self,
         runs: &'a [Run],
-    ) -> Boxed<'a, anyhow::Result<Vec<Result<(), PartitionError>>>> {
+    ) -> Boxed<'a, Result<Vec<Result<(), PartitionError>>, CopyError>> {
         Box::pin(async move {
             let mut outcomes = self.inner.write(runs).await?;
             let partitions: Vec<&TopicPartition> = runs.iter().map(|run| &run.partition).collect();
@@ -336,7 +333,10 @@ impl Target for MirrorTarget {
         self.inner.start_anew(topic)
     }
 
-    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<SkippedItem>>> {
+    fn commit<'a>(
+        &'a mut self,
+        checkpoint: &'a Checkpoint,
+    ) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>> {
         Box::pin(self.commit_unpromoted(checkpoint))
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
 
-use anyhow::Context as _;
 use klamm_client::{
     Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, ReadState,
 };
@@ -11,7 +10,8 @@ use klamm_record::{BatchError, BatchHeader, Record, RecordRef};
 use klamm_types::{ProducerId, TopicPartition, Uuid};
 
 use super::resume_group::Entry;
-use crate::directory_source::{CommittedRecords, ReadError, StoredLog};
+use crate::copier::{Context as _, CopyError, ReadError};
+use crate::directory_source::{CommittedRecords, StoredLog};
 
 /// What a target partition holds. The n-th committed record belongs at `base + n`.
 #[derive(Debug, Clone, Default)]
@@ -55,7 +55,7 @@ pub(super) async fn compare(
     offsets: Range<i64>,
     log: &StoredLog,
     entry: Option<&Entry>,
-) -> anyhow::Result<PartitionContents> {
+) -> Result<PartitionContents, CopyError> {
     let base = entry.map(|entry| entry.base).or((offsets.start == 0).then_some(0));
     if entry.is_some_and(|entry| entry.source == log.identity()) && !offsets.is_empty() {
         let last = offsets.end - 1..offsets.end;
@@ -78,9 +78,9 @@ impl<'a> Comparison<'a> {
         cluster: &Cluster,
         partition: &TopicPartition,
         offsets: Range<i64>,
-    ) -> anyhow::Result<PartitionContents> {
+    ) -> Result<PartitionContents, CopyError> {
         if !offsets.is_empty() {
-            self.read(cluster, partition, &offsets).await.with_context(|| partition.to_string())?;
+            self.read(cluster, partition, &offsets).await.context(|| partition.to_string())?;
         }
         let base = self.base.unwrap_or(0);
         if self.contents.other_at.is_none() {
@@ -96,7 +96,7 @@ impl<'a> Comparison<'a> {
         cluster: &Cluster,
         partition: &TopicPartition,
         offsets: &Range<i64>,
-    ) -> anyhow::Result<()> {
+    ) -> Result<(), CopyError> {
         let assignment = Assignment {
             partition: partition.clone(),
             topic_id: Uuid::ZERO,
@@ -116,7 +116,7 @@ impl<'a> Comparison<'a> {
                         Ok(ControlFlow::Break(())) => break,
                         Err(Failure::Source(error)) => return Err(error.into()),
                         Err(Failure::Target(offset, error)) => {
-                            anyhow::bail!("offset {offset} of the target: {error}")
+                            return Err(error).context(|| format!("offset {offset} of the target"));
                         }
                     }
                 }

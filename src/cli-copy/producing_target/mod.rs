@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use comparison::{PartitionContents, compare};
 use klamm_cli_base::denial;
 use klamm_cli_base::groups::requests::concurrently;
@@ -26,7 +25,7 @@ use tokio::sync::Semaphore;
 use writer::Writer;
 
 use crate::cluster_target::settings::{self, Changes, Described, Settings};
-use crate::copier::{Group, SkippedItem};
+use crate::copier::{Context as _, CopyError, Group, SkippedItem};
 use crate::directory_source::{CommittedRecords, StoredLog, StoredTopic, Totals};
 
 const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
@@ -115,7 +114,11 @@ impl ProducingTarget {
     }
 
     /// `offsets` are those of the target's partitions.
-    pub async fn inspect(&self, stored: &StoredTopic, offsets: &[Range<i64>]) -> anyhow::Result<Inspection> {
+    pub async fn inspect(
+        &self,
+        stored: &StoredTopic,
+        offsets: &[Range<i64>],
+    ) -> Result<Inspection, CopyError> {
         let entries = ResumeGroup::new(&self.cluster, stored.name()).read().await;
         let mut entries = entries.map_err(|error| self.explain_resume_group(error, stored.name()))?;
         // Entries can outlast a deleted topic for a while.
@@ -140,9 +143,9 @@ impl ProducingTarget {
         Ok(Inspection { partitions, entries, is_empty })
     }
 
-    fn explain_resume_group(&self, error: ClientError, topic: &TopicName) -> anyhow::Error {
+    fn explain_resume_group(&self, error: ClientError, topic: &TopicName) -> CopyError {
         let group = format!("group:{}", resume_group::group_of(topic));
-        denial::explain(error, self.cluster.options(), "read,delete", &group)
+        denial::explain(error, self.cluster.options(), "read,delete", &group).into()
     }
 
     /// Checks that the topic could be created with `settings`.
@@ -198,7 +201,7 @@ impl ProducingTarget {
         inspection: &Inspection,
         desired: &Settings,
         meter: &Arc<Meter>,
-    ) -> anyhow::Result<Produced> {
+    ) -> Result<Produced, CopyError> {
         let cluster = &self.cluster;
         let resource = settings::topic(stored.name().as_str());
         let suspended = SUSPENDED.iter().map(|(key, _)| *key).chain([MAX_MESSAGE_BYTES]);
@@ -241,10 +244,10 @@ impl ProducingTarget {
             let partition = writer.partition.clone();
             async move {
                 let _turn = turns.acquire().await?;
-                writer.run().await.with_context(|| format!("partition {}", partition.partition))
+                writer.run().await.context(|| format!("partition {}", partition.partition))
             }
         });
-        let totals = totals.await.into_iter().collect::<anyhow::Result<Vec<Totals>>>()?;
+        let totals = totals.await.into_iter().collect::<Result<Vec<Totals>, CopyError>>()?;
         Ok(Produced { skipped, settings: last_settings, ..translated(stored, inspection, &totals) })
     }
 
@@ -274,7 +277,7 @@ impl ProducingTarget {
     }
 
     /// The groups of a finished topic, with the target's offsets.
-    pub fn translate(stored: &StoredTopic, inspection: &Inspection) -> anyhow::Result<Vec<Group>> {
+    pub fn translate(stored: &StoredTopic, inspection: &Inspection) -> Result<Vec<Group>, CopyError> {
         let totals = stored.partitions().map(|(partition, log)| {
             let requested = group_offsets(stored, &partition);
             if requested.is_empty() {
@@ -284,11 +287,15 @@ impl ProducingTarget {
             records.skip_to(i64::MAX)?;
             Ok(records.totals())
         });
-        Ok(translated(stored, inspection, &totals.collect::<anyhow::Result<Vec<_>>>()?).groups)
+        Ok(translated(stored, inspection, &totals.collect::<Result<Vec<_>, CopyError>>()?).groups)
     }
 
     /// Gives the topic its own settings, and marks it as finished. Returns the settings that the target rejects.
-    pub async fn finish(&self, topic: &TopicName, produced: &Produced) -> anyhow::Result<Vec<SkippedItem>> {
+    pub async fn finish(
+        &self,
+        topic: &TopicName,
+        produced: &Produced,
+    ) -> Result<Vec<SkippedItem>, CopyError> {
         let resource = settings::topic(topic.as_str());
         let changes = settings::describe(&self.cluster, resource).await?.lacking(produced.settings.clone());
         let skipped = settings::change(&self.cluster, resource, &changes).await?;

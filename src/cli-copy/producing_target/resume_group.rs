@@ -12,6 +12,7 @@ use klamm_types::{ProducerEpoch, ProducerId, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster_target::settings::Changes;
+use crate::copier::CopyError;
 
 /// One partition's entry, stored as the metadata of its offset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,12 +96,12 @@ impl ResumeGroup {
         self.group.cluster().retrying(attempt).await
     }
 
-    pub(super) async fn delete(&self) -> anyhow::Result<()> {
+    pub(super) async fn delete(&self) -> Result<(), CopyError> {
         let deleted = klamm_cli_base::groups::delete_group(self.group.cluster(), self.group.id()).await;
         match deleted {
             // Another restore of the topic has finished at the same time.
             Err(_) if self.read().await.is_ok_and(|entries| entries.is_empty()) => Ok(()),
-            deleted => deleted,
+            deleted => Ok(deleted?),
         }
     }
 }

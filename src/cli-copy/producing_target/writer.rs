@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anyhow::{anyhow, bail};
 use bytes::Bytes;
 use klamm_cli_base::{denial, queries};
 use klamm_client::{BrokerError, Channel, ClientError, Cluster};
@@ -20,6 +19,7 @@ use super::comparison::compare;
 use super::resume_group::{Entry, Producer, ResumeGroup};
 use super::{MAX_MESSAGE_BYTES, Meter};
 use crate::cluster_target::settings;
+use crate::copier::{CopyError, is_retriable};
 use crate::directory_source::{CommittedRecords, StoredLog, Totals};
 
 /// The last version of Produce that names topics.
@@ -60,7 +60,7 @@ enum Sent {
 }
 
 impl Writer {
-    pub(super) async fn run(mut self) -> anyhow::Result<Totals> {
+    pub(super) async fn run(mut self) -> Result<Totals, CopyError> {
         for restarts in 1..=RESTARTS_MAX {
             let sent = match self.write_rest().await? {
                 Ok(totals) => return Ok(totals),
@@ -71,7 +71,7 @@ impl Writer {
             let contents =
                 compare(&self.cluster, &self.partition, offsets, &self.log, Some(&self.entry)).await?;
             if let Some(offset) = contents.other_at {
-                return Err(other_producer(offset));
+                return Err(CopyError::OtherProducer { offset });
             }
             self.end = contents.end;
             if matches!(sent, Sent::ProducerUnknown) {
@@ -82,14 +82,11 @@ impl Writer {
                     .await?;
             }
         }
-        bail!(
-            "the target keeps rejecting the sequence number at offset {}; is another restore running?",
-            self.end
-        )
+        Err(CopyError::SequenceRejected { offset: self.end })
     }
 
     /// Builds each batch while the previous one is on its way.
-    async fn write_rest(&self) -> anyhow::Result<Result<Totals, Sent>> {
+    async fn write_rest(&self) -> Result<Result<Totals, Sent>, CopyError> {
         let mut records = CommittedRecords::new(&self.log, self.requested.clone());
         let mut built: Option<Built> = None;
         loop {
@@ -97,7 +94,7 @@ impl Writer {
             let end = self.end;
             let bytes_max = self.batch_bytes_max;
             let building = tokio::task::spawn_blocking(move || {
-                let skipped = records.skip_to(end - entry.base).map_err(anyhow::Error::from);
+                let skipped = records.skip_to(end - entry.base).map_err(CopyError::from);
                 (skipped.and_then(|()| build(&mut records, &entry, bytes_max)), records)
             });
             if let Some(batch) = built {
@@ -119,7 +116,7 @@ impl Writer {
         }
     }
 
-    async fn send(&self, batch: &Built) -> anyhow::Result<Sent> {
+    async fn send(&self, batch: &Built) -> Result<Sent, CopyError> {
         let clock = self.cluster.clock();
         let options = self.cluster.options();
         let deadline = clock.elapsed() + options.api_timeout;
@@ -137,14 +134,15 @@ impl Writer {
                 Some(ErrorCode::UnknownProducerId) => return Ok(Sent::ProducerUnknown),
                 _ if clock.elapsed() >= deadline => return Err(error.into()),
                 Some(ErrorCode::MessageTooLarge) => self.make_room(batch).await?,
-                _ if error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_)) => {}
+                _ if is_retriable(&error) => {}
                 _ => {
                     return Err(denial::explain(
                         error,
                         options,
                         "write",
                         &format!("topic:{}", self.partition.topic),
-                    ));
+                    )
+                    .into());
                 }
             }
             self.cluster.forget_topic(self.partition.topic.as_str());
@@ -196,42 +194,36 @@ impl Writer {
     }
 
     /// Raises the topic's limit until the restore ends. The broker may compress the batch less than it is.
-    async fn make_room(&self, batch: &Built) -> anyhow::Result<()> {
+    async fn make_room(&self, batch: &Built) -> Result<(), CopyError> {
         let resource = settings::topic(self.partition.topic.as_str());
         let needed = i64::try_from(batch.uncompressed_bytes + batch.uncompressed_bytes / 4)?;
         if settings::describe(&self.cluster, resource).await?.number(MAX_MESSAGE_BYTES) < Some(needed) {
             let changes = BTreeMap::from([(MAX_MESSAGE_BYTES.to_owned(), Some(needed.to_string()))]);
-            settings::alter(&self.cluster, resource, changes.iter()).await.map_err(|error| {
-                anyhow!(
-                    "a record needs {MAX_MESSAGE_BYTES}={needed}, which the target does not accept: {error}"
-                )
-            })?;
+            settings::alter(&self.cluster, resource, changes.iter())
+                .await
+                .map_err(|source| CopyError::RecordTooLarge { needed, source })?;
         }
         Ok(())
     }
 }
 
-fn other_producer(offset: i64) -> anyhow::Error {
-    anyhow!(
-        "another producer has written at offset {offset} of the target; stop it, delete the topic and restore again"
-    )
-}
-
-fn check_offset(batch: &Built, result: &PartitionProduceResponse) -> anyhow::Result<()> {
-    if result.base_offset != batch.offsets.start {
-        return Err(other_producer(batch.offsets.start));
+fn check_offset(batch: &Built, result: &PartitionProduceResponse) -> Result<(), CopyError> {
+    let offset = batch.offsets.start;
+    if result.base_offset != offset {
+        return Err(CopyError::OtherProducer { offset });
     }
-    anyhow::ensure!(
-        result.log_append_time_ms < 0,
-        "the target has replaced the timestamps from offset {} on; delete the topic, and restore again with \
-         '--config message.timestamp.type=CreateTime'",
-        batch.offsets.start
-    );
+    if result.log_append_time_ms >= 0 {
+        return Err(CopyError::TimestampsReplaced { offset });
+    }
     Ok(())
 }
 
 /// The next records, in the codec that the first of them had.
-fn build(records: &mut CommittedRecords, entry: &Entry, bytes_max: usize) -> anyhow::Result<Option<Built>> {
+fn build(
+    records: &mut CommittedRecords,
+    entry: &Entry,
+    bytes_max: usize,
+) -> Result<Option<Built>, CopyError> {
     if records.peek()?.is_none() {
         return Ok(None);
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_cli_base::exit::{Exit, in_one_line};
+use klamm_cli_base::exit::Exit;
 use klamm_cli_base::groups::requests::concurrently;
 use klamm_cli_base::output::Output;
 use klamm_client::mirror::Mirrors;
@@ -16,9 +16,9 @@ use super::plan::{Action, Plan, Step};
 use crate::cluster_target::ClusterTarget;
 use crate::cluster_target::access::Access;
 use crate::cluster_target::groups::{self, Existing};
-use crate::copier::{Group, Options, SkippedItem, SkippedKind};
+use crate::copier::{CopyError, Group, Options, SkippedItem, SkippedKind};
 use crate::copying;
-use crate::directory_source::{self, DirectorySource, StoredTopic, merged_groups};
+use crate::directory_source::{DirectorySource, StoredTopic, merged_groups};
 use crate::producing_target::{Meter, Produced, ProducingTarget};
 
 #[derive(Debug, Default)]
@@ -72,10 +72,10 @@ impl<'a> Execution<'a> {
         self.plan.steps.iter().filter(|step| is_selected(step.action)).collect()
     }
 
-    fn fail(&mut self, topic: &TopicName, error: &anyhow::Error) {
-        let message = in_one_line(error);
+    fn fail(&mut self, topic: &TopicName, error: &CopyError) {
+        let message = error.to_string();
         self.output.error(format_args!("topic {topic}: {message}"));
-        self.outcome.is_damaged |= directory_source::is_damage(error);
+        self.outcome.is_damaged |= error.is_damage();
         self.outcome.errors.insert(topic.clone(), message);
     }
 

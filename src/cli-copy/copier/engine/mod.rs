@@ -13,8 +13,8 @@ use tokio::task::JoinSet;
 use super::fetcher::{Delivery, Fetchers};
 use super::partitions::{Partition, Partitions, State};
 use super::{
-    Bounds, Checkpoint, Description, Event, Gap, Observer, Options, PartitionError, PartitionEvent, Report,
-    SkippedItem, Source, Status, Target,
+    Bounds, Checkpoint, CopyError, Description, Event, Gap, Observer, Options, PartitionError,
+    PartitionEvent, Report, SkippedItem, Source, Status, Target,
 };
 
 /// The pause before a round that failed is tried again.
@@ -39,7 +39,7 @@ pub async fn copy(
     options: &Options,
     observer: &mut dyn Observer,
     stop: Boxed<'_, Stop>,
-) -> anyhow::Result<Report> {
+) -> Result<Report, CopyError> {
     let clock: Arc<dyn Clock> = SystemClock::new();
 
     let (fetchers, deliveries) =
@@ -104,7 +104,7 @@ impl Engine<'_> {
         &mut self,
         mut deliveries: mpsc::UnboundedReceiver<Delivery>,
         mut stop: Boxed<'_, Stop>,
-    ) -> anyhow::Result<Report> {
+    ) -> Result<Report, CopyError> {
         let mut describing = JoinSet::new();
         let clock = Arc::clone(&self.clock);
         let interrupted = loop {
@@ -173,7 +173,7 @@ impl Engine<'_> {
         }
     }
 
-    async fn begin_round(&mut self, described: anyhow::Result<Description>) -> anyhow::Result<()> {
+    async fn begin_round(&mut self, described: Result<Description, CopyError>) -> Result<(), CopyError> {
         let prepared = match described {
             Ok(description) => {
                 self.target.prepare(&description).await.map(|prepared| (description, prepared))
@@ -237,10 +237,10 @@ impl Engine<'_> {
     }
 
     /// Passes an error on, unless it is transient and there is patience left.
-    fn tolerate(&mut self, error: anyhow::Error) -> anyhow::Result<()> {
+    fn tolerate(&mut self, error: CopyError) -> Result<(), CopyError> {
         let now = self.clock.elapsed();
         let lasted = now.saturating_sub(*self.failing_since.get_or_insert(now));
-        if !PartitionError::is_transient(&error) || self.is_out_of_patience(lasted) {
+        if !error.is_transient() || self.is_out_of_patience(lasted) {
             return Err(error);
         }
         if lasted >= QUIET && !std::mem::replace(&mut self.has_warned, true) {
@@ -253,12 +253,12 @@ impl Engine<'_> {
         self.options.follow.is_none() && lasted >= self.options.patience
     }
 
-    async fn commit_while_following(&mut self) -> anyhow::Result<()> {
+    async fn commit_while_following(&mut self) -> Result<(), CopyError> {
         let Some(round) = self.round.as_mut().filter(|round| !round.is_committed) else { return Ok(()) };
         round.is_committed = true;
         let report = match self.commit(false, false).await {
             Ok(report) => report,
-            Err(error) if PartitionError::is_transient(&error) => {
+            Err(error) if error.is_transient() => {
                 self.observer.event(Event::RoundNotCommitted(&error));
                 return Ok(());
             }
@@ -271,7 +271,7 @@ impl Engine<'_> {
         Ok(self.observer.round_committed(&report)?)
     }
 
-    async fn finish(&mut self, interrupted: bool) -> anyhow::Result<Report> {
+    async fn finish(&mut self, interrupted: bool) -> Result<Report, CopyError> {
         self.report_status();
         self.failing_since = None;
         loop {
@@ -284,7 +284,7 @@ impl Engine<'_> {
         }
     }
 
-    async fn commit(&mut self, is_last: bool, interrupted: bool) -> anyhow::Result<Report> {
+    async fn commit(&mut self, is_last: bool, interrupted: bool) -> Result<Report, CopyError> {
         let Some(round) = &self.round else { return Ok(Report { interrupted, ..Report::default() }) };
         let description = self.partitions.applicable(&round.description, &round.rejected);
         let partitions = self.partitions.reports(self.clock.now_ms());

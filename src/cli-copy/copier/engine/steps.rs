@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use klamm_cli_base::exit::in_one_line;
 use klamm_types::{TopicName, TopicPartition, print_duration};
 
 use super::{Engine, QUIET};
@@ -11,13 +10,13 @@ use crate::copier::fetcher::{Delivery, Update};
 use crate::copier::partitions::{Partition, State, Tombstones};
 use crate::copier::reading::{Reading, Step};
 use crate::copier::{
-    Cut, CutCause, Divergence, Event, MissedTombstones, PartitionError, PartitionEvent, Run, SkippedItem,
-    SkippedKind,
+    CopyError, Cut, CutCause, Divergence, Event, MissedTombstones, PartitionError, PartitionEvent, Run,
+    SkippedItem, SkippedKind,
 };
 
 impl Engine<'_> {
     /// Asks the target for the positions of the partitions whose pause is over, and reads from there.
-    pub(super) async fn start_reading(&mut self) -> anyhow::Result<()> {
+    pub(super) async fn start_reading(&mut self) -> Result<(), CopyError> {
         let now = self.clock.elapsed();
         let due = self.partitions.all.iter().filter(|(_, one)| one.due_at().is_some_and(|at| at <= now));
         let due: Vec<TopicPartition> = due.map(|(name, _)| name.clone()).collect();
@@ -47,7 +46,7 @@ impl Engine<'_> {
 
     /// Handles deliveries in order. Those for different partitions are written together, so that all of the target's
     /// brokers work at the same time.
-    pub(super) async fn take(&mut self, deliveries: Vec<Delivery>) -> anyhow::Result<()> {
+    pub(super) async fn take(&mut self, deliveries: Vec<Delivery>) -> Result<(), CopyError> {
         let mut together = Vec::new();
         let mut taken = BTreeSet::new();
         for delivery in deliveries {
@@ -61,7 +60,7 @@ impl Engine<'_> {
         self.take_together(together).await
     }
 
-    async fn take_together(&mut self, deliveries: Vec<Delivery>) -> anyhow::Result<()> {
+    async fn take_together(&mut self, deliveries: Vec<Delivery>) -> Result<(), CopyError> {
         let all = deliveries.iter().flat_map(|delivery| &delivery.updates);
         let updates: Vec<&Update> = all.filter(|update| update.is_current()).collect();
         let runs: Vec<Run> = updates.iter().filter_map(|update| run_of(update).cloned()).collect();
@@ -195,15 +194,15 @@ fn run_of(update: &Update) -> Option<&Run> {
 /// Turns the transient error of a whole call into an error for each of its `count` partitions.
 fn for_each<T: Clone>(
     count: usize,
-    outcome: anyhow::Result<Vec<Result<T, PartitionError>>>,
-) -> anyhow::Result<Vec<Result<T, PartitionError>>> {
+    outcome: Result<Vec<Result<T, PartitionError>>, CopyError>,
+) -> Result<Vec<Result<T, PartitionError>>, CopyError> {
     match outcome {
         Ok(results) => {
             assert_eq!(results.len(), count, "a target returns one result for each partition");
             Ok(results)
         }
-        Err(error) if PartitionError::is_transient(&error) => {
-            Ok(vec![Err(PartitionError::Transient(in_one_line(&error))); count])
+        Err(error) if error.is_transient() => {
+            Ok(vec![Err(PartitionError::Transient(error.to_string())); count])
         }
         Err(error) => Err(error),
     }
