@@ -36,6 +36,7 @@ pub mod mirror;
 mod options;
 mod outages;
 mod partitioner;
+mod produce_batch;
 mod producer;
 mod retry;
 mod share;
@@ -69,6 +70,7 @@ pub use membership::{
 pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
 pub use options::{Backoff, ClientOptions};
 pub use partitioner::{Partitioner, murmur2};
+pub use produce_batch::ProducedBatch;
 pub use producer::{
     AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, NewRecord, Producer, Tags, TopicHandle,
     TransactionError, init_producer_id,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use klamm_cli_base::denial::not_authorized_message;
+use klamm_client::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
 use klamm_log_reader::backup::Catalog;
 use klamm_protocol::ErrorCode;

@@ -1,16 +1,13 @@
 //! Reads ACLs and quotas, and lists the users, whose credentials no client can read.
 
-use klamm_cli_base::denial::not_authorized_message;
-use klamm_cli_base::quotas;
-use klamm_client::{BrokerError, ClientError, Cluster, ConnectionError};
+use std::collections::BTreeSet;
+
+use klamm_client::denial::not_authorized_message;
+use klamm_client::{ClientError, Cluster, ConnectionError};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
-use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
+use klamm_security::authorization::AclFilter;
 
-use crate::copier::{Acl, CopyError, Quota, SkippedItem, SkippedKind};
-
-/// Matches every resource type, pattern type, operation or permission type.
-const ANY: i8 = 1;
+use crate::copier::{Acl, CopyError, Quota, SkippedItem, SkippedKind, acl_of};
 
 pub(super) async fn read(
     cluster: &Cluster,
@@ -52,48 +49,22 @@ fn or_skipped<T>(
 }
 
 pub async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, CopyError> {
-    let request = DescribeAclsRequest {
-        resource_type_filter: ANY,
-        resource_name_filter: None,
-        pattern_type_filter: ANY,
-        principal_filter: None,
-        host_filter: None,
-        operation: ANY,
-        permission_type: ANY,
-        ..Default::default()
+    let mut acls: Vec<Acl> = match cluster.describe_acls(&AclFilter::EVERY).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Vec::new(),
+        found => found.map_err(|error| error.about(""))?.into_iter().map(acl_of).collect(),
     };
-    let response = cluster.any(&request).await?;
-    if ErrorCode::from_wire(response.error_code) != ErrorCode::SecurityDisabled {
-        BrokerError::check(response.error_code, String::new, response.error_message.as_deref())?;
-    }
-    let mut acls = Vec::new();
-    for resource in &response.resources {
-        acls.extend(resource.acls.iter().map(|acl| Acl {
-            resource_type: resource.resource_type,
-            resource_name: resource.resource_name.to_string(),
-            pattern_type: resource.pattern_type,
-            principal: acl.principal.to_string(),
-            host: acl.host.to_string(),
-            operation: acl.operation,
-            permission_type: acl.permission_type,
-        }));
-    }
     acls.sort();
     Ok(acls)
 }
 
 pub async fn read_quotas(cluster: &Cluster) -> Result<Vec<Quota>, CopyError> {
-    let found = quotas::list(cluster, None).await?.into_iter();
+    let found = cluster.describe_quotas(None).await?.into_iter();
     Ok(found
         .map(|(entity, values)| Quota { entity: entity.parts().iter().cloned().collect(), values })
         .collect())
 }
 
-async fn read_users(cluster: &Cluster) -> Result<Vec<String>, CopyError> {
-    let response =
-        cluster.any(&DescribeUserScramCredentialsRequest { users: None, ..Default::default() }).await?;
-    BrokerError::check(response.error_code, String::new, response.error_message.as_deref())?;
-    let mut users: Vec<String> = response.results.iter().map(|result| result.user.to_string()).collect();
-    users.sort();
-    Ok(users)
+async fn read_users(cluster: &Cluster) -> Result<BTreeSet<String>, CopyError> {
+    let credentials = cluster.describe_credentials().await.map_err(|error| error.about(""))?;
+    Ok(credentials.into_iter().map(|credential| credential.user).collect())
 }

@@ -3,25 +3,21 @@
 //! A partition is fetched only in the leader epoch in which OffsetForLeaderEpoch has confirmed the copy's last epoch. A new
 //! epoch fences the fetch, so that the check is repeated.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_cli_base::denial::not_authorized_message;
-use klamm_cli_base::queries::{self, EARLIEST, LATEST};
-use klamm_client::{BrokerError, Channel, ClientError, Connection, Topics, is_remote};
+use klamm_client::IsolationLevel::ReadUncommitted;
+use klamm_client::admin::{EARLIEST, EpochQuery, LATEST, Offsets};
+use klamm_client::denial::not_authorized_message;
+use klamm_client::fetch::{FetchOptions, FetchPosition, FetchResults, RawBatches};
+use klamm_client::{BrokerError, ClientError, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
-use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
-use klamm_protocol::messages::offset_for_leader_epoch_request::{
-    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::ClusterSource;
 use crate::copier::{Bounds, Cursor, EpochEnd, PartitionError, Read, ReadLimits};
 
-/// The last Fetch version that identifies topics by name.
-const NAMES_UP_TO: i16 = 12;
 /// A broker sends nothing for offsets that compaction has removed from the end of a log, but also if remote storage is
 /// slow. This many empty responses in a row for a local offset are taken as a hole.
 const EMPTY_FETCHES_MIN: u32 = 3;
@@ -37,8 +33,15 @@ pub(super) struct Session {
 }
 
 type Outcome = Result<Read, PartitionError>;
-/// The cursors that have no outcome yet, with their indexes and leader epochs.
-type Open<'a> = Vec<(usize, &'a Cursor, i32)>;
+
+/// A cursor that has no outcome yet.
+#[derive(Clone, Copy)]
+struct Open<'a> {
+    /// Its index among the cursors and the outcomes.
+    at: usize,
+    cursor: &'a Cursor,
+    leader_epoch: i32,
+}
 
 impl ClusterSource {
     pub(super) async fn fetch(
@@ -78,28 +81,32 @@ impl ClusterSource {
         limits: ReadLimits,
         outcomes: &mut [Option<Outcome>],
     ) -> Result<(), ClientError> {
-        let mut open = Open::new();
+        let mut open = Vec::new();
         for (at, cursor) in cursors.iter().enumerate() {
             match self.leader_epoch(cursor, broker) {
-                Ok(epoch) => open.push((at, cursor, epoch)),
+                Ok(leader_epoch) => open.push(Open { at, cursor, leader_epoch }),
                 Err(error) => outcomes[at] = Some(Err(error)),
             }
         }
+        self.check_epochs(broker, &open, outcomes).await?;
+        open.retain(|one| outcomes[one.at].is_none());
         if open.is_empty() {
             return Ok(());
         }
-        let connection = self.cluster.connection(broker, Channel::Fetch).await?;
-        self.check_epochs(&connection, &open, outcomes).await?;
-        open.retain(|(at, ..)| outcomes[*at].is_none());
-        if open.is_empty() {
-            return Ok(());
-        }
-        let has_ids = open.iter().all(|(_, cursor, _)| cursor.topic_id.is_some());
-        let version = connection.version_of::<FetchRequest>(if has_ids { i16::MAX } else { NAMES_UP_TO })?;
-        let timeout = self.cluster.options().request_timeout + limits.wait;
-        let response = connection.start(&fetch_request(&open, limits), version, timeout)?.answer().await?;
-        BrokerError::check(response.error_code, || format!("the source's broker {broker}"), None)?;
-        self.take_response(&open, &response, version > NAMES_UP_TO, outcomes).await;
+        let bytes_max = i32::try_from(limits.bytes_max).unwrap_or(i32::MAX);
+        let positions: Vec<_> = open
+            .iter()
+            .map(|&Open { cursor, leader_epoch, .. }| {
+                let topic_id = cursor.topic_id.unwrap_or_default();
+                FetchPosition {
+                    leader_epoch,
+                    ..FetchPosition::new(&cursor.partition, topic_id, cursor.offset, bytes_max)
+                }
+            })
+            .collect();
+        let results = self.cluster.fetch(broker, &positions, FetchOptions::new(limits.wait, bytes_max)).await;
+        let results = results.map_err(|error| error.about(format_args!("the source's broker {broker}")))?;
+        self.take_results(&open, results, outcomes).await;
         Ok(())
     }
 
@@ -130,99 +137,69 @@ impl ClusterSource {
 
     async fn check_epochs(
         &self,
-        connection: &Connection,
-        open: &Open<'_>,
+        broker: BrokerId,
+        open: &[Open<'_>],
         outcomes: &mut [Option<Outcome>],
     ) -> Result<(), ClientError> {
-        let mut requested = HashMap::new();
-        let mut topics = HashMap::<&str, Vec<OffsetForLeaderPartition>>::new();
-        for &(at, cursor, current_leader_epoch) in open.iter().filter(|(_, cursor, _)| !cursor.is_continued) {
-            let Some(copied) = cursor.copied.filter(|copied| copied.epoch >= 0) else { continue };
-            let topic = cursor.partition.topic.as_str();
-            let partition = cursor.partition.partition;
-            requested.insert((topic, partition), (at, cursor, copied, current_leader_epoch));
-            let leader_epoch = copied.epoch;
-            let one = OffsetForLeaderPartition {
-                partition,
-                current_leader_epoch,
-                leader_epoch,
-                ..Default::default()
-            };
-            topics.entry(topic).or_default().push(one);
-        }
-        if requested.is_empty() {
+        let unchecked = open.iter().filter(|one| !one.cursor.is_continued);
+        let unchecked: Vec<_> = unchecked
+            .filter_map(|one| Some((*one, one.cursor.copied.filter(|copied| copied.epoch >= 0)?)))
+            .collect();
+        if unchecked.is_empty() {
             return Ok(());
         }
-        let topic = |(name, partitions): (&str, _)| OffsetForLeaderTopic {
-            topic: name.into(),
-            partitions,
-            ..Default::default()
-        };
-        let topics = topics.into_iter().map(topic).collect();
-        let response = connection
-            .call(&OffsetForLeaderEpochRequest { replica_id: -1, topics, ..Default::default() })
-            .await?;
-        for topic in &response.topics {
-            for found in &topic.partitions {
-                let Some(&(at, cursor, copied, current)) = requested.get(&(&*topic.topic, found.partition))
-                else {
-                    continue;
-                };
-                // A log loses records only in an election, and its epochs never fall.
-                let is_shorter = (0..copied.end).contains(&found.end_offset);
-                let is_another =
-                    (0..copied.epoch).contains(&current) || (is_shorter && current == copied.epoch);
-                outcomes[at] = match ErrorCode::from_wire(found.error_code) {
-                    ErrorCode::None if is_another && cursor.topic_id.is_none() => Some(Ok(Read::Recreated)),
-                    ErrorCode::None if is_shorter => Some(Ok(Read::Diverged(EpochEnd {
-                        epoch: found.leader_epoch,
-                        end: found.end_offset,
-                    }))),
-                    ErrorCode::None => None,
-                    code => Some(Err(self.error(cursor, code))),
-                };
-            }
+        let queries: Vec<_> = unchecked
+            .iter()
+            .map(|(one, copied)| EpochQuery {
+                partition: &one.cursor.partition,
+                epoch: copied.epoch,
+                current_leader_epoch: one.leader_epoch,
+            })
+            .collect();
+        let mut ends = self.cluster.epoch_ends(broker, &queries).await?;
+        for (Open { at, cursor, leader_epoch }, copied) in unchecked {
+            outcomes[at] = match ends.remove(&cursor.partition) {
+                Some(Ok(found)) => {
+                    // A log loses records only in an election, and its epochs never fall.
+                    let is_shorter = (0..copied.end).contains(&found.end_offset);
+                    let is_another = (0..copied.epoch).contains(&leader_epoch)
+                        || (is_shorter && leader_epoch == copied.epoch);
+                    if is_another && cursor.topic_id.is_none() {
+                        Some(Ok(Read::Recreated))
+                    } else {
+                        is_shorter.then_some(Ok(Read::Diverged(EpochEnd {
+                            epoch: found.epoch,
+                            end: found.end_offset,
+                        })))
+                    }
+                }
+                Some(Err(error)) => {
+                    Some(Err(error.code().map_or_else(|| error.into(), |code| self.error(cursor, code))))
+                }
+                None => None,
+            };
         }
         Ok(())
     }
 
-    async fn take_response(
-        &self,
-        open: &Open<'_>,
-        response: &FetchResponse,
-        has_ids: bool,
-        outcomes: &mut [Option<Outcome>],
-    ) {
-        let mut by_partition: HashMap<(&[u8], i32), &PartitionData> = HashMap::with_capacity(open.len());
-        for topic in &response.responses {
-            let key = if has_ids { &topic.topic_id.0[..] } else { topic.topic.as_bytes() };
-            by_partition.extend(topic.partitions.iter().map(|data| ((key, data.partition_index), data)));
-        }
+    async fn take_results(&self, open: &[Open<'_>], results: FetchResults, outcomes: &mut [Option<Outcome>]) {
         let mut has_room = true;
         let mut out_of_range = Vec::new();
-        for &(at, cursor, _) in open {
-            let id = cursor.topic_id.unwrap_or_default();
-            let key = if has_ids { &id.0[..] } else { cursor.partition.topic.as_str().as_bytes() };
-            let Some(data) = by_partition.get(&(key, cursor.partition.partition)) else {
-                // A broker that enforces a quota returns no partitions.
-                let bounds = self.sessions.lock().get(&cursor.partition).and_then(|session| session.bounds);
-                outcomes[at] = bounds.map(|bounds| Ok(Read::Batches { bytes: Bytes::new(), bounds }));
-                continue;
-            };
-            match ErrorCode::from_wire(data.error_code) {
-                ErrorCode::None => {
-                    let bytes = data
-                        .records
-                        .as_ref()
-                        .and_then(|records| records.inline())
-                        .cloned()
-                        .unwrap_or_default();
+        for (&Open { at, cursor, .. }, result) in open.iter().zip(results) {
+            match result {
+                Some(Ok(RawBatches { bytes, log_start_offset, high_watermark })) => {
                     has_room &= bytes.is_empty();
-                    let bounds = Bounds { start: data.log_start_offset.max(0), end: data.high_watermark };
+                    let bounds = Bounds { start: log_start_offset.max(0), end: high_watermark };
                     outcomes[at] = Some(self.batches_or_hole(cursor, bytes, bounds, has_room).await);
                 }
-                ErrorCode::OffsetOutOfRange => out_of_range.push((at, cursor)),
-                code => outcomes[at] = Some(Err(self.error(cursor, code))),
+                Some(Err(ErrorCode::OffsetOutOfRange)) => out_of_range.push((at, cursor)),
+                Some(Err(code)) => outcomes[at] = Some(Err(self.error(cursor, code))),
+                // A broker that enforces a quota returns no partitions.
+                None => {
+                    let bounds =
+                        self.sessions.lock().get(&cursor.partition).and_then(|session| session.bounds);
+                    outcomes[at] = bounds.map(|bounds| Ok(Read::Batches { bytes: Bytes::new(), bounds }));
+                }
             }
         }
         if !out_of_range.is_empty() {
@@ -250,7 +227,7 @@ impl ClusterSource {
             is_hole.then_some(session.empty_up_to)
         });
         Ok(match hole {
-            Some(next) if !is_remote(&self.cluster, &cursor.partition, cursor.offset).await? => {
+            Some(next) if !self.cluster.is_remote(&cursor.partition, cursor.offset).await? => {
                 Read::Hole { next, bounds }
             }
             _ => Read::Batches { bytes, bounds },
@@ -260,12 +237,11 @@ impl ClusterSource {
     async fn explain_out_of_range(&self, cursors: &[(usize, &Cursor)], outcomes: &mut [Option<Outcome>]) {
         let partitions: Vec<TopicPartition> =
             cursors.iter().map(|(_, cursor)| cursor.partition.clone()).collect();
-        let look_up =
-            |time| queries::offsets_within(&self.cluster, &partitions, (time, 0), std::time::Duration::ZERO);
+        let look_up = |time| self.cluster.offsets_within(&partitions, time, ReadUncommitted, Duration::ZERO);
         let starts = look_up(EARLIEST).await;
         let ends = look_up(LATEST).await;
         for &(at, cursor) in cursors {
-            let offset = |all: &queries::Offsets| Some(all.get(&cursor.partition)?.as_ref().ok()?.offset?.0);
+            let offset = |all: &Offsets| Some(all.get(&cursor.partition)?.as_ref().ok()?.offset?.0);
             outcomes[at] = Some(match offset(&starts).zip(offset(&ends)) {
                 Some((start, _)) if cursor.offset < start => Ok(Read::Deleted { next: start }),
                 // A topic that was replaced between two fetches is recognized when the partition is read anew.
@@ -297,32 +273,5 @@ impl ClusterSource {
                 ClientError::from(BrokerError { code, about: "the source".to_owned(), message: None }).into()
             }
         }
-    }
-}
-
-fn fetch_request(open: &Open<'_>, limits: ReadLimits) -> FetchRequest {
-    let max_bytes = i32::try_from(limits.bytes_max).unwrap_or(i32::MAX);
-    // A broker fills its response in the order of the request, so only adjacent partitions are grouped by topic.
-    let topics =
-        open.chunk_by(|one, other| one.1.partition.topic == other.1.partition.topic).map(|own| FetchTopic {
-            topic: own[0].1.partition.topic.as_str().into(),
-            topic_id: own[0].1.topic_id.unwrap_or_default(),
-            partitions: (own.iter())
-                .map(|&(_, cursor, current_leader_epoch)| FetchPartition {
-                    partition: cursor.partition.partition,
-                    current_leader_epoch,
-                    fetch_offset: cursor.offset,
-                    partition_max_bytes: max_bytes,
-                    ..Default::default()
-                })
-                .collect(),
-            ..Default::default()
-        });
-    FetchRequest {
-        max_wait_ms: i32::try_from(limits.wait.as_millis()).unwrap_or(i32::MAX),
-        min_bytes: 1,
-        max_bytes,
-        topics: topics.collect(),
-        ..Default::default()
     }
 }

@@ -3,26 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use klamm_cli_base::denial::not_authorized_message;
-use klamm_cli_base::groups::requests::concurrently;
-use klamm_client::{BrokerError, ClientError, Cluster, Committed, Topics};
-use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
-use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_client::admin::{ConfigResource, concurrently};
+use klamm_client::denial::not_authorized_message;
+use klamm_client::{BrokerError, ClientError, Cluster, Committed, Retry, Topics};
+use klamm_config::ConfigSource;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_types::{BrokerId, TopicPartition};
 
-use super::topics::{RESOURCES_PER_REQUEST, describe_configs};
 use crate::copier::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind, Topic, is_retriable};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// How long coordinators may take to move and to load their groups.
 const COORDINATOR_WAIT: Duration = Duration::from_secs(15);
-/// The resource type and the `ConfigSource` of a group's settings.
-const GROUP_RESOURCE: i8 = 32;
-const FROM_GROUP: i8 = 8;
-/// The versions of Metadata that tell a client's operations on the cluster. Kafka 2.4 has no DescribeCluster.
-const WITH_CLUSTER_OPERATIONS: std::ops::RangeInclusive<i16> = 8..=10;
 
 type Offsets = Vec<(TopicPartition, Result<Committed, ErrorCode>)>;
 
@@ -45,7 +38,7 @@ struct Attempt {
 /// The groups that have offsets in `topics`, which are sorted.
 pub(super) async fn read(cluster: &Cluster, topics: &[Topic], skipped: &mut Vec<SkippedItem>) -> Vec<Group> {
     let clock = cluster.clock();
-    let mut failures = 0;
+    let mut retry = Retry::new(cluster.options());
     let deadline = clock.elapsed() + COORDINATOR_WAIT.min(cluster.options().api_timeout);
     let attempt = loop {
         let mut attempt = Attempt::default();
@@ -55,8 +48,7 @@ pub(super) async fn read(cluster: &Cluster, topics: &[Topic], skipped: &mut Vec<
         if !attempt.may_improve || clock.elapsed() >= deadline {
             break attempt;
         }
-        failures += 1;
-        clock.wait(cluster.options().backoff.after(failures)).await;
+        retry.pause().await;
     };
     skipped.extend(attempt.skipped);
     let mut groups: Vec<Group> = attempt.groups.into_values().collect();
@@ -86,7 +78,8 @@ impl Attempt {
                     .into(),
             );
         }
-        if hides_groups(cluster).await? {
+        // Without DESCRIBE on the cluster, ListGroups leaves groups out and reports no error.
+        if cluster.cluster_operations().await?.denies(Operation::Describe) {
             let denial = not_authorized_message(cluster.options(), "describe", "cluster");
             let why = format!("brokers list only those that the client may describe, since {denial}");
             self.skipped.push(SkippedItem::warning(SkippedKind::Group, "", why));
@@ -120,39 +113,23 @@ impl Attempt {
     }
 }
 
-/// Without DESCRIBE on the cluster, ListGroups leaves groups out and reports no error.
-async fn hides_groups(cluster: &Cluster) -> Result<bool, ClientError> {
-    let connection = cluster.any_connection().await?;
-    let version = connection.version_of::<MetadataRequest>(*WITH_CLUSTER_OPERATIONS.end())?;
-    if !WITH_CLUSTER_OPERATIONS.contains(&version) {
-        return Ok(false);
-    }
-    let request = MetadataRequest {
-        topics: Some(Vec::new()),
-        include_cluster_authorized_operations: true,
-        ..Default::default()
-    };
-    let response = connection.start(&request, version, cluster.options().request_timeout)?.answer().await?;
-    // A broker that does not tell sends a negative number.
-    let operations = response.cluster_authorized_operations;
-    Ok(operations >= 0 && operations & (1 << Operation::Describe.id()) == 0)
-}
-
 async fn list(cluster: Cluster, broker: BrokerId) -> Result<Listed, ClientError> {
-    let response = cluster.send(broker, &ListGroupsRequest::default()).await?;
-    BrokerError::check(response.error_code, || format!("broker {broker}"), None)?;
-    let kind_of = |name: &str| match name.to_lowercase().as_str() {
+    let groups = cluster
+        .list_groups(broker, &[])
+        .await
+        .map_err(|error| error.about(format_args!("broker {broker}")))?;
+    let kind_of = |name: &str| match name {
         "share" => GroupKind::Share,
         "streams" => GroupKind::Streams,
         _ => GroupKind::Consumer,
     };
     let kinds: BTreeMap<&str, GroupKind> =
-        response.groups.iter().map(|group| (&*group.group_id, kind_of(&group.group_type))).collect();
+        groups.iter().map(|group| (group.name.as_str(), kind_of(group.kind()))).collect();
     let names = |is_share: bool| -> Vec<Str> {
         let matching = kinds.iter().filter(|(_, kind)| (**kind == GroupKind::Share) == is_share);
         matching.map(|(&name, _)| name.into()).collect()
     };
-    let has_types = response.groups.iter().any(|group| !group.group_type.is_empty());
+    let has_types = groups.iter().any(|group| group.group_type.is_some());
     let mut listed = Listed { groups: Vec::new(), has_types };
     for (name, offsets) in cluster.committed_in(broker, &names(false)).await? {
         let kind = kinds.get(name.as_str()).copied().unwrap_or(GroupKind::Consumer);
@@ -193,25 +170,18 @@ fn selected(offsets: Offsets, topics: &[Topic]) -> Result<Vec<GroupOffset>, Brok
 
 /// `groups` are sorted. The error is that of the last group whose settings could not be read.
 async fn add_settings(cluster: &Cluster, groups: &mut [Group]) -> Result<(), ClientError> {
+    let resources: Vec<_> = groups.iter().map(|group| ConfigResource::group(&group.name)).collect();
     let mut outcome = Ok(());
-    for chunk in groups.chunks_mut(RESOURCES_PER_REQUEST) {
-        for result in
-            describe_configs(cluster, GROUP_RESOURCE, chunk.iter().map(|group| group.name.as_str())).await?
-        {
-            match BrokerError::check(result.error_code, String::new, None) {
-                Ok(()) => {}
-                // Kafka 3.8 and 3.9 do not know the resource type.
-                Err(error) if error.code == ErrorCode::InvalidRequest => return Ok(()),
-                Err(error) => outcome = Err(error.into()),
-            }
-            let Some(group) = chunk.iter_mut().find(|group| group.name == *result.resource_name) else {
-                continue;
-            };
-            let own = result.configs.iter().filter(|config| config.config_source == FROM_GROUP);
-            group.settings = own
-                .filter_map(|config| Some((config.name.to_string(), config.value.as_ref()?.to_string())))
-                .collect();
+    for configs in cluster.describe_configs(None, &resources).await? {
+        match configs.check("") {
+            Ok(()) => {}
+            // Kafka 3.8 and 3.9 do not know the resource type.
+            Err(error) if error.code == ErrorCode::InvalidRequest => return Ok(()),
+            Err(error) => outcome = Err(BrokerError { message: None, ..error }.into()),
         }
+        let Ok(at) = groups.binary_search_by(|group| group.name.cmp(&configs.name)) else { continue };
+        let own = configs.values_from(ConfigSource::DynamicGroupConfig);
+        groups[at].settings = own.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     }
     outcome
 }

@@ -4,22 +4,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::denial::not_authorized_message;
-use klamm_cli_base::queries::{self, EARLIEST, LATEST};
+use klamm_client::IsolationLevel::ReadUncommitted;
+use klamm_client::admin::{ConfigResource, Configs, EARLIEST, LATEST, Offsets};
+use klamm_client::denial::not_authorized_message;
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, TopicMetadata, Topics};
+use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use klamm_types::{TopicName, TopicPartition};
 
 use crate::copier::{Bounds, Selection, SkippedItem, SkippedKind, Topic};
 
-/// The resource type and the `ConfigSource` values of DescribeConfigs.
-const TOPIC_RESOURCE: i8 = 2;
-const FROM_TOPIC: i8 = 1;
-const FROM_BROKER: std::ops::RangeInclusive<i8> = 2..=4;
-/// A response lists every key of every resource with its synonyms.
-pub(super) const RESOURCES_PER_REQUEST: usize = 100;
+const FROM_BROKER: [ConfigSource; 3] = [
+    ConfigSource::DynamicBrokerConfig,
+    ConfigSource::DynamicDefaultBrokerConfig,
+    ConfigSource::StaticBrokerConfig,
+];
 /// How long an election may delay a description. The copier asks again for the partitions that are missing.
 const ELECTION_WAIT: Duration = Duration::from_secs(1);
 
@@ -83,50 +82,30 @@ pub(super) async fn with_settings(
     skipped: &mut Vec<SkippedItem>,
 ) -> Result<Vec<Topic>, ClientError> {
     let mut topics = Vec::with_capacity(selected.len());
-    for chunk in selected.chunks(RESOURCES_PER_REQUEST) {
-        let results =
-            describe_configs(cluster, TOPIC_RESOURCE, chunk.iter().map(|(name, _)| name.as_str())).await?;
-        for (name, metadata) in chunk {
-            let replicas = metadata.partitions.iter().map(|partition| partition.replicas.len()).min();
-            let mut topic = Topic {
-                name: name.clone(),
-                id: Some(metadata.id).filter(|id| !id.is_zero()),
-                replication_factor: replicas.and_then(|count| i16::try_from(count).ok()).unwrap_or(1),
-                partitions: vec![None; metadata.partitions.len()],
-                leader_epochs: metadata.partitions.iter().map(|partition| partition.leader_epoch.0).collect(),
-                settings: None,
-                inherited_settings: BTreeMap::new(),
-            };
-            if let Some(result) = results.iter().find(|result| *result.resource_name == *name.as_str()) {
-                take_settings(cluster, &mut topic, result, skipped);
-            }
-            topics.push(topic);
+    let resources: Vec<_> = selected.iter().map(|(name, _)| ConfigResource::topic(name.as_str())).collect();
+    let described = cluster.describe_configs(None, &resources).await?;
+    let described: BTreeMap<&str, &Configs> = described.iter().map(|it| (it.name.as_str(), it)).collect();
+    for (name, metadata) in selected {
+        let replicas = metadata.partitions.iter().map(|partition| partition.replicas.len()).min();
+        let mut topic = Topic {
+            name: name.clone(),
+            id: Some(metadata.id).filter(|id| !id.is_zero()),
+            replication_factor: replicas.and_then(|count| i16::try_from(count).ok()).unwrap_or(1),
+            partitions: vec![None; metadata.partitions.len()],
+            leader_epochs: metadata.partitions.iter().map(|partition| partition.leader_epoch.0).collect(),
+            settings: None,
+            inherited_settings: BTreeMap::new(),
+        };
+        if let Some(configs) = described.get(name.as_str()) {
+            take_settings(cluster, &mut topic, configs, skipped);
         }
+        topics.push(topic);
     }
     Ok(topics)
 }
 
-pub(super) async fn describe_configs(
-    cluster: &Cluster,
-    resource_type: i8,
-    names: impl Iterator<Item = &str>,
-) -> Result<Vec<DescribeConfigsResult>, ClientError> {
-    let resource = |name: &str| DescribeConfigsResource {
-        resource_type,
-        resource_name: name.into(),
-        configuration_keys: None,
-        ..Default::default()
-    };
-    queries::configs(cluster, None, names.map(resource).collect(), false).await
-}
-
-fn take_settings(
-    cluster: &Cluster,
-    topic: &mut Topic,
-    result: &DescribeConfigsResult,
-    skipped: &mut Vec<SkippedItem>,
-) {
-    if let Err(error) = BrokerError::check(result.error_code, String::new, result.error_message.as_deref()) {
+fn take_settings(cluster: &Cluster, topic: &mut Topic, configs: &Configs, skipped: &mut Vec<SkippedItem>) {
+    if let Err(error) = configs.check("") {
         let why = match error.code {
             ErrorCode::TopicAuthorizationFailed => not_authorized_message(
                 cluster.options(),
@@ -138,11 +117,11 @@ fn take_settings(
         return skipped.push(SkippedItem::warning(SkippedKind::TopicSettings, &topic.name, why));
     }
     let mut own = BTreeMap::new();
-    for config in &result.configs {
+    for config in &configs.entries {
         let key = config.name.to_string();
-        let is_own = config.config_source == FROM_TOPIC;
+        let is_own = config.config_source == ConfigSource::DynamicTopicConfig.id();
         // Kafka calls a value that comes from `log.retention.hours` or `log.retention.minutes` a default.
-        let from_broker = FROM_BROKER.contains(&config.config_source)
+        let from_broker = FROM_BROKER.map(ConfigSource::id).contains(&config.config_source)
             || (key == "retention.ms" && config.value.as_deref() != Some(RETENTION_MS_DEFAULT));
         match config.value.as_ref().map(ToString::to_string) {
             Some(value) if is_own => drop(own.insert(key, value)),
@@ -167,12 +146,12 @@ fn take_settings(
 pub(super) async fn add_bounds(cluster: &Cluster, topics: &mut [Topic]) {
     let mut partitions: Vec<TopicPartition> =
         topics.iter().flat_map(Topic::topic_partitions).map(|(partition, _)| partition).collect();
-    let starts = queries::offsets_within(cluster, &partitions, (EARLIEST, 0), ELECTION_WAIT).await;
+    let starts = cluster.offsets_within(&partitions, EARLIEST, ReadUncommitted, ELECTION_WAIT).await;
     partitions.retain(|partition| starts.get(partition).is_some_and(Result::is_ok));
-    let ends = queries::offsets_within(cluster, &partitions, (LATEST, 0), ELECTION_WAIT).await;
+    let ends = cluster.offsets_within(&partitions, LATEST, ReadUncommitted, ELECTION_WAIT).await;
     for topic in topics {
         let bounds = |(partition, _): (TopicPartition, _)| {
-            let offset = |all: &queries::Offsets| Some(all.get(&partition)?.as_ref().ok()?.offset?.0);
+            let offset = |all: &Offsets| Some(all.get(&partition)?.as_ref().ok()?.offset?.0);
             Some(Bounds { start: offset(&starts)?, end: offset(&ends)? })
                 .filter(|bounds| bounds.start <= bounds.end)
         };

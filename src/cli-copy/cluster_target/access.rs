@@ -2,18 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use klamm_cli_base::quotas::{self, QuotaEntity};
-use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_client::admin::{ACLS_PER_REQUEST, QuotaEntity};
+use klamm_client::{ClientError, Cluster};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
-use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
 use klamm_security::authorization::ResourceType;
 use klamm_security::authorization::acl::{ANY, PatternType};
 
-use crate::copier::{Acl, CopyError, Description, Quota, SkippedItem, SkippedKind};
-
-/// A controller writes the ACLs of one request as one batch.
-const ACLS_PER_REQUEST: usize = 1_000;
+use crate::copier::{Acl, CopyError, Description, Quota, SkippedItem, SkippedKind, binding_of};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
@@ -82,23 +77,13 @@ impl Access {
     }
 
     async fn apply_acls(&self, cluster: &Cluster, earlier: &Self) -> Result<(), ClientError> {
-        let about = || "ACLs".to_owned();
-        let added: Vec<&Acl> = self.acls.difference(&earlier.acls).collect();
+        let added: Vec<_> = self.acls.difference(&earlier.acls).cloned().map(binding_of).collect();
         for acls in added.chunks(ACLS_PER_REQUEST) {
-            let creations = acls.iter().map(|acl| creation(acl)).collect();
-            for result in
-                cluster.controller(&CreateAclsRequest { creations, ..Default::default() }).await?.results
-            {
-                BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
-            }
+            cluster.create_acls(acls).await?.into_iter().collect::<Result<(), _>>()?;
         }
-        let removed: Vec<&Acl> = earlier.acls.difference(&self.acls).collect();
+        let removed: Vec<_> = earlier.acls.difference(&self.acls).cloned().map(binding_of).collect();
         for acls in removed.chunks(ACLS_PER_REQUEST) {
-            let filters = acls.iter().map(|acl| filter(acl)).collect();
-            let response = cluster.controller(&DeleteAclsRequest { filters, ..Default::default() }).await?;
-            for result in response.filter_results {
-                BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
-            }
+            cluster.delete_acls(acls).await?.into_iter().collect::<Result<(), _>>()?;
         }
         Ok(())
     }
@@ -117,35 +102,9 @@ impl Access {
                     desired.into_iter().chain(earlier).flat_map(|it| it.keys()).collect();
                 let value = |key: &str| desired.and_then(|desired| desired.get(key)).copied();
                 let changes: Vec<_> = keys.into_iter().map(|key| (key.as_str(), value(key))).collect();
-                quotas::change(cluster, entity, changes, false).await?;
+                cluster.alter_quotas(entity, &changes, false).await?;
             }
         }
         Ok(())
-    }
-}
-
-fn creation(acl: &Acl) -> AclCreation {
-    AclCreation {
-        resource_type: acl.resource_type,
-        resource_name: acl.resource_name.as_str().into(),
-        resource_pattern_type: acl.pattern_type,
-        principal: acl.principal.as_str().into(),
-        host: acl.host.as_str().into(),
-        operation: acl.operation,
-        permission_type: acl.permission_type,
-        ..Default::default()
-    }
-}
-
-fn filter(acl: &Acl) -> DeleteAclsFilter {
-    DeleteAclsFilter {
-        resource_type_filter: acl.resource_type,
-        resource_name_filter: Some(acl.resource_name.as_str().into()),
-        pattern_type_filter: acl.pattern_type,
-        principal_filter: Some(acl.principal.as_str().into()),
-        host_filter: Some(acl.host.as_str().into()),
-        operation: acl.operation,
-        permission_type: acl.permission_type,
-        ..Default::default()
     }
 }

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use klamm_cli_base::groups::requests::concurrently;
+use klamm_client::admin::{ConfigResource, concurrently};
 use klamm_client::{BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata};
-use klamm_metadata::ConfigResourceType;
 use klamm_protocol::ErrorCode;
 use klamm_types::TopicPartition;
 
@@ -122,7 +121,7 @@ async fn copy_settings(cluster: &Cluster, group: &Group, existing: Existing) -> 
     if group.settings.is_empty() || existing == Existing::Keep {
         return Vec::new();
     }
-    let resource = (ConfigResourceType::Group, group.name.as_str());
+    let resource = &ConfigResource::group(&group.name);
     let copied = async {
         let present = settings::describe(cluster, resource).await?;
         let desired = group.settings.iter().map(|(key, value)| (key.clone(), Some(value.clone())));

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use access::{Access, Scope};
 use groups::Existing;
-use klamm_cli_base::groups::requests::concurrently;
+use klamm_client::admin::concurrently;
 use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
 use klamm_client::{Assignment, ClientError, Cluster};
 use klamm_protocol::ErrorCode;

@@ -1,7 +1,5 @@
 //! Chooses the replication factor of the topics that are created in a target cluster.
 
-use klamm_cli_base::brokers;
-use klamm_cli_base::configs::required::ResourceConfigs;
 use klamm_client::{ClientError, Cluster};
 
 #[derive(Debug, Clone, Copy)]
@@ -15,9 +13,9 @@ pub struct Replication {
 
 impl Replication {
     pub async fn of(cluster: &Cluster, given: Option<i16>) -> Result<Self, ClientError> {
-        let configs = ResourceConfigs::of_brokers(cluster).await;
+        let configs = cluster.broker_configs().await;
         let default = configs.value("default.replication.factor").and_then(|it| it.parse().ok()).unwrap_or(1);
-        let (_, brokers) = brokers::registered(cluster).await?;
+        let (_, brokers) = cluster.registered_brokers().await?;
         Ok(Self { given, default, brokers: i16::try_from(brokers.len()).unwrap_or(i16::MAX) })
     }
 

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use klamm_cli_base::quotas::QuotaEntity;
 use klamm_client::Cluster;
+use klamm_client::admin::QuotaEntity;
 use klamm_security::authorization::acl::{PatternType, Permission};
 use klamm_security::authorization::{Operation, ResourceType};
 

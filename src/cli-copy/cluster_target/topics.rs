@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use klamm_cli_base::queries;
+use klamm_client::admin::{ConfigResource, LATEST};
 use klamm_client::mirror::{MirrorSource, MirrorState, MirrorTopic, Mirrors, NewMirrorTopic};
-use klamm_client::{ClientError, Cluster};
+use klamm_client::{ClientError, Cluster, IsolationLevel};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
 use super::replication::Replication;
@@ -169,7 +169,7 @@ impl Topics {
 
     async fn is_unwritten(&self, topic: &Topic) -> Result<bool, ClientError> {
         let partitions: Vec<TopicPartition> = topic.topic_partitions().map(|(it, _)| it).collect();
-        let ends = queries::offsets_at(&self.cluster, &partitions, queries::LATEST, 0).await;
+        let ends = self.cluster.offsets_at(&partitions, LATEST, IsolationLevel::ReadUncommitted).await;
         ends.into_values().try_fold(true, |all, end| Ok(all && end?.offset == Some(Offset::ZERO)))
     }
 
@@ -179,7 +179,7 @@ impl Topics {
         topic: &Topic,
         desired: &Settings,
     ) -> Result<Vec<SkippedItem>, ClientError> {
-        let resource = settings::topic(topic.name.as_str());
+        let resource = &ConfigResource::topic(topic.name.as_str());
         let present = settings::describe(&self.cluster, resource).await?;
         let mut changes: Changes =
             desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();

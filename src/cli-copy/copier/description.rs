@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use klamm_client::admin::AclBinding;
 pub use klamm_log_reader::backup::{Acl, Quota};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 use serde::Serialize;
@@ -37,6 +38,25 @@ impl Description {
         let topic = self.topic(partition.topic.as_str())?;
         *topic.partitions.get(usize::try_from(partition.partition).ok()?)?
     }
+}
+
+/// The client and a backup's catalog each have a type for an ACL, since neither crate depends on the other.
+pub fn acl_of(binding: AclBinding) -> Acl {
+    let AclBinding {
+        resource_type,
+        resource_name,
+        pattern_type,
+        principal,
+        host,
+        operation,
+        permission_type,
+    } = binding;
+    Acl { resource_type, resource_name, pattern_type, principal, host, operation, permission_type }
+}
+
+pub(crate) fn binding_of(acl: Acl) -> AclBinding {
+    let Acl { resource_type, resource_name, pattern_type, principal, host, operation, permission_type } = acl;
+    AclBinding { resource_type, resource_name, pattern_type, principal, host, operation, permission_type }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,11 +5,12 @@ use std::io;
 use std::num::TryFromIntError;
 use std::path::{Path, PathBuf};
 
-use klamm_client::{BrokerError, ClientError, ConsumeError};
+use klamm_client::denial::{is_denial, not_authorized_message};
+use klamm_client::{BrokerError, ClientError, ClientOptions, ConsumeError};
 use klamm_log_reader::backup::BackupError;
 use klamm_metadata::RecordError;
 use klamm_metadata::snapshot::SnapshotWriteError;
-use klamm_protocol::EncodeError;
+use klamm_protocol::{EncodeError, ErrorCode};
 use klamm_record::BatchError;
 use klamm_storage::backup::CATALOG_FILE;
 use klamm_storage::disk::LockError;
@@ -22,6 +23,9 @@ use tokio::task::JoinError;
 /// Why a whole call to a source or a target has failed. It ends the copy, unless it [is transient](Self::is_transient).
 #[derive(Debug, Error)]
 pub enum CopyError {
+    /// `message` names the missing permission.
+    #[error("{message} ({})", code.name())]
+    NotAuthorized { message: String, code: ErrorCode },
     #[error("{bootstrap} was cluster {before}, and is now cluster {now}")]
     ClusterReplaced { bootstrap: String, before: String, now: String },
 
@@ -82,6 +86,8 @@ pub enum CopyError {
          '--config message.timestamp.type=CreateTime'"
     )]
     TimestampsReplaced { offset: i64 },
+    #[error("group {0} is in use: stop its members first")]
+    GroupInUse(String),
     #[error("a record needs max.message.bytes={needed}, which the target does not accept: {source}")]
     RecordTooLarge { needed: i64, source: ClientError },
 
@@ -125,17 +131,29 @@ pub enum CopyError {
     Semaphore(#[from] AcquireError),
     #[error("{0}")]
     Size(#[from] TryFromIntError),
-    #[error(transparent)]
-    Request(#[from] anyhow::Error),
 }
 
 impl CopyError {
+    /// Names the permission that is missing, if `error` is a denial.
+    pub(crate) fn explaining(
+        error: ClientError,
+        options: &ClientOptions,
+        right: &str,
+        resource: &str,
+    ) -> Self {
+        match error.code().filter(|code| is_denial(Some(*code))) {
+            Some(code) => {
+                Self::NotAuthorized { message: not_authorized_message(options, right, resource), code }
+            }
+            None => error.into(),
+        }
+    }
+
     /// Whether the same call may succeed later.
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Context { source, .. } => source.is_transient(),
             Self::Client(error) => is_retriable(error),
-            Self::Request(error) => error.downcast_ref().is_some_and(is_retriable),
             _ => false,
         }
     }

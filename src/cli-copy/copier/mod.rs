@@ -21,8 +21,9 @@ mod selection;
 mod source;
 mod target;
 
+pub(crate) use description::binding_of;
 pub use description::{
-    Acl, Bounds, Description, Group, GroupKind, GroupOffset, Quota, SkippedItem, SkippedKind, Topic,
+    Acl, Bounds, Description, Group, GroupKind, GroupOffset, Quota, SkippedItem, SkippedKind, Topic, acl_of,
 };
 pub use engine::{Stop, copy};
 pub(crate) use error::{Context, is_retriable};

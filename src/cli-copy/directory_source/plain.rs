@@ -14,7 +14,7 @@ use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use super::log::StoredLog;
 use super::{Choice, Contents, StoredTopic, groups_by_topic};
-use crate::copier::{Acl, Group, GroupKind, GroupOffset, Quota, Topic};
+use crate::copier::{Group, GroupKind, GroupOffset, Quota, Topic, acl_of};
 
 /// `backup` is given if the directory was one before a broker served it.
 pub(super) fn read(
@@ -121,15 +121,7 @@ fn group_of(name: &str, stored: &StoredGroup) -> Group {
 }
 
 fn add_access(contents: &mut Contents, image: &Image) {
-    contents.acls.extend(image.acls().iter().map(|(_, acl)| Acl {
-        resource_type: acl.resource_type.id(),
-        resource_name: acl.resource_name.to_owned(),
-        pattern_type: acl.pattern_type.id(),
-        principal: acl.principal.to_owned(),
-        host: acl.host.to_owned(),
-        operation: acl.operation.id(),
-        permission_type: acl.permission.id(),
-    }));
+    contents.acls.extend(image.acls().iter().map(|(_, acl)| acl_of(acl.into())));
     let quotas = image.client_quotas().iter();
     contents.quotas.extend(
         quotas.map(|(entity, values)| Quota {

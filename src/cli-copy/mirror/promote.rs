@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::bail;
 use klamm_cli_base::exit::{Exit, in_one_line, usage};
-use klamm_cli_base::groups::requests::concurrently;
 use klamm_cli_base::output::{Output, Table, warn_directly};
+use klamm_client::admin::concurrently;
 use klamm_client::mirror::{MirrorState, MirrorTopic, MirrorTransaction, MirrorWrite, Mirrors};
 use klamm_client::{ClientError, Cluster};
 use klamm_types::{TopicName, TopicPartition, parse_duration, plural, print_duration};

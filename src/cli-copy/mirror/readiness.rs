@@ -1,7 +1,8 @@
 //! Finds what a planned promotion would leave behind in the source: topics without a mirror, and group offsets.
 
-use klamm_cli_base::denial::{is_denial, not_authorized_message};
-use klamm_cli_base::groups::requests::{concurrently, describe};
+use klamm_cli_base::groups::describe;
+use klamm_client::admin::concurrently;
+use klamm_client::denial::{is_denial, not_authorized_message};
 use klamm_client::{ClientError, Cluster};
 
 use super::snapshot;

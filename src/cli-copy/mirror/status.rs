@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::lag_limit::{Limit, parse_limit};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::queries;
+use klamm_client::admin::{ConfigResource, FoundOffset};
 use klamm_client::mirror::{MirrorState, MirrorTopic};
 use klamm_client::{Assignment, Cluster, Position, Topics, Unread};
 use klamm_types::{TopicName, TopicPartition, Uuid, duration_of_ms, plural, print_duration};
@@ -223,7 +223,8 @@ async fn diverged(
 }
 
 async fn may_be_compacted(cluster: &Cluster, topic: &TopicName) -> bool {
-    let described = settings::describe(cluster, settings::topic(topic.as_str())).await.unwrap_or_default();
+    let described =
+        settings::describe(cluster, &ConfigResource::topic(topic.as_str())).await.unwrap_or_default();
     described.effective.get("cleanup.policy").is_none_or(|policy| policy.contains("compact"))
 }
 
@@ -232,9 +233,9 @@ pub(super) fn partitions_of(topic: &TopicName, count: usize) -> impl Iterator<It
 }
 
 async fn bounds(cluster: &Cluster, partitions: &[TopicPartition]) -> AllBounds {
-    let offset = |found: queries::FoundOffset| found.offset.unwrap_or_default().0;
-    let all = queries::bounds_of(cluster, partitions).await.into_iter().map(|(partition, found)| {
-        let found = found.map_err(|error| queries::partition_error_message(&partition, &error));
+    let offset = |found: FoundOffset| found.offset.unwrap_or_default().0;
+    let all = cluster.bounds_of(partitions).await.into_iter().map(|(partition, found)| {
+        let found = found.map_err(|error| error.naming(&partition));
         (partition, found.map(|(start, end)| Bounds { start: offset(start), end: offset(end) }))
     });
     all.collect()

@@ -3,11 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use klamm_client::admin::EpochQuery;
 use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
-use klamm_client::{Assignment, BrokerError, ClientError, Cluster};
-use klamm_protocol::messages::offset_for_leader_epoch_request::{
-    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
+use klamm_client::{Assignment, ClientError, Cluster};
 use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid};
 
 use super::fail_back::{Demotion, FailBack};
@@ -181,21 +179,11 @@ impl MirrorTarget {
         partition: &TopicPartition,
         leader_epoch: i32,
     ) -> Result<Option<i64>, ClientError> {
-        let requested =
-            OffsetForLeaderPartition { partition: partition.partition, leader_epoch, ..Default::default() };
-        let topic = OffsetForLeaderTopic {
-            topic: partition.topic.as_str().into(),
-            partitions: vec![requested],
-            ..Default::default()
-        };
-        let request =
-            OffsetForLeaderEpochRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
-        let response = self.cluster.to_leader(partition, &request).await?;
-        let Some(found) = response.topics.iter().flat_map(|topic| &topic.partitions).next() else {
-            return Ok(None);
-        };
-        BrokerError::check(found.error_code, || "the target".to_owned(), None)?;
-        Ok(Some(found.end_offset).filter(|&end| end >= 0))
+        let (leader, _) = self.cluster.leader(partition).await?;
+        let query = EpochQuery { partition, epoch: leader_epoch, current_leader_epoch: -1 };
+        let found = self.cluster.epoch_ends(leader, &[query]).await?.remove(partition).transpose();
+        let found = found.map_err(|error| error.about("the target"))?;
+        Ok(found.map(|found| found.end_offset).filter(|&end| end >= 0))
     }
 
     async fn save_and_cut(

@@ -11,13 +11,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use comparison::{PartitionContents, compare};
-use klamm_cli_base::denial;
-use klamm_cli_base::groups::requests::concurrently;
-use klamm_client::{BrokerError, ClientError, Cluster};
-use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::create_topics_request::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
+use klamm_client::admin::{ConfigResource, NewTopic, concurrently};
+use klamm_client::{ClientError, Cluster};
 use klamm_types::{Offset, ProducerId, TopicName, TopicPartition};
 pub use meter::Meter;
 use resume_group::{Entry, Producer, ResumeGroup};
@@ -43,7 +38,6 @@ const SUSPENDED: [(&str, &str); 7] = [
 const BATCH_BYTES_MAX: i64 = 768 << 10;
 /// Each holds a few batches in memory.
 const PARTITIONS_AT_A_TIME: usize = 8;
-const CREATE_TIMEOUT_MS: i32 = 30_000;
 
 /// What a target topic holds, compared with the stored one. The default is a topic that does not exist.
 #[derive(Debug, Clone, Default)]
@@ -145,7 +139,7 @@ impl ProducingTarget {
 
     fn explain_resume_group(&self, error: ClientError, topic: &TopicName) -> CopyError {
         let group = format!("group:{}", resume_group::group_of(topic));
-        denial::explain(error, self.cluster.options(), "read,delete", &group).into()
+        CopyError::explaining(error, self.cluster.options(), "read,delete", &group)
     }
 
     /// Checks that the topic could be created with `settings`.
@@ -170,28 +164,15 @@ impl ProducingTarget {
         settings: &Settings,
         validate_only: bool,
     ) -> Result<(), ClientError> {
-        let config = |(key, value): (&String, &String)| CreatableTopicConfig {
-            name: key.as_str().into(),
-            value: Some(value.as_str().into()),
-            ..Default::default()
+        let topic = NewTopic {
+            name: stored.name().to_string(),
+            partitions: Some(i32::try_from(stored.logs.len()).unwrap_or(i32::MAX)),
+            replication_factor: Some(replication_factor),
+            configs: settings.clone().into_iter().collect(),
+            ..NewTopic::default()
         };
-        let topic = CreatableTopic {
-            name: stored.name().as_str().into(),
-            num_partitions: i32::try_from(stored.logs.len()).unwrap_or(i32::MAX),
-            replication_factor,
-            configs: settings.iter().map(config).collect(),
-            ..Default::default()
-        };
-        let timeout_ms = CREATE_TIMEOUT_MS;
-        let request =
-            CreateTopicsRequest { topics: vec![topic], timeout_ms, validate_only, ..Default::default() };
-        for result in self.cluster.change_topics(|_| request.clone()).await?.topics {
-            // The request is repeated if its response is lost. Records of others would show in the offsets.
-            if result.error_code != ErrorCode::TopicAlreadyExists.code() {
-                BrokerError::check(result.error_code, String::new, result.error_message.as_deref())?;
-            }
-        }
-        Ok(())
+        // If another client has created the topic meanwhile, its records will show in the offsets.
+        self.cluster.create_topic(topic, validate_only).await.map_err(|error| error.about(""))
     }
 
     /// Writes what the topic lacks. `desired` are all the settings that it is to have in the end.
@@ -203,7 +184,7 @@ impl ProducingTarget {
         meter: &Arc<Meter>,
     ) -> Result<Produced, CopyError> {
         let cluster = &self.cluster;
-        let resource = settings::topic(stored.name().as_str());
+        let resource = &ConfigResource::topic(stored.name().as_str());
         let suspended = SUSPENDED.iter().map(|(key, _)| *key).chain([MAX_MESSAGE_BYTES]);
         let last_settings: Changes =
             suspended.map(|key| (key.to_owned(), desired.get(key).cloned())).collect();
@@ -296,7 +277,7 @@ impl ProducingTarget {
         topic: &TopicName,
         produced: &Produced,
     ) -> Result<Vec<SkippedItem>, CopyError> {
-        let resource = settings::topic(topic.as_str());
+        let resource = &ConfigResource::topic(topic.as_str());
         let changes = settings::describe(&self.cluster, resource).await?.lacking(produced.settings.clone());
         let skipped = settings::change(&self.cluster, resource, &changes).await?;
         if skipped.is_empty() {

@@ -97,10 +97,12 @@ impl ResumeGroup {
     }
 
     pub(super) async fn delete(&self) -> Result<(), CopyError> {
-        let deleted = klamm_cli_base::groups::delete_group(self.group.cluster(), self.group.id()).await;
-        match deleted {
+        match self.group.delete().await {
             // Another restore of the topic has finished at the same time.
             Err(_) if self.read().await.is_ok_and(|entries| entries.is_empty()) => Ok(()),
+            Err(error) if error.code() == Some(ErrorCode::NonEmptyGroup) => {
+                Err(CopyError::GroupInUse(self.group.id().to_owned()))
+            }
             deleted => Ok(deleted?),
         }
     }

@@ -7,11 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_cli_base::{denial, queries};
-use klamm_client::{BrokerError, Channel, ClientError, Cluster};
-use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use klamm_protocol::messages::produce_response::PartitionProduceResponse;
-use klamm_protocol::{ErrorCode, Records};
+use klamm_client::admin::{ConfigResource, EARLIEST, LATEST};
+use klamm_client::{ClientError, Cluster, IsolationLevel, ProducedBatch, Retry};
+use klamm_protocol::ErrorCode;
 use klamm_record::{BatchBuilder, Compression, Header, Record};
 use klamm_types::{Offset, TopicPartition};
 
@@ -22,9 +20,6 @@ use crate::cluster_target::settings;
 use crate::copier::{CopyError, is_retriable};
 use crate::directory_source::{CommittedRecords, StoredLog, Totals};
 
-/// The last version of Produce that names topics.
-const PRODUCE_VERSION_MAX: i16 = 12;
-const ACKS_ALL: i16 = -1;
 /// How often a partition may turn out to end elsewhere than expected.
 const RESTARTS_MAX: u32 = 20;
 /// The most that the lengths of one header take.
@@ -61,13 +56,14 @@ enum Sent {
 
 impl Writer {
     pub(super) async fn run(mut self) -> Result<Totals, CopyError> {
-        for restarts in 1..=RESTARTS_MAX {
+        let mut retry = Retry::new(self.cluster.options());
+        for _ in 0..RESTARTS_MAX {
             let sent = match self.write_rest().await? {
                 Ok(totals) => return Ok(totals),
                 Err(sent) => sent,
             };
-            self.cluster.clock().wait(self.cluster.options().backoff.after(restarts)).await;
-            let offsets = self.offset_at(queries::EARLIEST).await?..self.offset_at(queries::LATEST).await?;
+            retry.pause().await;
+            let offsets = self.offset_at(EARLIEST).await?..self.offset_at(LATEST).await?;
             let contents =
                 compare(&self.cluster, &self.partition, offsets, &self.log, Some(&self.entry)).await?;
             if let Some(offset) = contents.other_at {
@@ -120,10 +116,11 @@ impl Writer {
         let clock = self.cluster.clock();
         let options = self.cluster.options();
         let deadline = clock.elapsed() + options.api_timeout;
-        let mut failures = 0;
+        let mut retry = Retry::new(options);
+        let mut is_retry = false;
         loop {
-            let error = match self.attempt(batch, failures > 0).await {
-                Ok(Some(result)) => return check_offset(batch, &result).map(|()| Sent::Written),
+            let error = match self.attempt(batch, is_retry).await {
+                Ok(Some(result)) => return check_offset(batch, result).map(|()| Sent::Written),
                 Ok(None) => return Ok(Sent::Written),
                 Err(error) => error,
             };
@@ -136,66 +133,42 @@ impl Writer {
                 Some(ErrorCode::MessageTooLarge) => self.make_room(batch).await?,
                 _ if is_retriable(&error) => {}
                 _ => {
-                    return Err(denial::explain(
+                    return Err(CopyError::explaining(
                         error,
                         options,
                         "write",
                         &format!("topic:{}", self.partition.topic),
-                    )
-                    .into());
+                    ));
                 }
             }
             self.cluster.forget_topic(self.partition.topic.as_str());
-            failures += 1;
-            clock.wait(options.backoff.after(failures)).await;
+            is_retry = true;
+            retry.pause().await;
         }
     }
 
     /// `None` if an earlier attempt has written the batch. The broker cannot be relied on to notice that: it forgets a
     /// producer by the timestamps of its records, which are old.
-    async fn attempt(
-        &self,
-        batch: &Built,
-        is_retry: bool,
-    ) -> Result<Option<PartitionProduceResponse>, ClientError> {
-        if is_retry && self.offset_at(queries::LATEST).await? == batch.offsets.end {
+    async fn attempt(&self, batch: &Built, is_retry: bool) -> Result<Option<ProducedBatch>, ClientError> {
+        if is_retry && self.offset_at(LATEST).await? == batch.offsets.end {
             return Ok(None);
         }
-        let timeout = self.cluster.options().request_timeout;
-        let data = PartitionProduceData {
-            index: self.partition.partition,
-            records: Some(Records::Inline(batch.bytes.clone())),
-            ..Default::default()
-        };
-        let name = self.partition.topic.as_str().into();
-        let request = ProduceRequest {
-            acks: ACKS_ALL,
-            timeout_ms: i32::try_from(timeout.as_millis() / 2).unwrap_or(i32::MAX),
-            topic_data: vec![TopicProduceData { name, partition_data: vec![data], ..Default::default() }],
-            ..Default::default()
-        };
-        let (leader, _) = self.cluster.leader_now(&self.partition).await?;
-        let connection = self.cluster.connection(leader, Channel::Produce).await?;
-        let version = connection.version_of::<ProduceRequest>(PRODUCE_VERSION_MAX)?;
-        let response = connection.start(&request, version, timeout)?.answer().await?;
-        let result = response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
-        let missing = ErrorCode::UnknownServerError.code();
-        let result = result.unwrap_or(PartitionProduceResponse { error_code: missing, ..Default::default() });
-        let about = || format!("offset {}", batch.offsets.start);
-        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
-        Ok(Some(result))
+        let produced = self.cluster.produce_batch(&self.partition, batch.bytes.clone()).await;
+        produced.map(Some).map_err(|error| error.about(format_args!("offset {}", batch.offsets.start)))
     }
 
     async fn offset_at(&self, timestamp: i64) -> Result<i64, ClientError> {
-        let found =
-            queries::offsets_at(&self.cluster, std::slice::from_ref(&self.partition), timestamp, 0).await;
+        let found = self
+            .cluster
+            .offsets_at(std::slice::from_ref(&self.partition), timestamp, IsolationLevel::ReadUncommitted)
+            .await;
         let found = found.into_values().next().transpose()?;
         Ok(found.and_then(|found| found.offset).unwrap_or_default().0)
     }
 
     /// Raises the topic's limit until the restore ends. The broker may compress the batch less than it is.
     async fn make_room(&self, batch: &Built) -> Result<(), CopyError> {
-        let resource = settings::topic(self.partition.topic.as_str());
+        let resource = &ConfigResource::topic(self.partition.topic.as_str());
         let needed = i64::try_from(batch.uncompressed_bytes + batch.uncompressed_bytes / 4)?;
         if settings::describe(&self.cluster, resource).await?.number(MAX_MESSAGE_BYTES) < Some(needed) {
             let changes = BTreeMap::from([(MAX_MESSAGE_BYTES.to_owned(), Some(needed.to_string()))]);
@@ -207,12 +180,12 @@ impl Writer {
     }
 }
 
-fn check_offset(batch: &Built, result: &PartitionProduceResponse) -> Result<(), CopyError> {
+fn check_offset(batch: &Built, result: ProducedBatch) -> Result<(), CopyError> {
     let offset = batch.offsets.start;
     if result.base_offset != offset {
         return Err(CopyError::OtherProducer { offset });
     }
-    if result.log_append_time_ms >= 0 {
+    if result.has_log_append_time {
         return Err(CopyError::TimestampsReplaced { offset });
     }
     Ok(())

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klamm_cli_base::exit::Exit;
-use klamm_cli_base::groups::requests::concurrently;
 use klamm_cli_base::output::Output;
+use klamm_client::admin::concurrently;
 use klamm_client::mirror::Mirrors;
 use klamm_types::{TopicName, Uuid};
 use serde::Serialize;

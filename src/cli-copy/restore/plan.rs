@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_cli_base::configs::required::ResourceConfigs;
-use klamm_cli_base::groups::requests::concurrently;
 use klamm_client::Cluster;
+use klamm_client::admin::concurrently;
 use klamm_client::mirror::Mirrors;
 use klamm_types::{Uuid, plural};
 use serde::Serialize;
@@ -159,7 +158,7 @@ impl Plan {
 
     /// `--config` comes first, then what an existing topic has, and then the backup.
     async fn choose_settings(&mut self) -> anyhow::Result<()> {
-        let defaults = retention::defaults(&ResourceConfigs::of_brokers(&self.cluster).await);
+        let defaults = retention::defaults(&self.cluster.broker_configs().await);
         let now_ms = self.cluster.clock().now_ms();
         for step in self.steps.iter_mut().filter(|step| step.action.writes_records()) {
             let own = step.present.as_ref().map(|present| present.settings.clone()).unwrap_or_default();

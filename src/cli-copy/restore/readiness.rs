@@ -3,22 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_cli_base::denial::not_authorized_message;
-use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::groups::requests;
-use klamm_cli_base::quotas::{self, QuotaEntity};
+use klamm_client::admin::QuotaEntity;
+use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, ConnectionError};
-use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_security::authorization::Operation;
 
 use super::Args;
 use super::plan::Plan;
-use super::target_state::allows;
 use crate::copier::Group;
 use crate::directory_source::merged_groups;
-
-/// The versions of Metadata that tell the authorized operations on the cluster.
-const CLUSTER_OPERATIONS: std::ops::RangeInclusive<i16> = 8..=10;
 
 impl Plan {
     /// A finished topic is in use, so a later restore cannot add what this one lacks.
@@ -79,21 +73,8 @@ let partition = it.topic_partition();
     }
 
     pub(super) async fn check_acls(&mut self) -> anyhow::Result<()> {
-        if self.access.acls.is_empty() {
-            return Ok(());
-        }
-        let connection = self.cluster.any_connection().await?;
-        let version = connection.version_of::<MetadataRequest>(*CLUSTER_OPERATIONS.end()).ok();
-        let Some(version) = version.filter(|it| CLUSTER_OPERATIONS.contains(it)) else { return Ok(()) };
-        let request = MetadataRequest {
-            topics: Some(Vec::new()),
-            include_cluster_authorized_operations: true,
-            ..Default::default()
-        };
-        let options = self.cluster.options();
-        let response = connection.start(&request, version, options.request_timeout)?.answer().await?;
-        if !allows(response.cluster_authorized_operations, Operation::Alter) {
-            let denial = not_authorized_message(options, "alter", "cluster");
+        if !self.access.acls.is_empty() && self.cluster.cluster_operations().await?.denies(Operation::Alter) {
+            let denial = not_authorized_message(self.cluster.options(), "alter", "cluster");
             self.refusals.push(format!("the ACLs cannot be restored: {denial}. '--no-acls' leaves them out"));
         }
         Ok(())
@@ -105,16 +86,14 @@ let partition = it.topic_partition();
             let values: Vec<_> =
                 quota.values.iter().map(|(key, value)| (key.as_str(), Some(*value))).collect();
             let entity = QuotaEntity::new(quota.entity.clone());
-            let Err(error) = quotas::change(&self.cluster, &entity, values, true).await else { continue };
-            if let Some(ClientError::Connection(ConnectionError::UnsupportedVersion { .. })) =
-                error.downcast_ref()
-            {
+            let Err(error) = self.cluster.alter_quotas(&entity, &values, true).await else { continue };
+            if let ClientError::Connection(ConnectionError::UnsupportedVersion { .. }) = error {
                 self.warnings.push(
                     "the quotas are left out: the target is too old to take them from a client".to_owned(),
                 );
                 return self.access.quotas.clear();
             }
-            errors.insert(in_one_line(&error));
+            errors.insert(error.to_string());
         }
         let refusal =
             |error| format!("a quota cannot be restored: {error}. '--no-acls' leaves out ACLs and quotas");

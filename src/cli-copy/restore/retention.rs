@@ -1,6 +1,6 @@
 //! Restored records keep their timestamps, so a topic's retention may delete them as soon as the restore ends.
 
-use klamm_cli_base::configs::required::ResourceConfigs;
+use klamm_client::admin::Configs;
 use klamm_types::{ByteSize, duration_of_ms, print_duration};
 
 use super::plan::Step;
@@ -12,7 +12,7 @@ const CLEANUP_POLICY: &str = "cleanup.policy";
 const KAFKA_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 
 /// What a topic of the target gets if it does not set these keys.
-pub(super) fn defaults(brokers: &ResourceConfigs) -> Settings {
+pub(super) fn defaults(brokers: &Configs) -> Settings {
     let units =
         [("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", 3_600_000)];
     let in_ms =

@@ -5,26 +5,23 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
-use klamm_cli_base::{denial, queries};
+use klamm_cli_base::denial::explain;
+use klamm_client::admin::{AuthorizedTopic, ConfigResource};
+use klamm_client::denial::not_authorized_message;
 use klamm_client::mirror::{MirrorState, MirrorTopic, Mirrors};
 use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_security::authorization::Operation;
 use klamm_types::{TopicName, TopicPartition, Uuid, plural};
 
 use super::plan::{Action, Step};
 use crate::cluster_target::replication::Replication;
-use crate::cluster_target::settings::{self, Settings};
+use crate::cluster_target::settings::{Described, Settings};
 use crate::cluster_target::{Topics, is_copy_of};
 use crate::copier::SCHEMAS_TOPIC;
 use crate::directory_source::StoredTopic;
 use crate::producing_target::{Inspection, ProducingTarget, TargetState};
 
-/// The first version of Metadata that tells the authorized operations.
-const OPERATIONS_FROM: i16 = 8;
-/// What a broker sends if it does not tell them.
-const OPERATIONS_UNKNOWN: i32 = i32::MIN;
 const IS_MIRROR: &str = "it is a mirror in the target";
 
 /// A topic of the target.
@@ -55,10 +52,6 @@ pub(super) struct TargetSnapshot {
 /// The error is the reason for a refusal.
 type Decision = Result<Action, String>;
 
-pub(super) fn allows(operations: i32, operation: Operation) -> bool {
-    operations == OPERATIONS_UNKNOWN || operations & (1 << operation.id()) != 0
-}
-
 impl Present {
     pub(super) fn is_empty(&self) -> bool {
         self.offsets.iter().all(Range::is_empty)
@@ -73,9 +66,8 @@ impl Present {
         let partitions = all.iter().flat_map(|(name, present)| {
             (0..).zip(&present.offsets).map(|(number, _)| TopicPartition::new(name.clone(), number))
         });
-        for (partition, bounds) in queries::bounds_of(cluster, &partitions.collect::<Vec<_>>()).await {
-            let (start, end) =
-                bounds.map_err(|error| anyhow!(queries::partition_error_message(&partition, &error)))?;
+        for (partition, bounds) in cluster.bounds_of(&partitions.collect::<Vec<_>>()).await {
+            let (start, end) = bounds.map_err(|error| anyhow!(error.naming(&partition)))?;
             let present = all.get_mut(&partition.topic);
             if let Some(offsets) =
                 present.and_then(|it| it.offsets.get_mut(usize::try_from(partition.partition).ok()?))
@@ -84,20 +76,22 @@ impl Present {
             }
         }
         let names: Vec<&str> = all.keys().map(TopicName::as_str).collect();
-        let mut described =
-            settings::describe_all(cluster, names.iter().map(|it| settings::topic(it)), None).await?;
+        let resources: Vec<_> = names.iter().map(|name| ConfigResource::topic(name)).collect();
+        let described = cluster.describe_configs(None, &resources).await?;
         let mirrors = match Mirrors::new(cluster.clone()).describe(Some(&names)).await {
             Err(_) if !is_verbatim => Vec::new(),
             mirrors => mirrors?,
         };
         let mut mirrors: BTreeMap<String, MirrorTopic> =
             mirrors.into_iter().map(|it| (it.name.clone(), it)).collect();
+        for configs in described {
+            let name = TopicName::new(&configs.name)?;
+            configs.check(format_args!("the settings of {name}")).map_err(|error| {
+                explain(error, cluster.options(), "describe-configs", &format!("topic:{name}"))
+            })?;
+            all.entry(name).and_modify(|present| present.settings = Described::of(&configs).own);
+        }
         for (name, present) in &mut all {
-            let explain = |error| {
-                denial::explain(error, cluster.options(), "describe-configs", &format!("topic:{name}"))
-            };
-            present.settings =
-                described.remove(name.as_str()).transpose().map_err(explain)?.unwrap_or_default().own;
             present.mirror = mirrors.remove(name.as_str());
         }
         Ok(all)
@@ -108,34 +102,23 @@ impl Present {
         cluster: &Cluster,
         topics: &[StoredTopic],
     ) -> anyhow::Result<BTreeMap<TopicName, Self>> {
-        let version = cluster.any_connection().await?.version_of::<MetadataRequest>(i16::MAX)?;
-        let named = |it: &StoredTopic| MetadataRequestTopic {
-            name: Some(it.name().as_str().into()),
-            ..Default::default()
-        };
-        let request = MetadataRequest {
-            topics: Some(topics.iter().map(named).collect()),
-            allow_auto_topic_creation: false,
-            include_topic_authorized_operations: version >= OPERATIONS_FROM,
-            ..Default::default()
-        };
+        let names: Vec<&str> = topics.iter().map(|stored| stored.name().as_str()).collect();
         let mut all = BTreeMap::new();
-        for topic in cluster.retrying(|| cluster.any(&request)).await?.topics {
-            let name = TopicName::new(topic.name.as_deref().unwrap_or_default())?;
-            match BrokerError::check(topic.error_code, || format!("topic {name}"), None) {
+        for AuthorizedTopic { metadata: topic, operations } in cluster.describe_topics(&names).await? {
+            let name = TopicName::new(&topic.name)?;
+            match BrokerError::check(topic.error.code(), || format!("topic {name}"), None) {
                 Err(error) if error.code == ErrorCode::UnknownTopicOrPartition => continue,
-                checked => checked.map_err(|error| {
-                    denial::explain(error, cluster.options(), "write", &format!("topic:{name}"))
-                })?,
+                checked => checked
+                    .map_err(|error| explain(error, cluster.options(), "write", &format!("topic:{name}")))?,
             }
-            let operations = topic.topic_authorized_operations;
+
             let present = Self {
-                id: topic.topic_id,
+                id: topic.id,
                 replication_factor: i16::try_from(
-                    topic.partitions.first().map_or(0, |it| it.replica_nodes.len()),
+                    topic.partitions.first().map_or(0, |it| it.replicas.len()),
                 )?,
                 offsets: vec![0..0; topic.partitions.len()],
-                may_write: allows(operations, Operation::Write),
+                may_write: !operations.denies(Operation::Write),
                 ..Self::default()
             };
             all.insert(name, present);
@@ -198,7 +181,7 @@ impl TargetSnapshot {
         let stored = Arc::clone(&step.stored);
         if !present.may_write {
             let resource = format!("topic:{}", stored.name());
-            return Ok(Err(denial::not_authorized_message(self.cluster.options(), "write", &resource)));
+            return Ok(Err(not_authorized_message(self.cluster.options(), "write", &resource)));
         }
         let has = present.offsets.len();
         let needs = stored.logs.len();
