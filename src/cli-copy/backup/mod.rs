@@ -1,7 +1,6 @@
 //! `klamm backup`: copies a cluster into a log directory.
 
 mod release;
-mod source;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,8 +13,8 @@ use klamm_log_reader::backup::Backup;
 use klamm_storage::RealDisk;
 use klamm_storage::disk::raise_open_files_limit;
 use klamm_types::parse_duration;
-use source::BackupSource;
 
+use crate::backup_source::BackupSource;
 use crate::copier::Options;
 use crate::copying::{self, CopyArgs, SelectionArgs, exit_of, print_report};
 use crate::directory_target::{DirectoryTarget, Settings};

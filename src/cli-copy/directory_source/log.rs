@@ -15,9 +15,9 @@ pub(super) const READ_BYTES: usize = 1 << 20;
 
 /// A partition directory, and the offsets that are read from it.
 #[derive(Debug, Clone)]
-pub(super) struct Piece {
-    pub(super) reader: LogReader,
-    pub(super) offsets: Range<Offset>,
+pub struct Piece {
+    pub reader: LogReader,
+    pub offsets: Range<Offset>,
 }
 
 #[derive(Debug, Clone)]
@@ -32,15 +32,15 @@ pub struct StoredLog {
     /// No batch in `offsets` has a later timestamp.
     until_ms: Option<i64>,
     /// Whether records were left out for their timestamps.
-    pub(super) is_cut: bool,
+    pub is_cut: bool,
 }
 
 impl StoredLog {
-    pub(super) fn new(topic_id: Uuid, pieces: Vec<Piece>, offsets: Range<Offset>) -> Self {
+    pub fn new(topic_id: Uuid, pieces: Vec<Piece>, offsets: Range<Offset>) -> Self {
         Self { topic_id, pieces: pieces.into(), offsets, is_whole: false, until_ms: None, is_cut: false }
     }
 
-    pub(super) fn whole(topic_id: Uuid, reader: LogReader, offsets: Range<Offset>) -> Self {
+    pub fn whole(topic_id: Uuid, reader: LogReader, offsets: Range<Offset>) -> Self {
         let piece = Piece { reader, offsets: offsets.clone() };
         Self { is_whole: true, ..Self::new(topic_id, vec![piece], offsets) }
     }
@@ -51,7 +51,7 @@ impl StoredLog {
     }
 
     /// The pieces that have any of `offsets`, each with those that it has.
-    pub(super) fn parts(&self) -> impl Iterator<Item = (&LogReader, Range<Offset>)> {
+    pub fn parts(&self) -> impl Iterator<Item = (&LogReader, Range<Offset>)> {
         let parts = self.pieces.iter().map(|Piece { reader, offsets }| {
             (reader, offsets.start.max(self.offsets.start)..offsets.end.min(self.offsets.end))
         });
@@ -59,7 +59,7 @@ impl StoredLog {
     }
 
     /// Finds the damage that shows without reading every batch: missing and truncated segments.
-    pub(super) fn check(&self) -> Result<(), StorageError> {
+    pub fn check(&self) -> Result<(), StorageError> {
         let is_certain = |damage: &Damage| damage.kind != DamageKind::Possible;
         for (reader, offsets) in self.parts() {
             let present = reader.log_start_offset()?..reader.log_end_offset()?;
@@ -83,7 +83,7 @@ impl StoredLog {
 
     /// Ends the log before its first batch with a timestamp after `until_ms`. Timestamps are not ordered, so this is the
     /// only cut that leaves a prefix.
-    pub(super) fn cut(&mut self, until_ms: i64) -> Result<(), ReadError> {
+    pub fn cut(&mut self, until_ms: i64) -> Result<(), ReadError> {
         let mut later = None;
         for (reader, offsets) in self.parts() {
             let found = reader.offset_for_timestamp(until_ms.saturating_add(1))?;
@@ -99,7 +99,7 @@ impl StoredLog {
     }
 
     /// The log as it was before its records from `offset` on were moved to `superseded`, cut at `until_ms`.
-    pub(super) fn before_move(
+    pub fn before_move(
         &self,
         superseded: LogReader,
         offset: Offset,

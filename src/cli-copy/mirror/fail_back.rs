@@ -7,35 +7,22 @@ use anyhow::bail;
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::Cluster;
 use klamm_client::mirror::{MirrorSource, MirrorTopic, Mirrors, Promotion};
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::TopicPartition;
 use serde::Serialize;
 
 use super::readiness::offset_in;
 use super::status::{cell, partitions_of};
-use super::target::describe;
 use super::{is_mirror_of, snapshot};
 use crate::cluster_target::is_copy_of;
-use crate::copier::{Description, Group, GroupOffset, Selection};
+use crate::copier::{Description, GroupOffset, Selection};
+use crate::mirror_target::{Demotion, FailBack, describe};
 
 #[derive(Default)]
-pub(super) struct FailBack {
-    pub(super) topics: Vec<Demotion>,
-    /// The target's groups whose offsets in these topics change, as they are now.
-    pub(super) groups: Vec<Group>,
-    /// The offset at which each partition is cut.
-    pub(super) ends: BTreeMap<TopicPartition, i64>,
-    rows: Vec<Row>,
-}
-
-/// A writable topic of the target that shares its past with the source's.
-#[derive(Clone)]
-pub(super) struct Demotion {
-    pub(super) name: TopicName,
-    pub(super) id: Uuid,
-    pub(super) source: MirrorSource,
-    pub(super) source_partitions: usize,
-    /// Whether the target's topic was promoted last, and so is presumably the one in use.
+pub(super) struct FailBackPlan {
+    pub(super) changes: FailBack,
+    /// Whether a topic of the target was promoted last, and so is presumably the one in use.
     undoes_promotion: bool,
+    rows: Vec<Row>,
 }
 
 #[derive(Serialize)]
@@ -51,9 +38,9 @@ struct Row {
     groups: usize,
 }
 
-impl FailBack {
+impl FailBackPlan {
     /// Changes nothing.
-    pub(super) async fn plan(
+    pub(super) async fn new(
         target: &Cluster,
         source: &Cluster,
         selection: &Selection,
@@ -61,25 +48,27 @@ impl FailBack {
         let in_source = snapshot(source, selection).await?;
         let mut plan = Self::default();
         plan.find_topics(target, source, &in_source).await?;
-        if plan.topics.is_empty() {
+        if plan.changes.topics.is_empty() {
             return Ok(plan);
         }
-        let in_target = snapshot(target, &Selection::exactly(plan.topics.iter().map(|it| &it.name))).await?;
+        let in_target =
+            snapshot(target, &Selection::exactly(plan.changes.topics.iter().map(|it| &it.name))).await?;
         let mut moved: BTreeMap<TopicPartition, usize> = BTreeMap::new();
         for group in &in_target.groups {
             let moves = |it: &&GroupOffset| {
-                offset_in(&in_source, &group.name, it).unwrap_or_else(|| plan.kept_of(it)) != it.offset
+                offset_in(&in_source, &group.name, it).unwrap_or_else(|| plan.changes.kept_of(it))
+                    != it.offset
             };
             let partitions: Vec<_> =
                 group.offsets.iter().filter(moves).map(GroupOffset::topic_partition).collect();
             if !partitions.is_empty() {
-                plan.groups.push(group.clone());
+                plan.changes.groups.push(group.clone());
             }
             for partition in partitions {
                 *moved.entry(partition).or_default() += 1;
             }
         }
-        for (partition, &cut_at_offset) in &plan.ends {
+        for (partition, &cut_at_offset) in &plan.changes.ends {
             let end_offset = in_target.bounds(partition).map(|bounds| bounds.end);
             plan.rows.push(Row {
                 topic: partition.topic.to_string(),
@@ -126,39 +115,22 @@ impl FailBack {
                      writes; swap the two, or promote it first"
                 );
             }
-            self.ends.extend(partitions_of(&topic.name, ends.len()).zip(ends));
+            self.changes.ends.extend(partitions_of(&topic.name, ends.len()).zip(ends));
             let epoch = |promotion: Option<&Promotion>| promotion.map(|promotion| promotion.leader_epoch);
-            self.topics.push(Demotion {
+            self.changes.topics.push(Demotion {
                 name: topic.name.clone(),
                 id: present.id,
                 source: origin,
                 source_partitions: topic.partitions.len(),
-                undoes_promotion: epoch(to.promotion(0, &from)) > epoch(from.promotion(0, &to)),
             });
+            self.undoes_promotion |= epoch(to.promotion(0, &from)) > epoch(from.promotion(0, &to));
         }
         Ok(())
     }
 
-    /// The part of a committed offset that the cut leaves.
-    fn kept_of(&self, committed: &GroupOffset) -> i64 {
-        self.ends.get(&committed.topic_partition()).map_or(committed.offset, |end| committed.offset.min(*end))
-    }
-
-    /// The offsets beyond the cuts, moved back to them. A group would otherwise skip the records that come next.
-    pub(super) fn rewound_groups(&self) -> Vec<Group> {
-        let rewound = |it: &GroupOffset| {
-            let offset = self.kept_of(it);
-            (offset < it.offset).then(|| GroupOffset { offset, leader_epoch: None, ..it.clone() })
-        };
-        let group =
-            |it: &Group| Group { offsets: it.offsets.iter().filter_map(rewound).collect(), ..it.clone() };
-        self.groups.iter().map(group).collect()
-    }
-
     /// In the wrong direction, such a fail-back would take the cluster that is in use out of service.
     pub(super) fn needs_consent(&self) -> bool {
-        self.topics.iter().any(|topic| topic.undoes_promotion)
-            || self.rows.iter().any(|row| row.cut != Some(0))
+        self.undoes_promotion || self.rows.iter().any(|row| row.cut != Some(0))
     }
 
     pub(super) fn print(&self, json: bool, output: &mut Output) -> io::Result<()> {
@@ -213,7 +185,7 @@ fn shared_ends(source: Side<'_>, target: Side<'_>) -> Option<Vec<i64>> {
 #[cfg(test)]
 mod tests {
     use klamm_client::mirror::{MirrorPartition, MirrorState};
-    use klamm_types::{LeaderEpoch, Offset};
+    use klamm_types::{LeaderEpoch, Offset, Uuid};
 
     use super::*;
 

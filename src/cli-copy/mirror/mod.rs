@@ -4,9 +4,7 @@ mod fail_back;
 mod promote;
 mod readiness;
 mod run;
-mod saved;
 mod status;
-mod target;
 
 use std::path::{Path, PathBuf};
 

@@ -15,7 +15,6 @@ use serde::Serialize;
 
 use super::readiness::stranded_groups;
 use super::status::{cell, partitions_of, report_errors, statuses};
-use super::target::MirrorTarget;
 use super::{Clusters, copies, is_mirror_of, unmirrored};
 use crate::cluster_source::ClusterSource;
 use crate::cluster_target::TargetOptions;
@@ -23,6 +22,7 @@ use crate::cluster_target::access::Scope;
 use crate::cluster_target::groups::{self, Existing};
 use crate::copier::{self, Report, Selection, SkippedKind, Source};
 use crate::copying::{self, exit_of, parse_pattern};
+use crate::mirror_target::MirrorTarget;
 
 /// How long the source has to go without a write before its producers are taken to have stopped.
 const QUIET: Duration = Duration::from_secs(1);

@@ -9,14 +9,14 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_types::parse_duration;
 
-use super::fail_back::FailBack;
-use super::target::MirrorTarget;
+use super::fail_back::FailBackPlan;
 use super::{Clusters, source_topics};
 use crate::cluster_source::ClusterSource;
 use crate::cluster_target::TargetOptions;
 use crate::cluster_target::access::Scope;
 use crate::copier::Options;
 use crate::copying::{self, AccessArgs, CopyArgs, SelectionArgs, exit_of, print_report};
+use crate::mirror_target::MirrorTarget;
 
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// All partitions wait while a call to the target is retried for one of them. A mirror that follows gives up early, and
@@ -110,9 +110,9 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             output.warn(message);
         }
         let fail_back = if args.fail_back {
-            FailBack::plan(&target, &source, &selection).await?
+            FailBackPlan::new(&target, &source, &selection).await?
         } else {
-            FailBack::default()
+            FailBackPlan::default()
         };
         if fail_back.needs_consent() && !args.execute {
             fail_back.print(args.copy.json, output)?;
@@ -135,7 +135,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         if options.cuts_diverged {
             target.save_to(args.save_to.clone());
         }
-        target.fail_back(fail_back);
+        target.fail_back(fail_back.changes);
         let source = ClusterSource::new(source, selection);
         let source = if scope == Scope::Nothing { source.without_access() } else { source };
         let report = copying::copy(Arc::new(source), &mut target, &options, args.copy.json, output).await?;

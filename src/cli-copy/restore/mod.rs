@@ -1,5 +1,6 @@
 //! `klamm restore`: writes the topics of a backup into a cluster.
 
+mod contents;
 mod execution;
 mod plan;
 mod readiness;
@@ -9,6 +10,7 @@ mod target_state;
 
 use std::path::PathBuf;
 
+use contents::Choice;
 use klamm_cli_base::args::{Connection, parse_property};
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::Output;
@@ -16,7 +18,6 @@ use klamm_types::{Clock as _, SystemClock, TopicName, parse_time};
 use plan::Plan;
 
 use crate::copying::{AccessArgs, CopyArgs, SelectionArgs};
-use crate::directory_source::{self, Choice};
 
 const WORKER_THREADS: usize = 2;
 
@@ -104,7 +105,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         return Err(usage("'--as' renames one topic: give exactly one TOPIC, without '*'"));
     }
     match block_on(WORKER_THREADS, restore(args, output)) {
-        Err(error) if directory_source::is_damage(&error) => {
+        Err(error) if contents::is_damage(&error) => {
             output.error(in_one_line(&error));
             Ok(Exit::Damage)
         }
@@ -118,7 +119,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 
 async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let choice = Choice { selection: &args.selection.selection(), run: args.run, until_ms: args.until };
-    let contents = directory_source::open(&args.directory, choice)?;
+    let contents = contents::open(&args.directory, choice)?;
     // Unlike a short command, a restore waits for an election.
     let is_limited = args.connection.timeout.is_given;
     let connected = args.connection.cluster_with(output, |options| {

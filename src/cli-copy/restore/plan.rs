@@ -9,6 +9,7 @@ use klamm_client::mirror::Mirrors;
 use klamm_types::{Uuid, plural};
 use serde::Serialize;
 
+use super::contents::Contents;
 use super::target_state::{Present, TargetSnapshot};
 use super::{Args, retention};
 use crate::cluster_target::access::{Access, Scope, acls_of_topic};
@@ -16,7 +17,7 @@ use crate::cluster_target::replication::Replication;
 use crate::cluster_target::settings::Settings;
 use crate::cluster_target::{ClusterTarget, Mode, TargetOptions};
 use crate::copier::{Acl, SCHEMAS_TOPIC};
-use crate::directory_source::{Contents, StoredTopic};
+use crate::directory_source::StoredTopic;
 use crate::producing_target::{Inspection, ProducingTarget};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

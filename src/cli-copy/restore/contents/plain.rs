@@ -12,9 +12,9 @@ use klamm_metadata::{ConfigResource, Image};
 use klamm_storage::RealDisk;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
-use super::log::StoredLog;
-use super::{Choice, Contents, StoredTopic, groups_by_topic};
+use super::{Choice, Contents, groups_by_topic};
 use crate::copier::{Group, GroupKind, GroupOffset, Quota, Topic, acl_of};
+use crate::directory_source::{StoredLog, StoredTopic};
 
 /// `backup` is given if the directory was one before a broker served it.
 pub(super) fn read(

@@ -16,7 +16,7 @@ use crate::copier::{
     Source,
 };
 
-pub(super) struct BackupSource {
+pub struct BackupSource {
     cluster: Cluster,
     source: ClusterSource,
     /// The selected topics that have a copy, until the source says that it does not have them.
@@ -24,7 +24,7 @@ pub(super) struct BackupSource {
 }
 
 impl BackupSource {
-    pub(super) fn new(cluster: Cluster, selection: &Selection, catalog: &Catalog) -> Self {
+    pub fn new(cluster: Cluster, selection: &Selection, catalog: &Catalog) -> Self {
         let current = catalog.topics.iter().filter(|(_, it)| it.is_current());
         let names = current.filter_map(|(name, _)| TopicName::new(name).ok());
         let known = Mutex::new(names.filter(|name| selection.includes(name)).collect());

@@ -1,15 +1,18 @@
 //! The target of a mirror: a cluster that saves what it cuts, can fail back, and lets go of topics that are promoted.
 
+mod fail_back;
+mod saved;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+pub use fail_back::{Demotion, FailBack};
 use klamm_client::admin::EpochQuery;
 use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
 use klamm_client::{Assignment, ClientError, Cluster};
 use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid};
+use saved::{SaveDirectory, Saved};
 
-use super::fail_back::{Demotion, FailBack};
-use super::saved::{SaveDirectory, Saved};
 use crate::cluster_target::groups::{self, Existing};
 use crate::cluster_target::{ClusterTarget, TargetOptions, is_copy_of};
 use crate::copier::{
@@ -17,7 +20,7 @@ use crate::copier::{
     ReopenedTransactions, Run, SkippedItem, Target,
 };
 
-pub(super) struct MirrorTarget {
+pub struct MirrorTarget {
     inner: ClusterTarget,
     cluster: Cluster,
     mirrors: Mirrors,
@@ -34,7 +37,7 @@ fn is_promoted(topic: &MirrorTopic) -> bool {
 }
 
 impl MirrorTarget {
-    pub(super) async fn new(
+    pub async fn new(
         cluster: Cluster,
         options: TargetOptions,
         on_notice: impl Fn(Notice) + Send + Sync + 'static,
@@ -50,11 +53,11 @@ impl MirrorTarget {
         })
     }
 
-    pub(super) fn save_to(&mut self, directory: PathBuf) {
+    pub fn save_to(&mut self, directory: PathBuf) {
         self.saved = Some(SaveDirectory::new(directory, self.cluster.clock().now_ms()));
     }
 
-    pub(super) fn fail_back(&mut self, plan: FailBack) {
+    pub fn fail_back(&mut self, plan: FailBack) {
         self.uncut.clone_from(&plan.ends);
         self.fail_back = plan;
     }
@@ -276,7 +279,7 @@ impl MirrorTarget {
     }
 }
 
-pub(super) async fn describe(
+pub async fn describe(
     mirrors: &Mirrors,
     names: impl Iterator<Item = &TopicName>,
 ) -> Result<BTreeMap<String, MirrorTopic>, ClientError> {

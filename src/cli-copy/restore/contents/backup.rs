@@ -10,9 +10,9 @@ use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
 use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
-use super::log::{Piece, StoredLog};
-use super::{Choice, Contents, StoredTopic, groups_by_topic};
+use super::{Choice, Contents, groups_by_topic};
 use crate::copier::{Gap, Group, GroupKind, GroupOffset, Topic};
+use crate::directory_source::{Piece, StoredLog, StoredTopic};
 use crate::losses;
 
 struct Reader<'a> {

@@ -1,0 +1,109 @@
+//! Finds what to restore in a backup or any other log directory, and what the directory lacks. It takes no lock and writes
+//! nothing.
+
+mod backup;
+mod plain;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::bail;
+use klamm_cli_base::directory::Directory;
+use klamm_log_reader::backup::Backup;
+use klamm_storage::backup::Stage;
+use klamm_storage::{RealDisk, StorageError};
+use klamm_types::TopicName;
+
+use crate::copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Selection};
+use crate::directory_source::{StoredLog, StoredTopic};
+
+/// Which part of the directory is restored.
+#[derive(Debug, Clone, Copy)]
+pub struct Choice<'a> {
+    pub selection: &'a Selection,
+    pub run: Option<u64>,
+    pub until_ms: Option<i64>,
+}
+
+impl Choice<'_> {
+    fn is_named(&self, topic: &TopicName) -> bool {
+        self.selection.topics.iter().any(|name| name == topic.as_str())
+    }
+
+    /// Schemas are not cut unless they are named: a record's timestamp can be older than its schema.
+    fn until_ms_of(&self, topic: &TopicName) -> Option<i64> {
+        self.until_ms.filter(|_| topic.as_str() != SCHEMAS_TOPIC || self.is_named(topic))
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Contents {
+    /// Of the cluster that the records come from.
+    pub cluster_id: Option<String>,
+    /// The number and the time of the backup's run that the groups are from.
+    pub run: Option<(u64, i64)>,
+    /// Sorted by name.
+    pub topics: Vec<StoredTopic>,
+    pub acls: Vec<Acl>,
+    pub quotas: Vec<Quota>,
+    /// What the directory is known to lack.
+    pub warnings: Vec<String>,
+    /// Why topics would be restored without records or groups that a backup should have.
+    pub defects: Vec<String>,
+}
+
+pub fn open(dir: &Path, choice: Choice<'_>) -> anyhow::Result<Contents> {
+    let directory = Directory::open(dir)?;
+    let mut contents = match (Backup::open(RealDisk::new(), dir)?, choice.run) {
+        // The lists of a backup do not cover what a broker has written to it since.
+        (Some(backup), run) if run.is_some() || backup.marker.stage == Stage::Backup => {
+            backup::read(&directory, &backup, choice)?
+        }
+        (backup, None) => plain::read(directory, backup.as_ref(), choice)?,
+        (_, Some(_)) => bail!("{} is not a backup, so it has no runs; leave out '--run'", dir.display()),
+    };
+    contents.topics.sort_by(|one, other| one.topic.name.cmp(&other.topic.name));
+    let is_there = |pattern: &String| {
+        let only = Selection { topics: vec![pattern.clone()], exclude: Vec::new() };
+        let mut names = contents.topics.iter().map(|stored| &stored.topic.name);
+        names.any(|name| only.includes(name) && (name.as_str() != SCHEMAS_TOPIC || pattern == SCHEMAS_TOPIC))
+    };
+    if let Some(missing) = choice.selection.topics.iter().find(|pattern| !is_there(pattern)) {
+        let dir = dir.display();
+        bail!("{dir} has no topic {missing} to restore; 'klamm topics list -d {dir}' lists its topics");
+    }
+    for stored in &mut contents.topics {
+        stored.logs.iter().try_for_each(StoredLog::check)?;
+        stored.clamp();
+        if stored.logs.iter().all(|log| log.offsets.is_empty()) && stored.logs.iter().any(|log| log.is_cut) {
+            let name = stored.name();
+            contents.warnings.push(format!(
+                "topic {name} is restored empty: its records begin after the time of '--until'"
+            ));
+        }
+    }
+    Ok(contents)
+}
+
+/// Whether an error says that the directory is damaged.
+pub fn is_damage(error: &anyhow::Error) -> bool {
+    error.chain().any(|cause| {
+        matches!(cause.downcast_ref(), Some(StorageError::Damaged(_)))
+            || cause.downcast_ref().is_some_and(ReadError::is_damage)
+    })
+}
+
+/// Splits each group by the topics of its offsets.
+fn groups_by_topic(groups: impl IntoIterator<Item = Group>) -> BTreeMap<TopicName, Vec<Group>> {
+    let mut all: BTreeMap<TopicName, Vec<Group>> = BTreeMap::new();
+    for mut group in groups {
+        let mut offsets = std::mem::take(&mut group.offsets);
+        offsets.sort_by_key(GroupOffset::topic_partition);
+        for own in offsets.chunk_by(|one, other| one.topic == other.topic) {
+            all.entry(own[0].topic.clone())
+                .or_default()
+                .push(Group { offsets: own.to_vec(), ..group.clone() });
+        }
+    }
+    all
+}
