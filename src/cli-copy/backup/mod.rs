@@ -9,15 +9,15 @@ use std::time::Duration;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::{Output, warn_directly};
+use klamm_copier::Options;
+use klamm_copier::backup_source::BackupSource;
+use klamm_copier::directory_target::{DirectoryTarget, Settings};
 use klamm_log_reader::backup::Backup;
 use klamm_storage::RealDisk;
 use klamm_storage::disk::raise_open_files_limit;
 use klamm_types::parse_duration;
 
-use crate::backup_source::BackupSource;
-use crate::copier::Options;
 use crate::copying::{self, CopyArgs, SelectionArgs, exit_of, print_report};
-use crate::directory_target::{DirectoryTarget, Settings};
 
 /// An open log has three files, and its indexes cache up to 20 KiB.
 const OPEN_FILES_MAX: u64 = 600;

@@ -1,9 +1,8 @@
 //! The arguments that `backup`, `restore` and `mirror` share.
 
+use klamm_copier::Selection;
+use klamm_copier::cluster_target::access::Scope;
 use klamm_types::{ByteSize, TopicName};
-
-use crate::cluster_target::access::Scope;
-use crate::copier::Selection;
 
 /// Declare it after other positional arguments.
 #[derive(Debug, Clone, Default, clap::Args)]

@@ -10,11 +10,10 @@ use std::sync::Arc;
 pub use args::{AccessArgs, CopyArgs, SelectionArgs, parse_pattern};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
+use klamm_copier::{Options, Report, Source, Stop, Target};
 pub use report::{exit_of, lag_text, print_report};
 use screen::Screen;
 pub use signals::block_on;
-
-use crate::copier::{self, Options, Report, Source, Stop, Target};
 
 /// Copies until the end or the first signal. With `json`, a copy that follows prints the report of each round.
 pub async fn copy(
@@ -32,5 +31,5 @@ pub async fn copy(
             None => std::future::pending().await,
         }
     });
-    Ok(copier::copy(source, target, options, &mut Screen::new(output, json), stop).await?)
+    Ok(klamm_copier::copy(source, target, options, &mut Screen::new(output, json), stop).await?)
 }

@@ -4,9 +4,8 @@ use std::io;
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
+use klamm_copier::Report;
 use klamm_types::{ByteSize, duration_of_ms, plural, print_duration};
-
-use crate::copier::Report;
 
 /// A copy that follows its source can only be ended by a signal, so it need not be complete.
 pub fn exit_of(report: &Report, is_following: bool) -> Exit {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use indicatif::{MultiProgress, ProgressBar};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::format_partitions;
+use klamm_copier::{Event, Notice, Observer, PartitionEvent, Report, SkippedItem, Status};
 use klamm_types::{ByteSize, TopicName, TopicPartition, plural, print_duration};
 
 use super::lag_text;
-use crate::copier::{Event, Notice, Observer, PartitionEvent, Report, SkippedItem, Status};
 
 const REDRAW: Duration = Duration::from_millis(200);
 /// Only the topics with the most to copy get their own bars.

@@ -7,15 +7,15 @@ use anyhow::bail;
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::Cluster;
 use klamm_client::mirror::{MirrorSource, MirrorTopic, Mirrors, Promotion};
+use klamm_copier::cluster_target::is_copy_of;
+use klamm_copier::mirror_target::{Demotion, FailBack, describe};
+use klamm_copier::{Description, GroupOffset, Selection};
 use klamm_types::TopicPartition;
 use serde::Serialize;
 
 use super::readiness::offset_in;
 use super::status::{cell, partitions_of};
 use super::{is_mirror_of, snapshot};
-use crate::cluster_target::is_copy_of;
-use crate::copier::{Description, GroupOffset, Selection};
-use crate::mirror_target::{Demotion, FailBack, describe};
 
 #[derive(Default)]
 pub(super) struct FailBackPlan {

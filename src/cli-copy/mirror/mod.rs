@@ -15,10 +15,9 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_client::mirror::{MirrorTopic, Mirrors};
 use klamm_client::{ClientError, ClientOptions, Cluster, ConnectionError, Topics};
+use klamm_copier::cluster_source::ClusterSource;
+use klamm_copier::{Description, Selection, SkippedKind, Source as _};
 use klamm_types::TopicName;
-
-use crate::cluster_source::ClusterSource;
-use crate::copier::{Description, Selection, SkippedKind, Source as _};
 
 /// Copy another cluster's topics continuously, with identical offsets, and fail over to the copies.
 ///

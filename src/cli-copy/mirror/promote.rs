@@ -10,19 +10,19 @@ use klamm_cli_base::output::{Output, Table, warn_directly};
 use klamm_client::admin::concurrently;
 use klamm_client::mirror::{MirrorState, MirrorTopic, MirrorTransaction, MirrorWrite, Mirrors};
 use klamm_client::{ClientError, Cluster};
+use klamm_copier::cluster_source::ClusterSource;
+use klamm_copier::cluster_target::TargetOptions;
+use klamm_copier::cluster_target::access::Scope;
+use klamm_copier::cluster_target::groups::{self, Existing};
+use klamm_copier::mirror_target::MirrorTarget;
+use klamm_copier::{Report, Selection, SkippedKind, Source};
 use klamm_types::{TopicName, TopicPartition, parse_duration, plural, print_duration};
 use serde::Serialize;
 
 use super::readiness::stranded_groups;
 use super::status::{cell, partitions_of, report_errors, statuses};
 use super::{Clusters, copies, is_mirror_of, unmirrored};
-use crate::cluster_source::ClusterSource;
-use crate::cluster_target::TargetOptions;
-use crate::cluster_target::access::Scope;
-use crate::cluster_target::groups::{self, Existing};
-use crate::copier::{self, Report, Selection, SkippedKind, Source};
 use crate::copying::{self, exit_of, parse_pattern};
-use crate::mirror_target::MirrorTarget;
 
 /// How long the source has to go without a write before its producers are taken to have stopped.
 const QUIET: Duration = Duration::from_secs(1);
@@ -499,7 +499,7 @@ impl<'a> Promotion<'a> {
         };
         let mut lags = BTreeMap::new();
         for topic in description.topics.iter().filter(|topic| promoted.contains_key(topic.name.as_str())) {
-            let lag = |(it, bounds): (TopicPartition, Option<copier::Bounds>)| {
+            let lag = |(it, bounds): (TopicPartition, Option<klamm_copier::Bounds>)| {
                 Some((bounds?.end - end(&it).unwrap_or(0).max(bounds?.start)).max(0))
             };
             lags.extend(

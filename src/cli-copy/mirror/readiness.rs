@@ -4,9 +4,9 @@ use klamm_cli_base::groups::describe;
 use klamm_client::admin::concurrently;
 use klamm_client::denial::{is_denial, not_authorized_message};
 use klamm_client::{ClientError, Cluster};
+use klamm_copier::{Description, Group, GroupOffset, Selection, SkippedItem};
 
 use super::snapshot;
-use crate::copier::{Description, Group, GroupOffset, Selection, SkippedItem};
 
 /// A message for each group whose offsets in `mirrors` cannot be copied.
 pub(super) async fn stranded_groups(

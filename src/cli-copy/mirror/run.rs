@@ -7,16 +7,16 @@ use std::time::Duration;
 use anyhow::bail;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::{Output, warn_directly};
+use klamm_copier::Options;
+use klamm_copier::cluster_source::ClusterSource;
+use klamm_copier::cluster_target::TargetOptions;
+use klamm_copier::cluster_target::access::Scope;
+use klamm_copier::mirror_target::MirrorTarget;
 use klamm_types::parse_duration;
 
 use super::fail_back::FailBackPlan;
 use super::{Clusters, source_topics};
-use crate::cluster_source::ClusterSource;
-use crate::cluster_target::TargetOptions;
-use crate::cluster_target::access::Scope;
-use crate::copier::Options;
 use crate::copying::{self, AccessArgs, CopyArgs, SelectionArgs, exit_of, print_report};
-use crate::mirror_target::MirrorTarget;
 
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// All partitions wait while a call to the target is retried for one of them. A mirror that follows gives up early, and

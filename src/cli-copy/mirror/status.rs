@@ -8,12 +8,12 @@ use klamm_cli_base::output::{Output, Table};
 use klamm_client::admin::{ConfigResource, FoundOffset};
 use klamm_client::mirror::{MirrorState, MirrorTopic};
 use klamm_client::{Assignment, Cluster, Position, Topics, Unread};
+use klamm_copier::cluster_target::{last_batches, settings};
+use klamm_copier::{Bounds, LastBatch, Selection};
 use klamm_types::{TopicName, TopicPartition, Uuid, duration_of_ms, plural, print_duration};
 use serde::Serialize;
 
 use super::{Clusters, copies, unmirrored};
-use crate::cluster_target::{last_batches, settings};
-use crate::copier::{Bounds, LastBatch, Selection};
 use crate::copying::{lag_text, parse_pattern};
 
 const DIVERGED: &str =

@@ -8,18 +8,18 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_client::admin::concurrently;
 use klamm_client::mirror::Mirrors;
+use klamm_copier::cluster_target::ClusterTarget;
+use klamm_copier::cluster_target::access::Access;
+use klamm_copier::cluster_target::groups::{self, Existing};
+use klamm_copier::directory_source::{DirectorySource, StoredTopic, merged_groups};
+use klamm_copier::producing_target::{Meter, Produced, ProducingTarget};
+use klamm_copier::{CopyError, Group, Options, SkippedItem, SkippedKind};
 use klamm_types::{TopicName, Uuid};
 use serde::Serialize;
 
 use super::Args;
 use super::plan::{Action, Plan, Step};
-use crate::cluster_target::ClusterTarget;
-use crate::cluster_target::access::Access;
-use crate::cluster_target::groups::{self, Existing};
-use crate::copier::{CopyError, Group, Options, SkippedItem, SkippedKind};
 use crate::copying;
-use crate::directory_source::{DirectorySource, StoredTopic, merged_groups};
-use crate::producing_target::{Meter, Produced, ProducingTarget};
 
 #[derive(Debug, Default)]
 pub(super) struct Outcome {

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use klamm_client::Cluster;
 use klamm_client::admin::concurrently;
 use klamm_client::mirror::Mirrors;
+use klamm_copier::cluster_target::access::{Access, Scope, acls_of_topic};
+use klamm_copier::cluster_target::replication::Replication;
+use klamm_copier::cluster_target::settings::Settings;
+use klamm_copier::cluster_target::{ClusterTarget, Mode, TargetOptions};
+use klamm_copier::directory_source::StoredTopic;
+use klamm_copier::producing_target::{Inspection, ProducingTarget};
+use klamm_copier::{Acl, SCHEMAS_TOPIC};
 use klamm_types::{Uuid, plural};
 use serde::Serialize;
 
 use super::contents::Contents;
 use super::target_state::{Present, TargetSnapshot};
 use super::{Args, retention};
-use crate::cluster_target::access::{Access, Scope, acls_of_topic};
-use crate::cluster_target::replication::Replication;
-use crate::cluster_target::settings::Settings;
-use crate::cluster_target::{ClusterTarget, Mode, TargetOptions};
-use crate::copier::{Acl, SCHEMAS_TOPIC};
-use crate::directory_source::StoredTopic;
-use crate::producing_target::{Inspection, ProducingTarget};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]

@@ -7,12 +7,12 @@ use klamm_cli_base::groups::requests;
 use klamm_client::admin::QuotaEntity;
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, ConnectionError};
+use klamm_copier::Group;
+use klamm_copier::directory_source::merged_groups;
 use klamm_security::authorization::Operation;
 
 use super::Args;
 use super::plan::Plan;
-use crate::copier::Group;
-use crate::directory_source::merged_groups;
 
 impl Plan {
     /// A finished topic is in use, so a later restore cannot add what this one lacks.

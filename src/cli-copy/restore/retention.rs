@@ -1,10 +1,10 @@
 //! Restored records keep their timestamps, so a topic's retention may delete them as soon as the restore ends.
 
 use klamm_client::admin::Configs;
+use klamm_copier::cluster_target::settings::Settings;
 use klamm_types::{ByteSize, duration_of_ms, print_duration};
 
 use super::plan::Step;
-use crate::cluster_target::settings::Settings;
 
 pub(super) const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";

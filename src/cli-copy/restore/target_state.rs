@@ -10,17 +10,17 @@ use klamm_client::admin::{AuthorizedTopic, ConfigResource};
 use klamm_client::denial::not_authorized_message;
 use klamm_client::mirror::{MirrorState, MirrorTopic, Mirrors};
 use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_copier::SCHEMAS_TOPIC;
+use klamm_copier::cluster_target::replication::Replication;
+use klamm_copier::cluster_target::settings::{Described, Settings};
+use klamm_copier::cluster_target::{Topics, is_copy_of};
+use klamm_copier::directory_source::StoredTopic;
+use klamm_copier::producing_target::{Inspection, ProducingTarget, TargetState};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::Operation;
 use klamm_types::{TopicName, TopicPartition, Uuid, plural};
 
 use super::plan::{Action, Step};
-use crate::cluster_target::replication::Replication;
-use crate::cluster_target::settings::{Described, Settings};
-use crate::cluster_target::{Topics, is_copy_of};
-use crate::copier::SCHEMAS_TOPIC;
-use crate::directory_source::StoredTopic;
-use crate::producing_target::{Inspection, ProducingTarget, TargetState};
 
 const IS_MIRROR: &str = "it is a mirror in the target";
 

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
 use klamm_cli_base::directory::Directory;
+use klamm_copier::directory_source::{Piece, StoredLog, StoredTopic};
+use klamm_copier::losses;
+use klamm_copier::{Gap, Group, GroupKind, GroupOffset, Topic};
 use klamm_log_reader::backup::{self as lists, Backup, Catalog, Run};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
@@ -11,9 +14,6 @@ use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::{Choice, Contents, groups_by_topic};
-use crate::copier::{Gap, Group, GroupKind, GroupOffset, Topic};
-use crate::directory_source::{Piece, StoredLog, StoredTopic};
-use crate::losses;
 
 struct Reader<'a> {
     directory: &'a Directory,

@@ -9,13 +9,12 @@ use std::path::Path;
 
 use anyhow::bail;
 use klamm_cli_base::directory::Directory;
+use klamm_copier::directory_source::{StoredLog, StoredTopic};
+use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Selection};
 use klamm_log_reader::backup::Backup;
 use klamm_storage::backup::Stage;
 use klamm_storage::{RealDisk, StorageError};
 use klamm_types::TopicName;
-
-use crate::copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Selection};
-use crate::directory_source::{StoredLog, StoredTopic};
 
 /// Which part of the directory is restored.
 #[derive(Debug, Clone, Copy)]

@@ -6,6 +6,8 @@ use anyhow::{Context as _, anyhow};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::groups::stored::{StoredGroup, StoredGroups};
 use klamm_cli_base::topics::TopicView;
+use klamm_copier::directory_source::{StoredLog, StoredTopic};
+use klamm_copier::{Group, GroupKind, GroupOffset, Quota, Topic, acl_of};
 use klamm_log_reader::DirectoryReader;
 use klamm_log_reader::backup::Backup;
 use klamm_metadata::{ConfigResource, Image};
@@ -13,8 +15,6 @@ use klamm_storage::RealDisk;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use super::{Choice, Contents, groups_by_topic};
-use crate::copier::{Group, GroupKind, GroupOffset, Quota, Topic, acl_of};
-use crate::directory_source::{StoredLog, StoredTopic};
 
 /// `backup` is given if the directory was one before a broker served it.
 pub(super) fn read(

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_cli_base::backup::Backup;
-use klamm_cli_copy::copier::{
+use klamm_config::{BrokerConfig, Layers};
+use klamm_copier::directory_target::{DirectoryTarget, Settings};
+use klamm_copier::{
     Bounds, Checkpoint, Cut, CutCause, Description, Gap, Group, GroupKind, GroupOffset, LastBatch,
     PartitionReport, Report, Run, Target as _, Topic,
 };
-use klamm_cli_copy::directory_target::{DirectoryTarget, Settings};
-use klamm_config::{BrokerConfig, Layers};
 use klamm_log_reader::DirectoryReader;
+use klamm_log_reader::backup::Backup;
 use klamm_node::{NodeOptions, RunningNode};
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_record::{BatchBuilder, BatchHeader, Compression, ProducerState, batches};

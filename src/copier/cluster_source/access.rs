@@ -1,0 +1,70 @@
+//! Reads ACLs and quotas, and lists the users, whose credentials no client can read.
+
+use std::collections::BTreeSet;
+
+use klamm_client::denial::not_authorized_message;
+use klamm_client::{ClientError, Cluster, ConnectionError};
+use klamm_protocol::ErrorCode;
+use klamm_security::authorization::AclFilter;
+
+use crate::{Acl, CopyError, Quota, SkippedItem, SkippedKind, acl_of};
+
+pub(super) async fn read(
+    cluster: &Cluster,
+    skipped: &mut Vec<SkippedItem>,
+) -> Result<(Option<Vec<Acl>>, Option<Vec<Quota>>), CopyError> {
+    let acls = or_skipped(cluster, read_acls(cluster).await, SkippedKind::Acl, skipped)?;
+    let quotas = or_skipped(cluster, read_quotas(cluster).await, SkippedKind::Quota, skipped)?;
+    let users = or_skipped(cluster, read_users(cluster).await, SkippedKind::User, skipped)?;
+    let why = "brokers do not return SCRAM credentials; create it in the target with 'klamm users'";
+    skipped
+        .extend(users.into_iter().flatten().map(|user| SkippedItem::warning(SkippedKind::User, user, why)));
+    Ok((acls, quotas))
+}
+
+/// Turns a rejection into a skipped item. A transient error fails the description, which is read again.
+fn or_skipped<T>(
+    cluster: &Cluster,
+    outcome: Result<T, CopyError>,
+    kind: SkippedKind,
+    skipped: &mut Vec<SkippedItem>,
+) -> Result<Option<T>, CopyError> {
+    let error = match outcome {
+        Ok(found) => return Ok(Some(found)),
+        Err(error) if error.is_transient() => return Err(error),
+        Err(error) => error,
+    };
+    let why = match error {
+        CopyError::Client(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+            let right = if kind == SkippedKind::Quota { "describe-configs" } else { "describe" };
+            not_authorized_message(cluster.options(), right, "cluster")
+        }
+        CopyError::Client(ClientError::Connection(ConnectionError::UnsupportedVersion { .. })) => {
+            "the source is too old to list them".to_owned()
+        }
+        error => error.to_string(),
+    };
+    skipped.push(SkippedItem::warning(kind, "", why));
+    Ok(None)
+}
+
+pub async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, CopyError> {
+    let mut acls: Vec<Acl> = match cluster.describe_acls(&AclFilter::EVERY).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Vec::new(),
+        found => found.map_err(|error| error.about(""))?.into_iter().map(acl_of).collect(),
+    };
+    acls.sort();
+    Ok(acls)
+}
+
+pub async fn read_quotas(cluster: &Cluster) -> Result<Vec<Quota>, CopyError> {
+    let found = cluster.describe_quotas(None).await?.into_iter();
+    Ok(found
+        .map(|(entity, values)| Quota { entity: entity.parts().iter().cloned().collect(), values })
+        .collect())
+}
+
+async fn read_users(cluster: &Cluster) -> Result<BTreeSet<String>, CopyError> {
+    let credentials = cluster.describe_credentials().await.map_err(|error| error.about(""))?;
+    Ok(credentials.into_iter().map(|credential| credential.user).collect())
+}

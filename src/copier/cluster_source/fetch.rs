@@ -1,0 +1,277 @@
+//! Fetches raw batches from one broker, and checks that its log has not been truncated below the copy's end.
+//!
+//! A partition is fetched only in the leader epoch in which OffsetForLeaderEpoch has confirmed the copy's last epoch. A new
+//! epoch fences the fetch, so that the check is repeated.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_client::IsolationLevel::ReadUncommitted;
+use klamm_client::admin::{EARLIEST, EpochQuery, LATEST, Offsets};
+use klamm_client::denial::not_authorized_message;
+use klamm_client::fetch::{FetchOptions, FetchPosition, FetchResults, RawBatches};
+use klamm_client::{BrokerError, ClientError, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_types::{BrokerId, TopicPartition};
+
+use super::ClusterSource;
+use crate::{Bounds, Cursor, EpochEnd, PartitionError, Read, ReadLimits};
+
+/// A broker sends nothing for offsets that compaction has removed from the end of a log, but also if remote storage is
+/// slow. This many empty responses in a row for a local offset are taken as a hole.
+const EMPTY_FETCHES_MIN: u32 = 3;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Session {
+    leader_epoch: i32,
+    /// The bounds of the last response.
+    bounds: Option<Bounds>,
+    /// The consecutive empty responses below the high watermark, and that of the first of them.
+    empty_fetches: u32,
+    empty_up_to: i64,
+}
+
+type Outcome = Result<Read, PartitionError>;
+
+/// A cursor that has no outcome yet.
+#[derive(Clone, Copy)]
+struct Open<'a> {
+    /// Its index among the cursors and the outcomes.
+    at: usize,
+    cursor: &'a Cursor,
+    leader_epoch: i32,
+}
+
+impl ClusterSource {
+    pub(super) async fn fetch(
+        &self,
+        broker: BrokerId,
+        cursors: &[Cursor],
+        limits: ReadLimits,
+    ) -> Vec<Outcome> {
+        let mut outcomes: Vec<Option<Outcome>> = vec![None; cursors.len()];
+        let error = match self.fetch_into(broker, cursors, limits, &mut outcomes).await {
+            Ok(()) => PartitionError::Transient(format!(
+                "the source's broker {broker} does not return the partition"
+            )),
+            Err(error) => error.into(),
+        };
+        let outcomes: Vec<Outcome> =
+            outcomes.into_iter().map(|one| one.unwrap_or_else(|| Err(error.clone()))).collect();
+        let failed = cursors
+            .iter()
+            .zip(&outcomes)
+            .filter(|(_, outcome)| matches!(outcome, Err(PartitionError::Transient(_))));
+        let names: BTreeSet<&str> = failed.map(|(cursor, _)| cursor.partition.topic.as_str()).collect();
+        let names: Vec<&str> = names.into_iter().collect();
+        // The partitions come back by their new routes. If this fails, they fail again and it is repeated.
+        if !names.is_empty()
+            && let Ok(metadata) = self.cluster.metadata(Topics::Named { names: &names, create: false }).await
+        {
+            self.remember(&metadata);
+        }
+        outcomes
+    }
+
+    async fn fetch_into(
+        &self,
+        broker: BrokerId,
+        cursors: &[Cursor],
+        limits: ReadLimits,
+        outcomes: &mut [Option<Outcome>],
+    ) -> Result<(), ClientError> {
+        let mut open = Vec::new();
+        for (at, cursor) in cursors.iter().enumerate() {
+            match self.leader_epoch(cursor, broker) {
+                Ok(leader_epoch) => open.push(Open { at, cursor, leader_epoch }),
+                Err(error) => outcomes[at] = Some(Err(error)),
+            }
+        }
+        self.check_epochs(broker, &open, outcomes).await?;
+        open.retain(|one| outcomes[one.at].is_none());
+        if open.is_empty() {
+            return Ok(());
+        }
+        let bytes_max = i32::try_from(limits.bytes_max).unwrap_or(i32::MAX);
+        let positions: Vec<_> = open
+            .iter()
+            .map(|&Open { cursor, leader_epoch, .. }| {
+                let topic_id = cursor.topic_id.unwrap_or_default();
+                FetchPosition {
+                    leader_epoch,
+                    ..FetchPosition::new(&cursor.partition, topic_id, cursor.offset, bytes_max)
+                }
+            })
+            .collect();
+        let results = self.cluster.fetch(broker, &positions, FetchOptions::new(limits.wait, bytes_max)).await;
+        let results = results.map_err(|error| error.about(format_args!("the source's broker {broker}")))?;
+        self.take_results(&open, results, outcomes).await;
+        Ok(())
+    }
+
+    /// The epoch in which to read, from the partition's session or a new one.
+    fn leader_epoch(&self, cursor: &Cursor, broker: BrokerId) -> Result<i32, PartitionError> {
+        if cursor.is_continued {
+            let epoch = self.sessions.lock().get(&cursor.partition).map(|session| session.leader_epoch);
+            return epoch
+                .ok_or_else(|| PartitionError::Transient("the source no longer has the topic".to_owned()));
+        }
+        let transient = |why: &str| Err(PartitionError::Transient(why.to_owned()));
+        let Some(topic) = self.topic(&cursor.partition).filter(|topic| !topic.partitions.is_empty()) else {
+            return transient("the source no longer has the topic");
+        };
+        if cursor.topic_id.is_some_and(|id| !topic.id.is_zero() && id != topic.id) {
+            return transient("the source's topic was deleted and created again during the copy");
+        }
+        let Some(found) =
+            topic.partition(cursor.partition.partition).filter(|found| found.leader == Some(broker))
+        else {
+            return transient("the source's partition has no leader");
+        };
+        let session =
+            Session { leader_epoch: found.leader_epoch.0, bounds: None, empty_fetches: 0, empty_up_to: 0 };
+        self.sessions.lock().insert(cursor.partition.clone(), session);
+        Ok(session.leader_epoch)
+    }
+
+    async fn check_epochs(
+        &self,
+        broker: BrokerId,
+        open: &[Open<'_>],
+        outcomes: &mut [Option<Outcome>],
+    ) -> Result<(), ClientError> {
+        let unchecked = open.iter().filter(|one| !one.cursor.is_continued);
+        let unchecked: Vec<_> = unchecked
+            .filter_map(|one| Some((*one, one.cursor.copied.filter(|copied| copied.epoch >= 0)?)))
+            .collect();
+        if unchecked.is_empty() {
+            return Ok(());
+        }
+        let queries: Vec<_> = unchecked
+            .iter()
+            .map(|(one, copied)| EpochQuery {
+                partition: &one.cursor.partition,
+                epoch: copied.epoch,
+                current_leader_epoch: one.leader_epoch,
+            })
+            .collect();
+        let mut ends = self.cluster.epoch_ends(broker, &queries).await?;
+        for (Open { at, cursor, leader_epoch }, copied) in unchecked {
+            outcomes[at] = match ends.remove(&cursor.partition) {
+                Some(Ok(found)) => {
+                    // A log loses records only in an election, and its epochs never fall.
+                    let is_shorter = (0..copied.end).contains(&found.end_offset);
+                    let is_another = (0..copied.epoch).contains(&leader_epoch)
+                        || (is_shorter && leader_epoch == copied.epoch);
+                    if is_another && cursor.topic_id.is_none() {
+                        Some(Ok(Read::Recreated))
+                    } else {
+                        is_shorter.then_some(Ok(Read::Diverged(EpochEnd {
+                            epoch: found.epoch,
+                            end: found.end_offset,
+                        })))
+                    }
+                }
+                Some(Err(error)) => {
+                    Some(Err(error.code().map_or_else(|| error.into(), |code| self.error(cursor, code))))
+                }
+                None => None,
+            };
+        }
+        Ok(())
+    }
+
+    async fn take_results(&self, open: &[Open<'_>], results: FetchResults, outcomes: &mut [Option<Outcome>]) {
+        let mut has_room = true;
+        let mut out_of_range = Vec::new();
+        for (&Open { at, cursor, .. }, result) in open.iter().zip(results) {
+            match result {
+                Some(Ok(RawBatches { bytes, log_start_offset, high_watermark })) => {
+                    has_room &= bytes.is_empty();
+                    let bounds = Bounds { start: log_start_offset.max(0), end: high_watermark };
+                    outcomes[at] = Some(self.batches_or_hole(cursor, bytes, bounds, has_room).await);
+                }
+                Some(Err(ErrorCode::OffsetOutOfRange)) => out_of_range.push((at, cursor)),
+                Some(Err(code)) => outcomes[at] = Some(Err(self.error(cursor, code))),
+                // A broker that enforces a quota returns no partitions.
+                None => {
+                    let bounds =
+                        self.sessions.lock().get(&cursor.partition).and_then(|session| session.bounds);
+                    outcomes[at] = bounds.map(|bounds| Ok(Read::Batches { bytes: Bytes::new(), bounds }));
+                }
+            }
+        }
+        if !out_of_range.is_empty() {
+            self.explain_out_of_range(&out_of_range, outcomes).await;
+        }
+    }
+
+    /// `was_offered` is set if the response had room for this partition and still has nothing for it.
+    async fn batches_or_hole(
+        &self,
+        cursor: &Cursor,
+        bytes: Bytes,
+        bounds: Bounds,
+        was_offered: bool,
+    ) -> Outcome {
+        let hole = self.sessions.lock().get_mut(&cursor.partition).and_then(|session| {
+            session.bounds = Some(bounds);
+            session.empty_fetches =
+                if was_offered && cursor.offset < bounds.end { session.empty_fetches + 1 } else { 0 };
+            if session.empty_fetches == 1 {
+                session.empty_up_to = bounds.end;
+            }
+            let is_hole = session.empty_fetches >= EMPTY_FETCHES_MIN;
+            session.empty_fetches %= EMPTY_FETCHES_MIN;
+            is_hole.then_some(session.empty_up_to)
+        });
+        Ok(match hole {
+            Some(next) if !self.cluster.is_remote(&cursor.partition, cursor.offset).await? => {
+                Read::Hole { next, bounds }
+            }
+            _ => Read::Batches { bytes, bounds },
+        })
+    }
+
+    async fn explain_out_of_range(&self, cursors: &[(usize, &Cursor)], outcomes: &mut [Option<Outcome>]) {
+        let partitions: Vec<TopicPartition> =
+            cursors.iter().map(|(_, cursor)| cursor.partition.clone()).collect();
+        let look_up = |time| self.cluster.offsets_within(&partitions, time, ReadUncommitted, Duration::ZERO);
+        let starts = look_up(EARLIEST).await;
+        let ends = look_up(LATEST).await;
+        for &(at, cursor) in cursors {
+            let offset = |all: &Offsets| Some(all.get(&cursor.partition)?.as_ref().ok()?.offset?.0);
+            outcomes[at] = Some(match offset(&starts).zip(offset(&ends)) {
+                Some((start, _)) if cursor.offset < start => Ok(Read::Deleted { next: start }),
+                // A topic that was replaced between two fetches is recognized when the partition is read anew.
+                Some((_, end)) if cursor.offset > end && !cursor.is_continued => {
+                    Ok(Read::Diverged(EpochEnd { epoch: -1, end }))
+                }
+                _ => Err(PartitionError::Transient(format!(
+                    "the source does not have offset {}",
+                    cursor.offset
+                ))),
+            });
+        }
+    }
+
+    fn error(&self, cursor: &Cursor, code: ErrorCode) -> PartitionError {
+        match code {
+            ErrorCode::TopicAuthorizationFailed => {
+                let topic = format!("topic:{}", cursor.partition.topic);
+                PartitionError::Permanent(format!(
+                    "in the source, {}",
+                    not_authorized_message(self.cluster.options(), "read", &topic)
+                ))
+            }
+            ErrorCode::CorruptMessage => PartitionError::Permanent(format!(
+                "the source cannot read its batch at offset {} (CORRUPT_MESSAGE); check its log with 'klamm verify'",
+                cursor.offset
+            )),
+            code => {
+                ClientError::from(BrokerError { code, about: "the source".to_owned(), message: None }).into()
+            }
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Sets the offsets of groups in a target cluster of any kind. A coordinator rejects that while a group has members.
+
+use std::collections::BTreeMap;
+
+use klamm_client::admin::{ConfigResource, concurrently};
+use klamm_client::{BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata};
+use klamm_protocol::ErrorCode;
+use klamm_types::TopicPartition;
+
+use super::settings;
+use crate::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind};
+
+/// What happens to an offset that a group already has in the target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Existing {
+    /// It follows the source, even backward.
+    Replace,
+    /// It moves only forward: a consumer of the target may have read further.
+    Advance,
+    Keep,
+}
+
+impl Existing {
+    fn moves(self, present: Option<i64>, desired: i64) -> bool {
+        present.is_none_or(|present| match self {
+            Self::Replace => present != desired,
+            Self::Advance => present < desired,
+            Self::Keep => false,
+        })
+    }
+}
+
+/// Returns what could not be set.
+pub async fn commit(cluster: &Cluster, groups: Vec<Group>, existing: Existing) -> Vec<SkippedItem> {
+    let groups = groups.into_iter().filter(|group| !group.offsets.is_empty());
+    let outcomes = concurrently(groups, |group| {
+        let cluster = cluster.clone();
+        async move {
+            match commit_group(&cluster, &group, existing).await {
+                Ok(()) => copy_settings(&cluster, &group, existing).await,
+                Err(error) => vec![item(&group, &error, existing)],
+            }
+        }
+    });
+    outcomes.await.into_iter().flatten().collect()
+}
+
+fn item(group: &Group, error: &ClientError, existing: Existing) -> SkippedItem {
+    use ErrorCode::{
+        IllegalGeneration, NonEmptyGroup, RebalanceInProgress, StaleMemberEpoch, UnknownMemberId,
+    };
+    let kind = SkippedKind::Group;
+    let name = &group.name;
+    let has_members = matches!(
+        error.code(),
+        Some(UnknownMemberId | IllegalGeneration | RebalanceInProgress | StaleMemberEpoch | NonEmptyGroup)
+    );
+    match (has_members, existing) {
+        (false, _) => SkippedItem::failure(kind, name, error),
+        (true, Existing::Replace) => SkippedItem::warning(kind, name, "it has members in the target"),
+        (true, _) => SkippedItem::failure(
+            kind,
+            name,
+            "it has members in the target; stop them and run the command again, or use '--no-groups'",
+        ),
+    }
+}
+
+async fn commit_group(cluster: &Cluster, group: &Group, existing: Existing) -> Result<(), ClientError> {
+    let handle = klamm_client::Group::new(cluster, &group.name);
+    // A broker rejects offsets in a topic that it has not learned of yet.
+    let attempt = || async {
+        let present = present_offsets(&handle, group).await?;
+        let moves =
+            |it: &&GroupOffset| existing.moves(present.get(&it.topic_partition()).copied(), it.offset);
+        let offsets: Vec<&GroupOffset> = group.offsets.iter().filter(moves).collect();
+        let codes = match group.kind {
+            _ if offsets.is_empty() => return Ok(()),
+            GroupKind::Share => {
+                let mut starts: Vec<_> = offsets.iter().map(|it| (it.topic_partition(), it.offset)).collect();
+                starts.sort();
+                handle.alter_share_offsets(&starts).await?
+            }
+            GroupKind::Consumer | GroupKind::Streams => {
+                let offsets = offsets.iter().map(|it| (it.topic_partition(), committed(it))).collect();
+                handle.commit(&ConsumerGroupMetadata::default(), &offsets, &BTreeMap::new()).await?
+            }
+        };
+        for (partition, code) in codes {
+            BrokerError::check(code.code(), || partition.to_string(), None)?;
+        }
+        Ok(())
+    };
+    cluster.retrying(attempt).await
+}
+
+fn committed(offset: &GroupOffset) -> Committed {
+    let leader_epoch = offset.leader_epoch.unwrap_or(-1);
+    Committed { offset: offset.offset, leader_epoch, metadata: offset.metadata.clone() }
+}
+
+async fn present_offsets(
+    handle: &klamm_client::Group,
+    group: &Group,
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+    let found = match group.kind {
+        GroupKind::Share => handle.share_offsets().await.map(|all| {
+            all.into_iter().filter_map(|(partition, it)| Some((partition, it.ok()?.start?))).collect()
+        }),
+        GroupKind::Consumer | GroupKind::Streams => handle.committed(None, false).await.map(|all| {
+            all.into_iter().filter_map(|(partition, it)| Some((partition, it.ok()?.offset))).collect()
+        }),
+    };
+    match found {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(BTreeMap::new()),
+        found => found,
+    }
+}
+
+async fn copy_settings(cluster: &Cluster, group: &Group, existing: Existing) -> Vec<SkippedItem> {
+    if group.settings.is_empty() || existing == Existing::Keep {
+        return Vec::new();
+    }
+    let resource = &ConfigResource::group(&group.name);
+    let copied = async {
+        let present = settings::describe(cluster, resource).await?;
+        let desired = group.settings.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
+        let desired =
+            desired.filter(|(key, _)| existing == Existing::Replace || !present.own.contains_key(key));
+        settings::change(cluster, resource, &present.lacking(desired)).await
+    };
+    copied.await.unwrap_or_else(|error| {
+        let keys: Vec<&str> = group.settings.keys().map(String::as_str).collect();
+        let name = format!("{} of group {}", keys.join(", "), group.name);
+        vec![SkippedItem::warning(SkippedKind::Setting, name, error)]
+    })
+}

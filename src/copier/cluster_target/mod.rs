@@ -1,0 +1,336 @@
+//! A klamm cluster as the target of a restore or a mirror. It takes the source's batches verbatim, at their offsets.
+//!
+//! [`access`], [`groups`], [`replication`] and [`settings`] use only Kafka's requests, and so serve other targets too.
+
+pub mod access;
+pub mod groups;
+pub mod last_batches;
+pub mod replication;
+pub mod settings;
+mod surplus;
+mod topics;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use access::{Access, Scope};
+use groups::Existing;
+use klamm_client::admin::concurrently;
+use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
+use klamm_client::{Assignment, ClientError, Cluster};
+use klamm_protocol::ErrorCode;
+use klamm_storage::backup::gap_batches;
+use klamm_types::{Boxed, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
+use replication::Replication;
+use settings::Settings;
+use topics::Copy;
+pub use topics::{Topics, is_copy_of};
+
+use crate::{
+    Checkpoint, CopyError, Cut, Description, Group, PartitionError, Position, Prepared, Run, SkippedItem,
+    SkippedKind, Target,
+};
+
+/// The target expires the offsets of groups without members, even if they still have members in the source.
+const GROUPS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// Groups, ACLs and quotas are stored at the end of each round.
+    Mirror,
+    /// The command stores groups, ACLs and quotas once the records are complete.
+    Restore,
+}
+
+impl Mode {
+    fn state(self) -> MirrorState {
+        match self {
+            Self::Mirror => MirrorState::Mirror,
+            Self::Restore => MirrorState::Restore,
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct TargetOptions {
+    pub mode: Mode,
+    pub replication_factor: Option<i16>,
+    pub access: Scope,
+    /// Topic settings that override the source's.
+    pub settings: Settings,
+    /// The names in the source of the topics that are copied under another name.
+    pub source_names: BTreeMap<TopicName, TopicName>,
+}
+
+impl TargetOptions {
+    pub fn mirror(replication_factor: Option<i16>, access: Scope) -> Self {
+        Self {
+            mode: Mode::Mirror,
+            replication_factor,
+            access,
+            settings: Settings::new(),
+            source_names: BTreeMap::new(),
+        }
+    }
+}
+
+pub struct ClusterTarget {
+    topics: Topics,
+    copies: BTreeMap<TopicName, Copy>,
+    logs: BTreeMap<TopicPartition, MirrorLog>,
+    /// Lower bounds for the partitions' leader epochs.
+    leader_epochs: BTreeMap<TopicPartition, i32>,
+    /// The groups as they were last stored.
+    groups: BTreeMap<String, Group>,
+    groups_checked_at: Duration,
+    /// The ACLs and quotas as they were last stored.
+    access: Access,
+    /// What the target did not take of them.
+    skipped_access: Vec<SkippedItem>,
+    /// The ACLs and quotas that only the target had in the first round. Later removals follow the source.
+    surplus: Option<Vec<SkippedItem>>,
+}
+
+impl ClusterTarget {
+    /// The caller has checked [`Mirrors::obstacle`].
+    pub async fn new(cluster: Cluster, options: TargetOptions) -> Result<Self, ClientError> {
+        let replication = Replication::of(&cluster, options.replication_factor).await?;
+        let mirrors = Mirrors::new(cluster.clone());
+        Ok(Self {
+            groups_checked_at: cluster.clock().elapsed(),
+            topics: Topics { cluster, mirrors, options: Arc::new(options), replication },
+            copies: BTreeMap::new(),
+            logs: BTreeMap::new(),
+            leader_epochs: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            access: Access::default(),
+            skipped_access: Vec::new(),
+            surplus: None,
+        })
+    }
+
+    pub fn topics(&self) -> &Topics {
+        &self.topics
+    }
+
+    /// The ID in the target of a prepared topic. The target rejects the zero ID of any other.
+    pub fn id_of(&self, topic: &TopicName) -> Uuid {
+        self.copies.get(topic).map_or(Uuid::ZERO, |copy| copy.id)
+    }
+
+    async fn prepare_topics(&mut self, description: &Description) -> Result<Prepared, CopyError> {
+        let names: Vec<&str> = description.topics.iter().map(|topic| topic.name.as_str()).collect();
+        let present = self.topics.mirrors.describe(Some(&names)).await?;
+        let mut present: BTreeMap<String, MirrorTopic> =
+            present.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
+        let work = description.topics.iter().map(|topic| {
+            let source = self.topics.source_of(description.cluster_id.as_deref(), topic);
+            let known = self.copies.get(&topic.name).cloned();
+            (topic.clone(), source, present.remove(topic.name.as_str()), known)
+        });
+        let outcomes = concurrently(work.collect::<Vec<_>>(), |(topic, source, present, known)| {
+            let topics = self.topics.clone();
+            async move { (topics.prepare(&topic, &source, present.as_ref(), known).await, topic.name) }
+        });
+        let mut prepared = Prepared::default();
+        for (outcome, name) in outcomes.await {
+            match outcome {
+                Ok(copy) => {
+                    prepared.skipped.extend(copy.rejected.iter().cloned());
+                    if self.id_of(&name) != copy.id && self.copies.contains_key(&name) {
+                        self.forget(&name);
+                    }
+                    self.copies.insert(name, copy);
+                }
+                Err(error) => prepared.rejected.push((name, error)),
+            }
+        }
+        Ok(prepared)
+    }
+
+    /// The copy was deleted in the target, with its groups' offsets, and has been created again.
+    fn forget(&mut self, topic: &TopicName) {
+        self.logs.retain(|partition, _| partition.topic != *topic);
+        self.leader_epochs.retain(|partition, _| partition.topic != *topic);
+        self.groups.clear();
+    }
+
+    async fn send(&mut self, writes: Vec<MirrorWrite>) -> Vec<Result<MirrorLog, PartitionError>> {
+        let partitions: Vec<TopicPartition> = writes.iter().map(|write| write.partition.clone()).collect();
+        let outcomes = self.topics.mirrors.write(writes).await.into_iter().zip(partitions);
+        let note = |(outcome, partition): (Result<MirrorLog, ClientError>, _)| match outcome {
+            Ok(log) => {
+                self.logs.insert(partition, log.clone());
+                Ok(log)
+            }
+            // The copier asks for the end and continues there.
+            Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
+                Err(PartitionError::Transient(error.to_string()))
+            }
+            Err(error) if error.code() == Some(ErrorCode::CorruptMessage) => {
+                Err(PartitionError::Permanent(error.to_string()))
+            }
+            Err(error) => Err(error.into()),
+        };
+        outcomes.map(note).collect()
+    }
+
+    async fn find_positions(
+        &mut self,
+        partitions: &[TopicPartition],
+    ) -> Vec<Result<Position, PartitionError>> {
+        let nothing = |it: &TopicPartition| MirrorWrite::nothing(it.clone(), self.id_of(&it.topic));
+        let logs = self.send(partitions.iter().map(nothing).collect()).await;
+        let last_offsets = partitions.iter().zip(&logs).filter_map(|(partition, log)| {
+            let log = log.as_ref().ok().filter(|log| log.start < log.end)?;
+            let topic_id = self.id_of(&partition.topic);
+            let end = log.end.0;
+            Some(Assignment {
+                partition: partition.clone(),
+                topic_id,
+                start: end - 1,
+                start_epoch: None,
+                end: Some(end),
+            })
+        });
+        let mut lasts = last_batches::fetch(&self.topics.cluster, last_offsets.collect()).await;
+        let position = |(partition, log): (&TopicPartition, Result<MirrorLog, PartitionError>)| {
+            let log = log?;
+            let last = lasts.remove(partition).transpose()?;
+            Ok(Position { start: log.start.0, end: log.end.0, last, complete_at_ms: None })
+        };
+        partitions.iter().zip(logs).map(position).collect()
+    }
+
+    fn write_of(&self, run: &Run) -> MirrorWrite {
+        let log = self.logs.get(&run.partition);
+        let mut batches = run.batches.clone();
+        if batches.is_empty() && run.from.max(run.source_start) < run.next {
+            // Compaction has emptied the end of the source's log, and groups may be beyond the last record.
+            let epoch = log.map_or(LeaderEpoch(0), |log| log.last_epoch.max(LeaderEpoch(0)));
+            batches = gap_batches(Offset(run.from.max(run.source_start)), Offset(run.next), epoch).into();
+        }
+        let start = Offset(run.source_start);
+        MirrorWrite {
+            partition: run.partition.clone(),
+            topic_id: self.id_of(&run.partition.topic),
+            from: Some(Offset(run.from)),
+            batches,
+            log_start_offset: Some(start).filter(|start| log.is_none_or(|log| log.start < *start)),
+        }
+    }
+
+    async fn cut_log(&mut self, cut: &Cut) -> Result<(), PartitionError> {
+        let id = self.id_of(&cut.partition.topic);
+        self.topics.mirrors.cut(&cut.partition, id, Offset(cut.offset)).await?;
+        self.groups.clear();
+        Ok(())
+    }
+
+    /// A consumer that has seen or committed a leader epoch waits until the partition has reached it.
+    async fn raise_epochs(&mut self, description: &Description) -> Result<(), ClientError> {
+        let of_leaders = description.topics.iter().flat_map(|topic| {
+            topic.topic_partitions().map(|(partition, _)| partition).zip(topic.leader_epochs.iter().copied())
+        });
+        let committed = description.groups.iter().flat_map(|group| &group.offsets);
+        let committed = committed.filter_map(|it| Some((it.topic_partition(), it.leader_epoch?)));
+        let mut needed: BTreeMap<TopicName, BTreeMap<i32, LeaderEpoch>> = BTreeMap::new();
+        for (partition, epoch) in of_leaders.chain(committed) {
+            if epoch > self.leader_epochs.get(&partition).copied().unwrap_or(0) {
+                let of_topic = needed.entry(partition.topic).or_default();
+                let highest = of_topic.entry(partition.partition).or_insert(LeaderEpoch(epoch));
+                *highest = LeaderEpoch(epoch).max(*highest);
+            }
+        }
+        for (topic, epochs) in needed {
+            self.topics.mirrors.raise_epochs((topic.as_str(), self.id_of(&topic)), &epochs).await?;
+            let raised =
+                epochs.iter().map(|(number, epoch)| (TopicPartition::new(topic.clone(), *number), epoch.0));
+            self.leader_epochs.extend(raised);
+        }
+        Ok(())
+    }
+
+    async fn store_groups(&mut self, checkpoint: &Checkpoint) -> Vec<SkippedItem> {
+        let now = self.topics.cluster.clock().elapsed();
+        if checkpoint.is_last || now >= self.groups_checked_at + GROUPS_RECHECK_INTERVAL {
+            self.groups.clear();
+            self.groups_checked_at = now;
+        }
+        let changed = checkpoint.description.groups.iter().filter(|it| self.groups.get(&it.name) != Some(it));
+        let changed: Vec<Group> = changed.cloned().collect();
+        let skipped = groups::commit(&self.topics.cluster, changed.clone(), Existing::Replace).await;
+        let failed = skipped.iter().filter(|item| item.kind == SkippedKind::Group);
+        let failed: BTreeSet<&str> = failed.map(|item| item.name.as_str()).collect();
+        let stored = changed.into_iter().filter(|group| !failed.contains(group.name.as_str()));
+        self.groups.extend(stored.map(|group| (group.name.clone(), group)));
+        skipped
+    }
+
+    async fn store_access(&mut self, description: &Description) -> Result<Vec<SkippedItem>, CopyError> {
+        let scope = self.topics.options.access;
+        let earlier = &mut self.access;
+        let skipped = &mut self.skipped_access;
+        if self.surplus.is_none() {
+            self.surplus = Some(surplus::find(&self.topics.cluster, description, scope).await?);
+        }
+        if scope == Scope::Topics {
+            // A topic that is no longer copied, as after its promotion, keeps its ACLs.
+            earlier.acls.retain(|acl| description.topic(&acl.resource_name).is_some());
+        }
+        let desired = Access::of(description, scope, earlier);
+        if desired != *earlier {
+            *skipped = desired.apply(&self.topics.cluster, earlier).await?;
+            if !skipped.iter().any(|item| item.is_failure) {
+                *earlier = desired;
+            }
+        }
+        Ok(skipped.iter().chain(self.surplus.iter().flatten()).cloned().collect())
+    }
+}
+
+impl Target for ClusterTarget {
+    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, Result<Prepared, CopyError>> {
+        Box::pin(self.prepare_topics(description))
+    }
+
+    fn positions<'a>(
+        &'a mut self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, Result<Vec<Result<Position, PartitionError>>, CopyError>> {
+        Box::pin(async move { Ok(self.find_positions(partitions).await) })
+    }
+
+    fn write<'a>(
+        &'a mut self,
+        runs: &'a [Run],
+    ) -> Boxed<'a, Result<Vec<Result<(), PartitionError>>, CopyError>> {
+        let writes = runs.iter().map(|run| self.write_of(run)).collect();
+        Box::pin(async move { Ok(self.send(writes).await.into_iter().map(|log| log.map(drop)).collect()) })
+    }
+
+    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>> {
+        Box::pin(self.cut_log(cut))
+    }
+
+    fn start_anew<'a>(&'a mut self, _: &'a TopicName) -> Boxed<'a, Result<(), PartitionError>> {
+        let why = "the source's topic was deleted and created again; delete its copy in the target, or use '--exclude'";
+        Box::pin(std::future::ready(Err(PartitionError::Permanent(why.to_owned()))))
+    }
+
+    fn commit<'a>(
+        &'a mut self,
+        checkpoint: &'a Checkpoint,
+    ) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>> {
+        Box::pin(async move {
+            self.raise_epochs(&checkpoint.description).await?;
+            if self.topics.options.mode == Mode::Restore {
+                return Ok(Vec::new());
+            }
+            let mut skipped = self.store_groups(checkpoint).await;
+            skipped.extend(self.store_access(&checkpoint.description).await?);
+            Ok(skipped)
+        })
+    }
+}

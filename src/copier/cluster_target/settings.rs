@@ -1,0 +1,102 @@
+//! Reads and changes the settings of topics and groups in a target cluster of any kind.
+
+use std::collections::BTreeMap;
+
+use klamm_client::admin::{ConfigChange, ConfigResource, Configs};
+use klamm_client::{ClientError, Cluster};
+use klamm_config::ConfigSource;
+use klamm_protocol::ErrorCode;
+
+use crate::{SkippedItem, SkippedKind};
+
+pub type Settings = BTreeMap<String, String>;
+/// `None` returns a setting to the cluster's default.
+pub type Changes = BTreeMap<String, Option<String>>;
+
+#[derive(Debug, Clone, Default)]
+pub struct Described {
+    /// Those that are set on the topic or group itself.
+    pub own: Settings,
+    pub effective: Settings,
+}
+
+impl Described {
+    pub fn of(configs: &Configs) -> Self {
+        let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
+        let sources = [ConfigSource::DynamicTopicConfig, ConfigSource::DynamicGroupConfig];
+        let own = sources.into_iter().flat_map(|source| configs.values_from(source));
+        Self { own: own.map(owned).collect(), effective: configs.values().map(owned).collect() }
+    }
+
+    pub fn number(&self, key: &str) -> Option<i64> {
+        self.effective.get(key)?.parse().ok()
+    }
+
+    /// The changes among `desired` that would have an effect.
+    pub fn lacking(&self, desired: impl IntoIterator<Item = (String, Option<String>)>) -> Changes {
+        desired.into_iter().filter(|(key, value)| self.own.get(key) != value.as_ref()).collect()
+    }
+}
+
+/// Waits for a new topic to become known.
+pub async fn describe(cluster: &Cluster, resource: &ConfigResource) -> Result<Described, ClientError> {
+    let configs = cluster.retrying(|| cluster.configs_of(None, resource.clone())).await;
+    Ok(Described::of(
+        &configs.map_err(|error| error.about(format_args!("the settings of {}", resource.name())))?,
+    ))
+}
+
+/// Makes the changes that the cluster accepts, and returns the others. Clusters differ in the settings that they know.
+pub async fn change(
+    cluster: &Cluster,
+    resource: &ConfigResource,
+    changes: &Changes,
+) -> Result<Vec<SkippedItem>, ClientError> {
+    match alter(cluster, resource, changes.iter()).await {
+        Err(error) if is_rejection(&error) => {}
+        outcome => return outcome.map(|()| Vec::new()),
+    }
+    let mut rejected = Vec::new();
+    for (key, value) in changes {
+        match alter(cluster, resource, [(key, value)].into_iter()).await {
+            Err(error) if is_rejection(&error) => {
+                rejected.push(SkippedItem::warning(
+                    SkippedKind::Setting,
+                    format!("{key} of {}", resource.name()),
+                    error,
+                ));
+            }
+            outcome => outcome?,
+        }
+    }
+    Ok(rejected)
+}
+
+pub fn is_rejection(error: &ClientError) -> bool {
+    matches!(
+        error.code(),
+        Some(ErrorCode::InvalidConfig | ErrorCode::InvalidRequest | ErrorCode::PolicyViolation)
+    )
+}
+
+/// Makes all changes or none.
+pub async fn alter<'a>(
+    cluster: &Cluster,
+    resource: &ConfigResource,
+    changes: impl Iterator<Item = (&'a String, &'a Option<String>)>,
+) -> Result<(), ClientError> {
+    let changes = changes.map(|(key, value)| {
+        value.as_ref().map_or_else(|| ConfigChange::delete(key), |value| ConfigChange::set(key, value))
+    });
+    let changes = [(resource.clone(), changes.collect())];
+    cluster.retrying(|| cluster.alter_configs(None, &changes, false)).await.map_err(|error| error.about(""))
+}
+
+/// Waits until every reachable broker describes the changes.
+pub async fn await_changes(cluster: &Cluster, resource: &ConfigResource, changes: &Changes) {
+    if !changes.is_empty() {
+        cluster
+            .await_configs(resource, |configs| Described::of(configs).lacking(changes.clone()).is_empty())
+            .await;
+    }
+}

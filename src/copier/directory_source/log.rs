@@ -1,0 +1,236 @@
+//! The part of one partition's log that is restored, and reading its batches.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::{Buf as _, Bytes};
+use klamm_log_reader::{LogCursor, LogReader};
+use klamm_record::{Batch, BatchError, BatchHeader, batches};
+use klamm_storage::{Damage, DamageKind, StorageError};
+use klamm_types::{Offset, Uuid};
+
+use crate::ReadError;
+
+pub(super) const READ_BYTES: usize = 1 << 20;
+
+/// A partition directory, and the offsets that are read from it.
+#[derive(Debug, Clone)]
+pub struct Piece {
+    pub reader: LogReader,
+    pub offsets: Range<Offset>,
+}
+
+#[derive(Debug, Clone)]
+pub struct StoredLog {
+    topic_id: Uuid,
+    /// In offset order. There are several if the backup has moved records to a superseded log since.
+    pieces: Arc<[Piece]>,
+    /// The first batch may begin before this range.
+    pub offsets: Range<Offset>,
+    /// Whether `offsets` ends where the files do, so that a lost end makes a difference.
+    is_whole: bool,
+    /// No batch in `offsets` has a later timestamp.
+    until_ms: Option<i64>,
+    /// Whether records were left out for their timestamps.
+    pub is_cut: bool,
+}
+
+impl StoredLog {
+    pub fn new(topic_id: Uuid, pieces: Vec<Piece>, offsets: Range<Offset>) -> Self {
+        Self { topic_id, pieces: pieces.into(), offsets, is_whole: false, until_ms: None, is_cut: false }
+    }
+
+    pub fn whole(topic_id: Uuid, reader: LogReader, offsets: Range<Offset>) -> Self {
+        let piece = Piece { reader, offsets: offsets.clone() };
+        Self { is_whole: true, ..Self::new(topic_id, vec![piece], offsets) }
+    }
+
+    /// Logs with the same identity have the same records.
+    pub fn identity(&self) -> String {
+        format!("{}:{}-{}:{}", self.topic_id, self.offsets.start, self.offsets.end, self.pieces.len())
+    }
+
+    /// The pieces that have any of `offsets`, each with those that it has.
+    pub fn parts(&self) -> impl Iterator<Item = (&LogReader, Range<Offset>)> {
+        let parts = self.pieces.iter().map(|Piece { reader, offsets }| {
+            (reader, offsets.start.max(self.offsets.start)..offsets.end.min(self.offsets.end))
+        });
+        parts.filter(|(_, offsets)| !offsets.is_empty())
+    }
+
+    /// Finds the damage that shows without reading every batch: missing and truncated segments.
+    pub fn check(&self) -> Result<(), StorageError> {
+        let is_certain = |damage: &Damage| damage.kind != DamageKind::Possible;
+        for (reader, offsets) in self.parts() {
+            let present = reader.log_start_offset()?..reader.log_end_offset()?;
+            let ends = [
+                (offsets.start..present.start.min(offsets.end), "the log begins too late"),
+                (present.end.max(offsets.start)..offsets.end, "the log ends too early"),
+            ];
+            let inside = reader.damage_from(offsets.start)?.into_iter().filter(is_certain);
+            let ends = ends.into_iter().filter(|(missing, _)| !missing.is_empty());
+            let ends =
+                ends.map(|(missing, why)| Damage::new(DamageKind::Missing, reader.dir(), missing, why));
+            if let Some(damage) = inside.filter(|it| it.offsets.start < offsets.end).chain(ends).next() {
+                return Err(damage.into());
+            }
+        }
+        match self.pieces.last().filter(|_| self.is_whole) {
+            Some(last) => last.reader.damage_at_end()?.filter(is_certain).map_or(Ok(()), |it| Err(it.into())),
+            None => Ok(()),
+        }
+    }
+
+    /// Ends the log before its first batch with a timestamp after `until_ms`. Timestamps are not ordered, so this is the
+    /// only cut that leaves a prefix.
+    pub fn cut(&mut self, until_ms: i64) -> Result<(), ReadError> {
+        let mut later = None;
+        for (reader, offsets) in self.parts() {
+            let found = reader.offset_for_timestamp(until_ms.saturating_add(1))?;
+            later = later.or(found.map(|it| it.offset.max(offsets.start)).filter(|it| *it < offsets.end));
+        }
+        if let Some(header) = later.map(|offset| self.header_at(offset)).transpose()?.flatten() {
+            self.offsets.end = header.base_offset.max(self.offsets.start);
+            self.is_whole = false;
+            self.is_cut = true;
+        }
+        self.until_ms = Some(until_ms);
+        Ok(())
+    }
+
+    /// The log as it was before its records from `offset` on were moved to `superseded`, cut at `until_ms`.
+    pub fn before_move(
+        &self,
+        superseded: LogReader,
+        offset: Offset,
+        until_ms: i64,
+    ) -> Result<Self, ReadError> {
+        let moved = offset.max(superseded.log_start_offset()?)..superseded.log_end_offset()?;
+        let offsets = self.offsets.start.min(moved.start)..moved.end;
+        let shortened = |it: &Piece| Piece {
+            reader: it.reader.clone(),
+            offsets: it.offsets.start..it.offsets.end.min(offset),
+        };
+        let pieces = self.pieces.iter().map(shortened).chain([Piece { reader: superseded, offsets: moved }]);
+        let mut log = Self::new(self.topic_id, pieces.collect(), offsets);
+        log.cut(until_ms)?;
+        Ok(log)
+    }
+
+    fn header_at(&self, offset: Offset) -> Result<Option<BatchHeader>, ReadError> {
+        let chunk = self.read_from(offset).next_chunk(1)?;
+        chunk.map(|chunk| BatchHeader::parse(&chunk).map_err(|why| self.batch_error(offset, why))).transpose()
+    }
+
+    /// The timestamps of the first batch and of the newest record, by which retention would go.
+    pub fn timestamps(&self) -> Result<Option<(i64, i64)>, ReadError> {
+        let mut newest = None;
+        for (reader, _) in self.parts() {
+            newest = newest.max(reader.max_timestamp()?.map(|found| found.timestamp_ms));
+        }
+        let Some(newest) = newest.map(|ms| ms.min(self.until_ms.unwrap_or(ms))) else { return Ok(None) };
+        let first = self.header_at(self.offsets.start)?.map(|header| header.max_timestamp_ms);
+        Ok(Some((first.filter(|ms| *ms >= 0).unwrap_or(newest), newest)))
+    }
+
+    /// An upper bound for the bytes in `offsets`: the size of the segments that they are in.
+    pub fn size_bytes(&self) -> Result<u64, ReadError> {
+        self.parts().try_fold(0, |sum, (reader, offsets)| {
+            let segments = reader.segments()?.into_iter().filter(|segment| segment.base < offsets.end);
+            Ok(sum + segments.map(|segment| segment.bytes).sum::<u64>())
+        })
+    }
+
+    /// Starts at the batch that contains `offset`, or at the first one after it.
+    pub(super) fn read_from(&self, offset: Offset) -> Batches {
+        Batches {
+            log: self.clone(),
+            next: offset.max(self.offsets.start),
+            cursor: None,
+            unread: Bytes::new(),
+        }
+    }
+
+    pub(super) fn batch_error(&self, offset: Offset, source: BatchError) -> ReadError {
+        let piece = self.pieces.iter().rfind(|piece| piece.offsets.start <= offset).or(self.pieces.first());
+        let location = piece.map(|piece| piece.reader.dir().display().to_string()).unwrap_or_default();
+        ReadError::Batch { location, offset, source }
+    }
+}
+
+/// Reads batches in order, with their CRCs checked.
+#[derive(Debug)]
+pub(super) struct Batches {
+    log: StoredLog,
+    /// The offset after the last chunk.
+    next: Offset,
+    /// With the end of its piece.
+    cursor: Option<(LogCursor, Offset)>,
+    /// The rest of the chunk of [`Self::next_batch`].
+    unread: Bytes,
+}
+
+impl Batches {
+    pub(super) fn log(&self) -> &StoredLog {
+        &self.log
+    }
+
+    pub(super) fn next_offset(&self) -> Offset {
+        self.next
+    }
+
+    /// Whole batches: at most `bytes_max`, but at least one. `None` at the end.
+    pub(super) fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Bytes>, ReadError> {
+        loop {
+            let Some((cursor, end)) = &mut self.cursor else {
+                let Some((reader, offsets)) = self.log.parts().find(|(_, it)| it.end > self.next) else {
+                    return Ok(None);
+                };
+                self.cursor = Some((reader.cursor(self.next.max(offsets.start)), offsets.end));
+                continue;
+            };
+            match cursor.read(bytes_max, *end) {
+                Ok(Some(bytes)) => {
+                    let at = std::mem::replace(&mut self.next, cursor.next_offset());
+                    return self.check(at, &bytes).map(|()| Some(bytes));
+                }
+                Ok(None) => {
+                    self.next = *end;
+                    self.cursor = None;
+                }
+                // Compaction explains the former.
+                Err(StorageError::Damaged(it))
+                    if it.kind == DamageKind::Possible || it.offsets.start >= *end => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    pub(super) fn next_batch(&mut self) -> Result<Option<Batch>, ReadError> {
+        if self.unread.is_empty() {
+            let Some(chunk) = self.next_chunk(READ_BYTES)? else { return Ok(None) };
+            self.unread = chunk;
+        }
+        let batch = Batch::first(&self.unread).map_err(|why| self.log.batch_error(self.next, why))?;
+        self.unread.advance(batch.bytes.len());
+        Ok(Some(batch))
+    }
+
+    /// Rejects message formats 0 and 1, and batches that a wrong time index has let into a cut log.
+    fn check(&self, mut at: Offset, chunk: &[u8]) -> Result<(), ReadError> {
+        for batch in batches(chunk) {
+            let header = batch.map_err(|why| self.log.batch_error(at, why))?.header;
+            let is_later = self.log.until_ms.is_some_and(|until_ms| header.max_timestamp_ms > until_ms);
+            let piece = self.log.parts().find(|(_, offsets)| offsets.contains(&header.base_offset));
+            if let Some((reader, _)) = piece.filter(|_| is_later && header.record_count > 0) {
+                let why =
+                    format!("the time index does not lead to the batch at offset {}", header.base_offset);
+                return Err(
+                    StorageError::from(Damage::new(DamageKind::Corrupt, reader.dir(), at..at, why)).into()
+                );
+            }
+            at = header.next_offset();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,79 @@
+//! Stored logs as the source of a restore. The caller finds them, in a backup or any other log directory.
+
+mod committed;
+mod log;
+mod reading;
+
+use std::collections::BTreeMap;
+
+pub use committed::{CommittedRecords, Totals};
+use klamm_types::{TopicName, TopicPartition};
+pub use log::{Piece, StoredLog};
+pub use reading::DirectorySource;
+
+use crate::{Bounds, Gap, Group, ReadError, Topic};
+
+#[derive(Debug, Clone)]
+pub struct StoredTopic {
+    /// With the name and the offsets that it is restored with.
+    pub topic: Topic,
+    pub source_name: TopicName,
+    /// By partition.
+    pub logs: Vec<StoredLog>,
+    /// With only their offsets in this topic.
+    pub groups: Vec<Group>,
+    pub gaps: Vec<Gap>,
+}
+
+/// Joins the offsets of groups with the same name.
+pub fn merged_groups(groups: impl IntoIterator<Item = Group>) -> Vec<Group> {
+    let mut merged: BTreeMap<String, Group> = BTreeMap::new();
+    for group in groups {
+        match merged.get_mut(&group.name) {
+            Some(earlier) => earlier.offsets.extend(group.offsets),
+            None => drop(merged.insert(group.name.clone(), group)),
+        }
+    }
+    merged.into_values().collect()
+}
+
+impl StoredTopic {
+    pub fn name(&self) -> &TopicName {
+        &self.topic.name
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = (TopicPartition, &StoredLog)> {
+        (0..).zip(&self.logs).map(|(number, log)| (TopicPartition::new(self.name().clone(), number), log))
+    }
+
+    pub fn rename(&mut self, name: &TopicName) {
+        self.topic.name = name.clone();
+        for offset in self.groups.iter_mut().flat_map(|group| &mut group.offsets) {
+            offset.topic = name.clone();
+        }
+    }
+
+    pub fn cut(&mut self, until_ms: Option<i64>) -> Result<(), ReadError> {
+        until_ms.map_or(Ok(()), |until_ms| self.logs.iter_mut().try_for_each(|log| log.cut(until_ms)))
+    }
+
+    /// Limits the description, the groups and the gaps to the offsets of the logs.
+    pub fn clamp(&mut self) {
+        let bounds = |log: &StoredLog| Bounds { start: log.offsets.start.0, end: log.offsets.end.0 };
+        self.topic.partitions = self.logs.iter().map(|log| Some(bounds(log))).collect();
+        let bounds_of = |partition: i32| self.logs.get(usize::try_from(partition).ok()?).map(bounds);
+        for group in &mut self.groups {
+            group.offsets.retain_mut(|it| {
+                let Some(Bounds { start, end }) = bounds_of(it.partition) else { return false };
+                if !(start..=end).contains(&it.offset) {
+                    // The epoch was that of the record before the old offset.
+                    it.offset = it.offset.min(end).max(start);
+                    it.leader_epoch = None;
+                }
+                true
+            });
+        }
+        self.gaps
+            .retain(|gap| bounds_of(gap.partition).is_some_and(|it| gap.from < it.end && it.start < gap.to));
+    }
+}

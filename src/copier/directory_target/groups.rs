@@ -1,0 +1,99 @@
+//! The groups of a backup. They outlive those of the source, which deletes a topic's offsets with the topic.
+
+use std::collections::BTreeMap;
+
+use klamm_log_reader::backup::{Catalog, Group, GroupOffset, Run};
+use klamm_types::TopicPartition;
+
+use crate::{Description, GroupKind, SkippedKind};
+
+/// Each group's offsets are sorted by topic and partition.
+#[derive(Debug, Default)]
+pub(super) struct Groups(pub(super) BTreeMap<String, Group>);
+
+impl Groups {
+    /// The groups of the last run, without the offsets of topics and records that were replaced since.
+    pub(super) fn of(run: &Run, catalog: &Catalog) -> Self {
+        let mut groups = Self(run.groups.clone());
+        let id_in = |catalog: &Catalog, name: &str| catalog.topics.get(name).map(|topic| topic.id);
+        groups.retain(|offset| id_in(&run.catalog, &offset.topic) == id_in(catalog, &offset.topic));
+        let superseded_logs = catalog.topics.values().filter_map(|topic| topic.superseded.as_ref());
+        for superseded in superseded_logs.filter(|superseded| superseded.last_run >= run.number) {
+            if let Some(cut) =
+                superseded.cut.as_ref().filter(|cut| id_in(catalog, &superseded.topic) == Some(cut.topic_id))
+            {
+                groups.clamp_named(&superseded.topic, cut.partition, cut.offset);
+            }
+        }
+        groups
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    pub(super) fn merge(&mut self, description: &Description) {
+        for found in description.groups.iter().filter(|group| !group.offsets.is_empty()) {
+            let is_share = found.kind == GroupKind::Share;
+            let group = self.0.entry(found.name.clone()).or_default();
+            if group.is_share != is_share {
+                *group = Group { is_share, offsets: Vec::new() };
+            }
+            let mut offsets: BTreeMap<_, _> = group
+                .offsets
+                .drain(..)
+                .map(|offset| ((offset.topic.clone(), offset.partition), offset))
+                .collect();
+            for found in &found.offsets {
+                let key = (found.topic.to_string(), found.partition);
+                let unchanged = offsets.get(&key).filter(|known| known.offset == found.offset);
+                let offset = GroupOffset {
+                    topic: key.0.clone(),
+                    partition: found.partition,
+                    offset: found.offset,
+                    leader_epoch: found.leader_epoch.unwrap_or(-1),
+                    metadata: found.metadata.clone(),
+                    found_ms: unchanged.map_or(description.time_ms, |known| known.found_ms),
+                };
+                offsets.insert(key, offset);
+            }
+            group.offsets = offsets.into_values().collect();
+        }
+    }
+
+    pub(super) fn forget_topic(&mut self, topic: &str) {
+        self.retain(|offset| offset.topic != topic);
+    }
+
+    /// Forgets the groups that have not moved since `before_ms` and that the source has deleted, unless it has also
+    /// deleted one of their topics.
+    pub(super) fn expire(&mut self, description: &Description, before_ms: i64) {
+        if description.skipped.iter().any(|item| item.kind == SkippedKind::Group) {
+            return;
+        }
+        let is_old =
+            |offset: &GroupOffset| offset.found_ms < before_ms && description.topic(&offset.topic).is_some();
+        self.0.retain(|name, group| {
+            description.groups.binary_search_by(|found| found.name.cmp(name)).is_ok()
+                || !group.offsets.iter().all(is_old)
+        });
+    }
+
+    pub(super) fn clamp(&mut self, partition: &TopicPartition, end: i64) {
+        self.clamp_named(partition.topic.as_str(), partition.partition, end);
+    }
+
+    fn clamp_named(&mut self, topic: &str, partition: i32, end: i64) {
+        for offset in self.0.values_mut().flat_map(|group| &mut group.offsets) {
+            if offset.partition == partition && offset.offset > end && offset.topic == topic {
+                offset.offset = end;
+                offset.leader_epoch = -1;
+            }
+        }
+    }
+
+    fn retain(&mut self, is_kept: impl Fn(&GroupOffset) -> bool) {
+        self.0.values_mut().for_each(|group| group.offsets.retain(&is_kept));
+        self.0.retain(|_, group| !group.offsets.is_empty());
+    }
+}

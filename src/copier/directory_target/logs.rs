@@ -1,0 +1,279 @@
+//! The open logs of a backup: opening, creating, syncing and checkpointing them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::thread;
+
+use klamm_log_reader::backup::{Catalog, Run};
+use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
+use klamm_storage::backup::log_options;
+use klamm_storage::{
+    Checkpoint, DamageKind, Log, LogCheckpoint, LogDirectory, LogOptions, OpenHints, StorageError,
+};
+use klamm_types::{Offset, TopicPartition, Uuid};
+
+use super::Settings;
+use super::store::partitions_of;
+use crate::CopyError;
+
+pub(super) struct Slot {
+    pub(super) log: Log,
+    /// Becomes the log start offset once the records after it are synced.
+    pub(super) pending_start: Offset,
+    pub(super) complete_ms: Option<i64>,
+    /// Segments that were closed since the last flush. Flushing opens the files of all of them at once.
+    pub(super) unflushed_segments: usize,
+}
+
+impl Slot {
+    fn new(log: Log) -> Self {
+        Self { log, pending_start: Offset::ZERO, complete_ms: None, unflushed_segments: 0 }
+    }
+
+    pub(super) fn start(&self) -> Offset {
+        self.log.log_start_offset().max(self.pending_start)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.log.size_bytes() == 0
+    }
+
+    /// Holes are no damage to it.
+    pub(super) fn reader(&self) -> LogReader {
+        LogReader::in_dir(Arc::clone(self.log.disk()), self.log.dir()).of_topic(CleanupPolicy::Compact, false)
+    }
+
+    pub(super) fn flush(&mut self) -> Result<(), StorageError> {
+        self.unflushed_segments = 0;
+        self.log.advance_high_watermark(self.log.log_end_offset());
+        self.log.flush()?;
+        self.log.limit_open_files();
+        Ok(())
+    }
+}
+
+pub(super) struct Logs {
+    directory: Arc<LogDirectory>,
+    options: LogOptions,
+    sync_threads: usize,
+    slots: BTreeMap<TopicPartition, Slot>,
+    pub(super) unsynced_bytes: u64,
+}
+
+impl Logs {
+    /// Opens and recovers the logs that exist. Fails before it changes anything if synced records are missing.
+    pub(super) fn open(
+        directory: &Arc<LogDirectory>,
+        catalog: &Catalog,
+        settings: &Settings,
+        now_ms: i64,
+    ) -> Result<Self, CopyError> {
+        let ids = topic_ids(catalog)?;
+        check_intact(directory, &ids)?;
+        directory.remove_clean_shutdown_file()?;
+        let mut logs = Self {
+            directory: Arc::clone(directory),
+            options: options_of(settings),
+            sync_threads: settings.sync_threads.max(1),
+            slots: BTreeMap::new(),
+            unsynced_bytes: 0,
+        };
+        for planned in directory.plan(now_ms)? {
+            let Some(id) = ids.get(planned.partition()) else {
+                planned.ignore();
+                continue;
+            };
+            let (mut log, _) = planned.open(logs.options, now_ms)?;
+            log.assign_topic_id(*id)?;
+            logs.slots.insert(log.partition().clone(), Slot::new(log));
+        }
+        Ok(logs)
+    }
+
+    pub(super) fn recall_completion(&mut self, run: &Run, catalog: &Catalog) {
+        // A topic may have become a superseded log since.
+        let names: BTreeMap<_, _> = run.catalog.topics.iter().map(|(name, topic)| (topic.id, name)).collect();
+        for (partition, slot) in &mut self.slots {
+            if let Some(name) = catalog.topics.get(partition.topic.as_str()).and_then(|it| names.get(&it.id))
+            {
+                slot.complete_ms = run.offsets_of(name, partition.partition).and_then(|it| it.complete_ms);
+            }
+        }
+    }
+
+    /// New logs are synced at once: a broker refuses records whose `partition.metadata` a power cut has lost.
+    pub(super) fn create_missing(&mut self, catalog: &Catalog, now_ms: i64) -> Result<(), CopyError> {
+        let mut created = Vec::new();
+        for (partition, id) in topic_ids(catalog)?.into_iter().filter(|(it, _)| !self.slots.contains_key(it))
+        {
+            created.push(Slot::new(self.directory.create_log(partition, Some(id), self.options, now_ms)?));
+        }
+        if !created.is_empty() {
+            in_parallel(created.iter_mut().collect(), self.sync_threads, Slot::flush)?;
+            self.directory.sync_entries()?;
+            self.slots.extend(created.into_iter().map(|slot| (slot.log.partition().clone(), slot)));
+        }
+        Ok(())
+    }
+
+    pub(super) fn get(&self, partition: &TopicPartition) -> Result<&Slot, CopyError> {
+        self.slots.get(partition).ok_or_else(|| CopyError::UnknownPartition(partition.clone()))
+    }
+
+    pub(super) fn get_mut(&mut self, partition: &TopicPartition) -> Result<&mut Slot, CopyError> {
+        self.slots.get_mut(partition).ok_or_else(|| CopyError::UnknownPartition(partition.clone()))
+    }
+
+    /// Makes all records durable, and only then moves log start offsets and deletes the segments below them.
+    pub(super) fn sync(&mut self, now_ms: i64) -> Result<(), CopyError> {
+        in_parallel(self.slots.values_mut().collect(), self.sync_threads, Slot::flush)?;
+        self.unsynced_bytes = 0;
+        let mut has_moved = false;
+        for slot in self.slots.values_mut() {
+            slot.log.expire_producers(now_ms);
+            has_moved |= slot.pending_start > slot.log.log_start_offset();
+            slot.log.delete_records_before(std::mem::take(&mut slot.pending_start))?;
+        }
+        self.write_checkpoints(Vec::new())?;
+        let mut deleted = 0;
+        for slot in self.slots.values_mut() {
+            deleted += slot.log.delete_expired_segments(now_ms)?.segments;
+        }
+        if has_moved || deleted > 0 {
+            in_parallel(self.slots.values_mut().collect(), self.sync_threads, Slot::flush)?;
+            self.write_checkpoints(Vec::new())?;
+        }
+        let context = self.directory.context();
+        context.deletions.remove_due(&*context.disk, i64::MAX)?;
+        Ok(())
+    }
+
+    fn points(&self) -> Vec<LogCheckpoint> {
+        self.slots.values().map(|slot| slot.log.checkpoint()).collect()
+    }
+
+    /// `others` belong to logs that are closed.
+    pub(super) fn write_checkpoints(&self, mut others: Vec<LogCheckpoint>) -> Result<(), StorageError> {
+        others.extend(self.points());
+        Checkpoint::ALL.into_iter().try_for_each(|kind| self.directory.write_checkpoint(kind, &others))
+    }
+
+    /// Notes that the source has compacted a log, so that its holes are no damage whatever its policy becomes. The
+    /// cleaner point stays at the start: the backup has records that the source's cleaner has removed since.
+    pub(super) fn note_compacted(&mut self, partitions: &[TopicPartition]) -> Result<(), CopyError> {
+        let mut is_new = false;
+        for partition in partitions {
+            let log = &mut self.get_mut(partition)?.log;
+            is_new |= log.cleaner_point().is_none();
+            log.set_cleaner_point(log.cleaner_point().or(Some(Offset::ZERO)));
+        }
+        if is_new {
+            self.directory.write_checkpoint(Checkpoint::Cleaner, &self.points())?;
+        }
+        Ok(())
+    }
+
+    /// Closes a log, so that its files can be renamed or replaced.
+    pub(super) fn take(
+        &mut self,
+        partition: &TopicPartition,
+    ) -> Result<(LogCheckpoint, Option<i64>), CopyError> {
+        let mut slot =
+            self.slots.remove(partition).ok_or_else(|| CopyError::UnknownPartition(partition.clone()))?;
+        slot.log.close_clean()?;
+        Ok((slot.log.checkpoint(), slot.complete_ms))
+    }
+
+    /// Opens a log that [`Logs::take`] has closed, under the name in `point`.
+    pub(super) fn reopen(
+        &mut self,
+        point: &LogCheckpoint,
+        complete_ms: Option<i64>,
+        now_ms: i64,
+    ) -> Result<(), CopyError> {
+        let hints = OpenHints {
+            clean: true,
+            recovery_point: point.recovery_point,
+            log_start_offset: point.log_start_offset,
+            high_watermark: Some(point.high_watermark),
+            cleaner_point: point.cleaner_point,
+            topic_id: None,
+        };
+        let partition = point.partition.clone();
+        let context = self.directory.context();
+        let dir = self.directory.path().join(partition.to_string());
+        let (mut log, _) = Log::open(context, &dir, partition.clone(), self.options, hints, now_ms)?;
+        log.set_cleaner_point(point.cleaner_point);
+        self.slots.insert(partition, Slot { complete_ms, ..Slot::new(log) });
+        Ok(())
+    }
+
+    pub(super) fn close(&mut self, now_ms: i64) -> Result<(), CopyError> {
+        self.sync(now_ms)?;
+        in_parallel(self.slots.values_mut().collect(), self.sync_threads, |slot| slot.log.close_clean())?;
+        Ok(self.write_checkpoints(Vec::new())?)
+    }
+}
+
+fn options_of(settings: &Settings) -> LogOptions {
+    const SEGMENT_MS_MIN: i64 = 60_000;
+    let options = log_options();
+    // Only whole segments are deleted, so a segment must span much less than the time to keep.
+    let keep_ms = settings.keep_ms().unwrap_or(i64::MAX);
+    let segment_ms = (keep_ms / 4).clamp(SEGMENT_MS_MIN, options.segment_ms);
+    LogOptions { segment_bytes: settings.segment_bytes, segment_ms, ..options }
+}
+
+fn topic_ids(catalog: &Catalog) -> Result<BTreeMap<TopicPartition, Uuid>, CopyError> {
+    let mut ids = BTreeMap::new();
+    for (name, topic) in catalog.topics.iter().chain(&catalog.coordinator_topics) {
+        ids.extend(partitions_of(name, topic)?.into_iter().map(|partition| (partition, topic.id)));
+    }
+    Ok(ids)
+}
+
+/// Recovery would go on after lost records, and the run would end as if the backup were whole.
+fn check_intact(directory: &LogDirectory, ids: &BTreeMap<TopicPartition, Uuid>) -> Result<(), CopyError> {
+    let disk = &directory.context().disk;
+    let path = directory.path();
+    let reader = DirectoryReader::open(Arc::clone(disk), path)?;
+    for dir in reader.dirs()?.into_iter().filter(|it| it.kind == klamm_storage::DirKind::Current) {
+        if !ids.contains_key(&dir.partition) && !dir.path.ends_with(super::metadata::partition_dir()) {
+            return Err(CopyError::LogNotInCatalog(dir.path));
+        }
+    }
+    for partition in ids.keys() {
+        let synced = directory.hints(partition).recovery_point;
+        let Some(log) = reader.log(partition)? else {
+            if synced != Offset::ZERO {
+                return Err(CopyError::LogMissing(path.join(partition.to_string())));
+            }
+            continue;
+        };
+        if let Some(damage) = log.damage_at_end()?.filter(|damage| damage.kind != DamageKind::Possible) {
+            return Err(CopyError::LogDamaged(Box::new(damage)));
+        }
+    }
+    Ok(())
+}
+
+fn in_parallel(
+    mut slots: Vec<&mut Slot>,
+    threads: usize,
+    work: impl Fn(&mut Slot) -> Result<(), StorageError> + Sync,
+) -> Result<(), CopyError> {
+    if threads == 1 || slots.len() <= 1 {
+        return Ok(slots.into_iter().try_for_each(work)?);
+    }
+    let threads = threads.min(slots.len());
+    let queue = parking_lot::Mutex::new(slots.iter_mut());
+    let next = || queue.lock().next();
+    thread::scope(|scope| {
+        let drain = || std::iter::from_fn(next).try_for_each(|slot| work(slot));
+        let workers: Vec<_> =
+            (0..threads).map(|_| thread::Builder::new().spawn_scoped(scope, drain)).collect();
+        workers
+            .into_iter()
+            .try_for_each(|worker| Ok(worker?.join().map_err(|_| CopyError::SyncPanicked)??))
+    })
+}

@@ -1,0 +1,181 @@
+//! A backup as the copier's target: a log directory of a standalone node that has never run.
+//!
+//! Every state that a kill or a power cut leaves can be continued and served, because of the order of the writes:
+//!
+//! 1. The catalog and the cluster metadata come before the logs that need them. They have each topic before its
+//!    partitions exist, and a next producer ID and a leader epoch above every batch before it is appended.
+//! 2. Records are synced before the checkpoints, and before the group offsets that point to them.
+//! 3. The list of a run comes last.
+//! 4. Renames that belong together are listed in the marker first, and whoever opens the directory completes them.
+
+mod append;
+mod coordinator_logs;
+mod groups;
+mod logs;
+mod metadata;
+mod opening;
+mod repaired;
+mod retention;
+mod runs;
+mod store;
+mod superseded;
+mod topics;
+mod unchanged;
+
+use std::future::ready;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_storage::{Disk, disk_full_hint};
+use klamm_types::{Boxed, TopicName, TopicPartition};
+use store::Store;
+
+use crate::{
+    Checkpoint, CopyError, Cut, Description, Gap, Notice, PartitionError, Position, Prepared, Run, Selection,
+    SkippedItem, Target,
+};
+
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// A selected topic that the source does not list has been deleted.
+    pub selection: Selection,
+    /// How long to keep what the source has deleted; `None` is forever.
+    pub keep: Option<Duration>,
+    /// Whether a partition is cut and copied again from the first record that a repair has dropped.
+    pub cuts_at_losses: bool,
+    pub segment_bytes: u64,
+    /// The number of partitions of a new coordinator topic.
+    pub coordinator_partitions: i32,
+    /// How many logs are synced at the same time. A file system commits concurrent syncs together.
+    pub sync_threads: usize,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            selection: Selection::default(),
+            keep: None,
+            cuts_at_losses: false,
+            segment_bytes: klamm_storage::backup::log_options().segment_bytes,
+            coordinator_partitions: 50,
+            sync_threads: 8,
+        }
+    }
+}
+
+pub struct DirectoryTarget {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    settings: Settings,
+    /// Opened by the first description, so that nothing is created for a source that cannot be reached.
+    store: Option<Store>,
+    /// After a failed write, memory may be ahead of the disk, and only opening the directory again repairs that.
+    failure: Option<String>,
+    on_notice: Box<dyn Fn(Notice) + Send>,
+}
+
+impl DirectoryTarget {
+    /// Fails if `path` is neither empty nor a backup that can be continued. Writes nothing.
+    pub fn new(
+        disk: Arc<dyn Disk>,
+        path: &Path,
+        settings: Settings,
+        on_notice: impl Fn(Notice) + Send + 'static,
+    ) -> Result<Self, CopyError> {
+        opening::check(&disk, path)?;
+        let on_notice = Box::new(on_notice);
+        Ok(Self { disk, path: path.to_owned(), settings, store: None, failure: None, on_notice })
+    }
+
+    /// Closes the logs and marks the directory clean. Returns the gaps that an earlier process stored but did not live to
+    /// report.
+    pub fn close(mut self) -> Result<Vec<Gap>, CopyError> {
+        match self.store {
+            Some(_) => self.with_store(Store::close),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    fn with_store<T>(
+        &mut self,
+        work: impl FnOnce(&mut Store) -> Result<T, CopyError>,
+    ) -> Result<T, CopyError> {
+        if let Some(failure) = &self.failure {
+            return Err(CopyError::BackupStopped(failure.clone()));
+        }
+        let store = self.store.as_mut().ok_or(CopyError::BackupNotPrepared)?;
+        let result = work(store).map_err(|error| explain_full_disk(error, &self.path));
+        store.notices.drain(..).for_each(&self.on_notice);
+        result.inspect_err(|error| self.failure = Some(error.to_string()))
+    }
+
+    fn open_and_prepare(&mut self, description: &Description) -> Result<Prepared, CopyError> {
+        let cluster_id = description.cluster_id.as_deref().unwrap_or_default();
+        let is_first = self.store.is_none();
+        match &self.store {
+            Some(store) => opening::check_source(&store.marker, &self.path, cluster_id)?,
+            None => {
+                let settings = self.settings.clone();
+                self.store =
+                    Some(Store::open(&self.disk, &self.path, settings, cluster_id, description.time_ms)?);
+            }
+        }
+        self.with_store(|store| store.prepare(description))?;
+        if is_first {
+            self.with_store(|store| store.check_for_losses(description))?;
+        }
+        Ok(Prepared::default())
+    }
+}
+
+/// The storage layer advises a broker's operator to delete topics, which would end the backup.
+fn explain_full_disk(error: CopyError, path: &Path) -> CopyError {
+    match error.io_cause().filter(|cause| !disk_full_hint(cause).is_empty()) {
+        Some(cause) => CopyError::DiskFull { path: path.to_owned(), cause: cause.to_string() },
+        None => error,
+    }
+}
+
+fn permanent(error: &CopyError) -> PartitionError {
+    PartitionError::Permanent(error.to_string())
+}
+
+impl Target for DirectoryTarget {
+    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, Result<Prepared, CopyError>> {
+        Box::pin(ready(self.open_and_prepare(description)))
+    }
+
+    fn positions<'a>(
+        &'a mut self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, Result<Vec<Result<Position, PartitionError>>, CopyError>> {
+        Box::pin(ready(self.with_store(|store| {
+            Ok(partitions.iter().map(|it| store.position(it).map_err(|error| permanent(&error))).collect())
+        })))
+    }
+
+    fn write<'a>(
+        &'a mut self,
+        runs: &'a [Run],
+    ) -> Boxed<'a, Result<Vec<Result<(), PartitionError>>, CopyError>> {
+        let written = self.with_store(|store| store.write(runs));
+        Box::pin(ready(written.map(|()| vec![Ok(()); runs.len()])))
+    }
+
+    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>> {
+        Box::pin(ready(self.with_store(|store| store.cut(cut)).map_err(|error| permanent(&error))))
+    }
+
+    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), PartitionError>> {
+        let moved = self.with_store(|store| store.set_aside(topic.as_str()));
+        Box::pin(ready(moved.map_err(|error| permanent(&error))))
+    }
+
+    fn commit<'a>(
+        &'a mut self,
+        checkpoint: &'a Checkpoint,
+    ) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>> {
+        Box::pin(ready(self.with_store(|store| store.commit(checkpoint)).map(|()| Vec::new())))
+    }
+}

@@ -1,0 +1,138 @@
+//! An open backup: its lock, its logs and its lists.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use klamm_log_reader::backup::{self as lists, Catalog};
+use klamm_storage::backup::{CATALOG_FILE, Marker};
+use klamm_storage::disk::{read_small, replace_file};
+use klamm_storage::{Disk, LogDirectory};
+use klamm_types::{TopicName, TopicPartition};
+
+use super::coordinator_logs::CoordinatorLogs;
+use super::groups::Groups;
+use super::logs::Logs;
+use super::runs::Runs;
+use super::{Settings, metadata};
+use crate::{Checkpoint, Context as _, CopyError, Description, Gap, Notice, SkippedKind};
+
+/// The distance that the next producer ID keeps from those in the logs. The source has also given out IDs that are in no
+/// log yet, and their producers may turn to a served backup.
+const PRODUCER_ID_MARGIN: i64 = 1_000_000_000;
+/// Likewise for leader epochs: a client ignores metadata with an epoch below one that it has seen.
+const LEADER_EPOCH_MARGIN: i32 = 1_000;
+
+pub(super) struct Store {
+    pub(super) settings: Settings,
+    pub(super) directory: Arc<LogDirectory>,
+    pub(super) marker: Marker,
+    /// As on disk.
+    pub(super) catalog: Catalog,
+    pub(super) logs: Logs,
+    pub(super) groups: Groups,
+    pub(super) coordinator_logs: CoordinatorLogs,
+    pub(super) runs: Runs,
+    /// The time of the current round.
+    pub(super) now_ms: i64,
+    /// Gaps that are in the catalog, but in no list of an earlier process.
+    pub(super) unreported_gaps: Vec<Gap>,
+    /// The partitions that are not continued, with the reasons.
+    pub(super) stopped: BTreeMap<TopicPartition, String>,
+    pub(super) notices: Vec<Notice>,
+}
+
+impl Store {
+    pub(super) fn disk(&self) -> &dyn Disk {
+        &*self.directory.context().disk
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        self.directory.path()
+    }
+
+    /// Replaces the catalog and the cluster metadata, and creates the logs that are new in it.
+    pub(super) fn update(&mut self, catalog: Catalog) -> Result<(), CopyError> {
+        if catalog == self.catalog {
+            return Ok(());
+        }
+        self.catalog = catalog;
+        self.write_catalog()?;
+        self.logs.create_missing(&self.catalog, self.now_ms)
+    }
+
+    pub(super) fn write_catalog(&self) -> Result<(), CopyError> {
+        let snapshot = metadata::render(&self.catalog, self.directory.id().unwrap_or_default())?;
+        self.replace(Path::new(CATALOG_FILE), &serde_json::to_vec(&self.catalog)?)?;
+        self.replace(&metadata::snapshot_path(), &snapshot)
+    }
+
+    /// Durable on return. An unchanged file keeps its modification time.
+    pub(super) fn replace(&self, file: &Path, bytes: &[u8]) -> Result<(), CopyError> {
+        let path = self.path().join(file);
+        if read_small(self.disk(), &path).cannot("write", &path)?.as_deref() == Some(bytes) {
+            // A killed process may have renamed it without a sync.
+            return self.disk().sync_dir(path.parent().unwrap_or(&path)).cannot("write", &path);
+        }
+        replace_file(self.disk(), &path, bytes).cannot("write", &path)
+    }
+
+    /// Makes room in the metadata for a producer ID and a leader epoch that are about to be stored.
+    pub(super) fn reserve(&mut self, producer_id: i64, leader_epoch: i32) -> Result<(), CopyError> {
+        let Catalog { next_producer_id, leader_epoch: next_epoch, .. } = self.catalog;
+        // Rewriting only after half of a margin is used makes it rare.
+        let lacks_ids = producer_id.saturating_add(PRODUCER_ID_MARGIN / 2) > next_producer_id;
+        let lacks_epochs = leader_epoch.saturating_add(LEADER_EPOCH_MARGIN / 2) > next_epoch;
+        if !lacks_ids && !lacks_epochs {
+            return Ok(());
+        }
+        self.update(Catalog {
+            next_producer_id: next_producer_id.max(producer_id.max(0).saturating_add(PRODUCER_ID_MARGIN)),
+            leader_epoch: next_epoch.max(leader_epoch.max(0).saturating_add(LEADER_EPOCH_MARGIN)),
+            ..self.catalog.clone()
+        })
+    }
+
+    pub(super) fn commit(&mut self, checkpoint: &Checkpoint) -> Result<(), CopyError> {
+        let Checkpoint { description, report, .. } = checkpoint;
+        for partition in report.partitions.iter().filter(|it| it.complete && it.error.is_none()) {
+            self.logs.get_mut(&partition.topic_partition())?.complete_ms = Some(description.time_ms);
+        }
+        self.apply_retention(description)?;
+        self.logs.sync(self.now_ms)?;
+        self.groups.merge(description);
+        self.update(self.catalog_with_access_rules(description))?;
+        self.write_groups()?;
+        self.write_run(checkpoint)
+    }
+
+    fn catalog_with_access_rules(&self, description: &Description) -> Catalog {
+        let mut catalog = self.catalog.clone();
+        if let Some(acls) = &description.acls {
+            catalog.acls.clone_from(acls);
+            catalog.acls.sort();
+            catalog.acls.dedup();
+        }
+        if let Some(quotas) = &description.quotas {
+            catalog.quotas.clone_from(quotas);
+        }
+        let has_settings = description.skipped.iter().all(|it| it.kind != SkippedKind::GroupSettings);
+        for group in description.groups.iter().filter(|_| has_settings) {
+            catalog.group_settings.insert(group.name.clone(), group.settings.clone());
+        }
+        catalog.group_settings.retain(|name, settings| !settings.is_empty() && self.groups.has(name));
+        catalog
+    }
+
+    pub(super) fn close(&mut self) -> Result<Vec<Gap>, CopyError> {
+        self.logs.close(self.now_ms)?;
+        self.directory.mark_clean(-1)?;
+        Ok(std::mem::take(&mut self.unreported_gaps))
+    }
+}
+
+/// The partitions of a topic of the catalog.
+pub(super) fn partitions_of(name: &str, topic: &lists::Topic) -> Result<Vec<TopicPartition>, CopyError> {
+    let name = TopicName::new(name).context(|| format!("{CATALOG_FILE} is damaged"))?;
+    Ok((0..topic.partitions).map(|number| TopicPartition::new(name.clone(), number)).collect())
+}

@@ -1,0 +1,91 @@
+//! Brings the catalog's topics in line with the source's. It only adds: what the source has deleted is marked and kept.
+
+use klamm_log_reader::backup as lists;
+use klamm_types::{TopicName, Uuid, random};
+
+use super::store::Store;
+use crate::{CopyError, Description, Notice, SkippedKind, Topic};
+
+impl Store {
+    pub(super) fn prepare(&mut self, description: &Description) -> Result<(), CopyError> {
+        let is_first_round = std::mem::replace(&mut self.now_ms, description.time_ms) == description.time_ms;
+        let epochs = description.topics.iter().flat_map(|topic| &topic.leader_epochs);
+        self.reserve(0, epochs.copied().max().unwrap_or(0))?;
+        for topic in &description.topics {
+            self.make_way_for(topic)?;
+        }
+        let mut catalog = self.catalog.clone();
+        for topic in &description.topics {
+            let copy = catalog.topics.entry(topic.name.to_string()).or_insert_with(|| lists::Topic {
+                id: topic.id.unwrap_or_else(random::id),
+                has_source_id: topic.id.is_some(),
+                ..lists::Topic::default()
+            });
+            follow(copy, topic);
+        }
+        for (name, copy) in catalog.topics.iter_mut().filter(|(_, copy)| copy.superseded.is_none()) {
+            if copy.deleted_ms.is_none() && self.is_deleted(name, description) {
+                // The copier tells of a topic that vanishes between two of its rounds.
+                if is_first_round {
+                    self.notices.push(Notice::TopicDeleted { topic: name.clone() });
+                }
+                copy.deleted_ms = Some(self.now_ms);
+            }
+        }
+        self.update(catalog)
+    }
+
+    /// Leaves under the topic's name either its own copy or nothing.
+    fn make_way_for(&mut self, topic: &Topic) -> Result<(), CopyError> {
+        let name = topic.name.as_str();
+        match self.catalog.topics.get(name) {
+            Some(copy) if is_copy_of(copy, topic) => return Ok(()),
+            Some(_) => self.set_aside(name)?,
+            None => {}
+        }
+        // A topic that is restored has its old ID again.
+        let earlier =
+            self.catalog.topics.iter().find(|(_, copy)| topic.id.is_some() && source_id(copy) == topic.id);
+        match earlier.map(|(name, _)| name.clone()) {
+            Some(earlier) => self.bring_back(&earlier, name),
+            None => Ok(()),
+        }
+    }
+
+    fn is_deleted(&self, name: &str, description: &Description) -> bool {
+        let is_unread = || {
+            description
+                .skipped
+                .iter()
+                .any(|it| it.kind == SkippedKind::Topic && [name, ""].contains(&it.name.as_str()))
+        };
+        description.topic(name).is_none()
+            && TopicName::new(name).is_ok_and(|name| self.settings.selection.includes(&name))
+            && !is_unread()
+    }
+}
+
+fn source_id(copy: &lists::Topic) -> Option<Uuid> {
+    copy.has_source_id.then_some(copy.id).or_else(|| copy.later_source_id.as_ref()?.parse().ok())
+}
+
+/// Without IDs, the copier also compares the last batches.
+fn is_copy_of(copy: &lists::Topic, topic: &Topic) -> bool {
+    copy.superseded.is_none()
+        && match source_id(copy).zip(topic.id) {
+            Some((copied, id)) => copied == id,
+            None => usize::try_from(copy.partitions).is_ok_and(|copied| copied <= topic.partitions.len()),
+        }
+}
+
+fn follow(copy: &mut lists::Topic, topic: &Topic) {
+    if source_id(copy).is_none() {
+        copy.later_source_id = topic.id.map(|id| id.to_string());
+    }
+    copy.partitions = copy.partitions.max(i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
+    copy.replication_factor = topic.replication_factor;
+    copy.deleted_ms = None;
+    if let Some(settings) = topic.portable_settings() {
+        copy.settings = settings;
+    }
+}

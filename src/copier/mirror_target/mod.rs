@@ -1,0 +1,333 @@
+//! The target of a mirror: a cluster that saves what it cuts, can fail back, and lets go of topics that are promoted.
+
+mod fail_back;
+mod saved;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+pub use fail_back::{Demotion, FailBack};
+use klamm_client::admin::EpochQuery;
+use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
+use klamm_client::{Assignment, ClientError, Cluster};
+use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid};
+use saved::{SaveDirectory, Saved};
+
+use crate::cluster_target::groups::{self, Existing};
+use crate::cluster_target::{ClusterTarget, TargetOptions, is_copy_of};
+use crate::{
+    Checkpoint, CopyError, Cut, CutCause, Description, Notice, PartitionError, Position, Prepared,
+    ReopenedTransactions, Run, SkippedItem, Target,
+};
+
+pub struct MirrorTarget {
+    inner: ClusterTarget,
+    cluster: Cluster,
+    mirrors: Mirrors,
+    saved: Option<SaveDirectory>,
+    /// What remains to be failed back. Topics that are promoted later stay promoted.
+    fail_back: FailBack,
+    /// The offsets at which the partitions of demoted topics still have to be cut.
+    uncut: BTreeMap<TopicPartition, i64>,
+    on_notice: Box<dyn Fn(Notice) + Send + Sync>,
+}
+
+fn is_promoted(topic: &MirrorTopic) -> bool {
+    matches!(topic.state, MirrorState::Stopping | MirrorState::Promoted)
+}
+
+impl MirrorTarget {
+    pub async fn new(
+        cluster: Cluster,
+        options: TargetOptions,
+        on_notice: impl Fn(Notice) + Send + Sync + 'static,
+    ) -> Result<Self, ClientError> {
+        Ok(Self {
+            inner: ClusterTarget::new(cluster.clone(), options).await?,
+            mirrors: Mirrors::new(cluster.clone()),
+            cluster,
+            saved: None,
+            fail_back: FailBack::default(),
+            uncut: BTreeMap::new(),
+            on_notice: Box::new(on_notice),
+        })
+    }
+
+    pub fn save_to(&mut self, directory: PathBuf) {
+        self.saved = Some(SaveDirectory::new(directory, self.cluster.clock().now_ms()));
+    }
+
+    pub fn fail_back(&mut self, plan: FailBack) {
+        self.uncut.clone_from(&plan.ends);
+        self.fail_back = plan;
+    }
+
+    async fn prepare_topics(&mut self, description: &Description) -> Result<Prepared, CopyError> {
+        self.demote().await?;
+        let mut prepared = self.inner.prepare(description).await?;
+        let present = describe(&self.mirrors, prepared.rejected.iter().map(|(name, _)| name)).await?;
+        for (name, error) in std::mem::take(&mut prepared.rejected) {
+            let Some((topic, present)) = description.topic(name.as_str()).zip(present.get(name.as_str()))
+            else {
+                prepared.rejected.push((name, error));
+                continue;
+            };
+            let source = self.inner.topics().source_of(description.cluster_id.as_deref(), topic);
+            if is_promoted(present) && is_copy_of(present, &source) {
+                prepared.promoted.push(name);
+            } else if topic.id == Some(present.id) && !present.state.is_read_only() {
+                let why = "the target has this topic as an ordinary one; if the source is its promoted mirror, \
+                           '--fail-back' reverses the mirror";
+                prepared.rejected.push((name, PartitionError::Permanent(why.to_owned())));
+            } else {
+                prepared.rejected.push((name, error));
+            }
+        }
+        Ok(prepared)
+    }
+
+    /// Saves the groups, and makes the topics mirrors. If the process is killed before it cuts them, the next one finds
+    /// that they have diverged.
+    async fn demote(&mut self) -> Result<(), CopyError> {
+        if let Some(saved) = self.saved.as_ref().filter(|_| !self.fail_back.groups.is_empty()) {
+            let file = saved.save_groups(&self.fail_back.groups)?;
+            (self.on_notice)(Notice::GroupsSaved { groups: self.fail_back.groups.len(), file });
+            for item in
+                groups::commit(&self.cluster, self.fail_back.rewound_groups(), Existing::Replace).await
+            {
+                (self.on_notice)(Notice::GroupNotRewound(item));
+            }
+            self.fail_back.groups.clear();
+        }
+        while let Some(topic) = self.fail_back.topics.last().cloned() {
+            self.mirrors.demote((topic.name.as_str(), topic.id), MirrorState::Mirror, &topic.source).await?;
+            self.cut_extra_partitions(&topic).await;
+            self.fail_back.topics.pop();
+        }
+        Ok(())
+    }
+
+    /// The copier never asks for the positions of partitions that the source does not have.
+    async fn cut_extra_partitions(&self, topic: &Demotion) {
+        let first = TopicPartition::new(
+            topic.name.clone(),
+            i32::try_from(topic.source_partitions).unwrap_or(i32::MAX),
+        );
+        let extra = self.uncut.range(first..=TopicPartition::new(topic.name.clone(), i32::MAX));
+        for (partition, offset) in extra {
+            if let Err(error) = self.save_and_cut(partition, topic.id, *offset).await {
+                (self.on_notice)(Notice::PartitionNotCut { partition: partition.clone(), error });
+            }
+        }
+    }
+
+    async fn find_positions(
+        &mut self,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<Result<Position, PartitionError>>, CopyError> {
+        let mut errors = BTreeMap::new();
+        for partition in partitions {
+            let Some(&offset) = self.uncut.get(partition) else { continue };
+            match self.save_and_cut(partition, self.inner.id_of(&partition.topic), offset).await {
+                Ok(()) => drop(self.uncut.remove(partition)),
+                Err(error) => drop(errors.insert(partition, error)),
+            }
+        }
+        let positions = self.inner.positions(partitions).await?.into_iter().zip(partitions);
+        let mut positions: Vec<_> =
+            positions.map(|(found, it)| errors.remove(it).map_or(found, Err)).collect();
+        self.excuse_promoted(partitions.iter(), &mut positions).await?;
+        Ok(positions)
+    }
+
+    /// A promotion makes writes fail. The partitions then wait for the next round, which leaves their topics out.
+    async fn excuse_promoted<T>(
+        &self,
+        partitions: impl Iterator<Item = &TopicPartition>,
+        outcomes: &mut [Result<T, PartitionError>],
+    ) -> Result<(), ClientError> {
+        let failed = partitions
+            .zip(outcomes)
+            .filter(|(_, outcome)| matches!(outcome, Err(PartitionError::Permanent(_))));
+        let failed: Vec<_> = failed.collect();
+        let names: BTreeSet<&TopicName> = failed.iter().map(|(partition, _)| &partition.topic).collect();
+        let present = describe(&self.mirrors, names.into_iter()).await?;
+        for (partition, outcome) in failed {
+            if present.get(partition.topic.as_str()).is_some_and(is_promoted) {
+                *outcome = Err(PartitionError::Transient("the topic has been promoted".to_owned()));
+            }
+        }
+        Ok(())
+    }
+
+    async fn cut_diverged(&mut self, cut: &Cut) -> Result<(), PartitionError> {
+        let offset = match cut.leader_epoch {
+            Some(epoch) => {
+                self.epoch_end(&cut.partition, epoch).await?.map_or(cut.offset, |end| end.min(cut.offset))
+            }
+            None => cut.offset,
+        };
+        let id = self.inner.id_of(&cut.partition.topic);
+        let saved = self.save(&cut.partition, id, offset).await?;
+        self.inner.cut(&Cut { offset, ..cut.clone() }).await?;
+        match saved {
+            Some(saved) => self.save_reopened(&cut.partition, id, &saved).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Where the target's epochs up to `leader_epoch` end, if later ones follow.
+    async fn epoch_end(
+        &self,
+        partition: &TopicPartition,
+        leader_epoch: i32,
+    ) -> Result<Option<i64>, ClientError> {
+        let (leader, _) = self.cluster.leader(partition).await?;
+        let query = EpochQuery { partition, epoch: leader_epoch, current_leader_epoch: -1 };
+        let found = self.cluster.epoch_ends(leader, &[query]).await?.remove(partition).transpose();
+        let found = found.map_err(|error| error.about("the target"))?;
+        Ok(found.map(|found| found.end_offset).filter(|&end| end >= 0))
+    }
+
+    async fn save_and_cut(
+        &self,
+        partition: &TopicPartition,
+        id: Uuid,
+        offset: i64,
+    ) -> Result<(), PartitionError> {
+        let Some(saved) = self.save(partition, id, offset).await? else { return Ok(()) };
+        self.mirrors.cut(partition, id, Offset(offset)).await?;
+        self.save_reopened(partition, id, &saved).await
+    }
+
+    /// The leader responds once it rejects producers, and has committed all that it holds.
+    async fn log(&self, partition: &TopicPartition, id: Uuid) -> Result<Option<MirrorLog>, ClientError> {
+        self.mirrors.write(vec![MirrorWrite::nothing(partition.clone(), id)]).await.pop().transpose()
+    }
+
+    /// Returns `None` unless the log ends after `offset`.
+    async fn save(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        offset: i64,
+    ) -> Result<Option<Saved>, PartitionError> {
+        let log = self.log(partition, topic_id).await?;
+        let Some((log, directory)) = log.filter(|log| log.end.0 > offset).zip(self.saved.as_ref()) else {
+            return Ok(None);
+        };
+        let start = offset.max(log.start.0);
+        let end = log.end.0;
+        let assignment =
+            Assignment { partition: partition.clone(), topic_id, start, start_epoch: None, end: Some(end) };
+        let saved = directory.save(&self.cluster, assignment).await;
+        let saved = saved.map_err(|error| PartitionError::Permanent(format!("nothing is cut: {error}")))?;
+        if saved.has_batches {
+            (self.on_notice)(Notice::RecordsSaved {
+                partition: partition.clone(),
+                offsets: start..end,
+                directory: saved.directory.clone(),
+            });
+        }
+        Ok(Some(saved))
+    }
+
+    /// A cut that removes a commit marker reopens its transaction, which the source may have aborted. Only the log that
+    /// has been cut knows where such a transaction begins.
+    async fn save_reopened(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        saved: &Saved,
+    ) -> Result<(), PartitionError> {
+        let Some((log, directory)) = self.log(partition, topic_id).await?.zip(self.saved.as_ref()) else {
+            return Ok(());
+        };
+        let open = log.open_transactions.iter().map(|open| (open.producer_id.0, open.first_offset.0));
+        let reopened: BTreeMap<i64, i64> =
+            open.filter(|(producer, _)| saved.has_commit_of(*producer)).collect();
+        let Some(start) = reopened.values().min().map(|first| log.start.0.max(*first)) else { return Ok(()) };
+        let assignment = Assignment {
+            partition: partition.clone(),
+            topic_id,
+            start,
+            start_epoch: None,
+            end: Some(log.end.0),
+        };
+        let transactions = ReopenedTransactions { count: reopened.len(), first_offset: start };
+        directory.add_transactions(&self.cluster, assignment, &reopened, saved).await.map_err(|error| {
+            PartitionError::Permanent(format!(
+                "cannot save {transactions}: {error}; 'klamm consume --uncommitted' still reads the records"
+            ))
+        })?;
+        (self.on_notice)(Notice::TransactionsSaved { partition: partition.clone(), transactions });
+        Ok(())
+    }
+
+    /// A promotion has copied newer group offsets than those of a round that began before it.
+    async fn commit_unpromoted(&mut self, checkpoint: &Checkpoint) -> Result<Vec<SkippedItem>, CopyError> {
+        let present =
+            describe(&self.mirrors, checkpoint.description.topics.iter().map(|topic| &topic.name)).await?;
+        let is_mirror =
+            |name: &TopicName| present.get(name.as_str()).is_some_and(|topic| !is_promoted(topic));
+        let mut checkpoint = checkpoint.clone();
+        checkpoint.description.topics.retain(|topic| is_mirror(&topic.name));
+        for group in &mut checkpoint.description.groups {
+            group.offsets.retain(|offset| is_mirror(&offset.topic));
+        }
+        self.inner.commit(&checkpoint).await
+    }
+}
+
+pub async fn describe(
+    mirrors: &Mirrors,
+    names: impl Iterator<Item = &TopicName>,
+) -> Result<BTreeMap<String, MirrorTopic>, ClientError> {
+    let names: Vec<&str> = names.map(TopicName::as_str).collect();
+    let topics = if names.is_empty() { Vec::new() } else { mirrors.describe(Some(&names)).await? };
+    Ok(topics.into_iter().map(|topic| (topic.name.clone(), topic)).collect())
+}
+
+impl Target for MirrorTarget {
+    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, Result<Prepared, CopyError>> {
+        Box::pin(self.prepare_topics(description))
+    }
+
+    fn positions<'a>(
+        &'a mut self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, Result<Vec<Result<Position, PartitionError>>, CopyError>> {
+        Box::pin(self.find_positions(partitions))
+    }
+
+    fn write<'a>(
+        &'a mut self,
+        runs: &'a [Run],
+    ) -> Boxed<'a, Result<Vec<Result<(), PartitionError>>, CopyError>> {
+        Box::pin(async move {
+            let mut outcomes = self.inner.write(runs).await?;
+            let partitions: Vec<&TopicPartition> = runs.iter().map(|run| &run.partition).collect();
+            self.excuse_promoted(partitions.into_iter(), &mut outcomes).await?;
+            Ok(outcomes)
+        })
+    }
+
+    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>> {
+        match cut.cause {
+            CutCause::Diverged => Box::pin(self.cut_diverged(cut)),
+            // The source still has every record that is to be kept.
+            CutCause::MissedTombstones => self.inner.cut(cut),
+        }
+    }
+
+    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), PartitionError>> {
+        self.inner.start_anew(topic)
+    }
+
+    fn commit<'a>(
+        &'a mut self,
+        checkpoint: &'a Checkpoint,
+    ) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>> {
+        Box::pin(self.commit_unpromoted(checkpoint))
+    }
+}

@@ -1,0 +1,326 @@
+//! Any Kafka cluster as the target of a restore. The committed records are produced in order, without transactions, so
+//! the n-th of a partition is n offsets after the first. That translates the offsets of groups, also in a resumed run.
+
+mod comparison;
+mod meter;
+mod resume_group;
+mod writer;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use comparison::{PartitionContents, compare};
+use klamm_client::admin::{ConfigResource, NewTopic, concurrently};
+use klamm_client::{ClientError, Cluster};
+use klamm_types::{Offset, ProducerId, TopicName, TopicPartition};
+pub use meter::Meter;
+use resume_group::{Entry, Producer, ResumeGroup};
+use tokio::sync::Semaphore;
+use writer::Writer;
+
+use crate::cluster_target::settings::{self, Changes, Described, Settings};
+use crate::directory_source::{CommittedRecords, StoredLog, StoredTopic, Totals};
+use crate::{Context as _, CopyError, Group, SkippedItem};
+
+const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
+const UNLIMITED_MS: &str = "9223372036854775807";
+/// Until a topic is complete, nothing may delete, reject or restamp its records.
+const SUSPENDED: [(&str, &str); 7] = [
+    ("cleanup.policy", "delete"),
+    ("message.timestamp.after.max.ms", UNLIMITED_MS),
+    ("message.timestamp.before.max.ms", UNLIMITED_MS),
+    ("message.timestamp.difference.max.ms", UNLIMITED_MS),
+    ("message.timestamp.type", "CreateTime"),
+    ("retention.bytes", "-1"),
+    ("retention.ms", "-1"),
+];
+const BATCH_BYTES_MAX: i64 = 768 << 10;
+/// Each holds a few batches in memory.
+const PARTITIONS_AT_A_TIME: usize = 8;
+
+/// What a target topic holds, compared with the stored one. The default is a topic that does not exist.
+#[derive(Debug, Clone, Default)]
+pub struct Inspection {
+    /// By partition.
+    partitions: Vec<PartitionContents>,
+    entries: BTreeMap<i32, Entry>,
+    is_empty: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TargetState {
+    Empty,
+    Unfinished,
+    Finished,
+    /// The first partition with other records, and their offset if it is known.
+    Other(i32, Option<i64>),
+}
+
+#[derive(Clone)]
+pub struct ProducingTarget {
+    cluster: Cluster,
+    turns: Arc<Semaphore>,
+}
+
+/// A topic whose records are all in the target.
+#[derive(Debug, Default)]
+pub struct Produced {
+    /// With the target's offsets.
+    pub groups: Vec<Group>,
+    /// The partitions, producers and first offsets of the transactions that had not ended, and were left out.
+    pub open: Vec<(i32, ProducerId, Offset)>,
+    pub skipped: Vec<SkippedItem>,
+    /// The values of the suspended settings from now on.
+    settings: Changes,
+}
+
+impl Inspection {
+    pub fn target_state(&self) -> TargetState {
+        let partitions = || (0..).zip(&self.partitions);
+        if let Some((number, contents)) = partitions().find(|(_, it)| it.other_at.is_some()) {
+            return TargetState::Other(number, contents.other_at);
+        }
+        let is_complete = self.partitions.iter().all(|it| it.is_complete);
+        let is_recognized = self.partitions.iter().any(|it| it.equal > 0) || !self.entries.is_empty();
+        match partitions().find(|(_, it)| it.has_later) {
+            Some((number, _)) if !is_complete || !is_recognized => TargetState::Other(number, None),
+            _ if !self.entries.is_empty() => TargetState::Unfinished,
+            _ if self.is_empty => TargetState::Empty,
+            _ if is_complete => TargetState::Finished,
+            _ => TargetState::Unfinished,
+        }
+    }
+
+    /// A topic's own settings as they are when none is suspended.
+    pub fn unsuspended(&self, mut own: Settings) -> Settings {
+        for (key, value) in self.entries.values().take(1).flat_map(|entry| &entry.settings) {
+            own.remove(key);
+            own.extend(value.clone().map(|value| (key.clone(), value)));
+        }
+        own
+    }
+}
+
+impl ProducingTarget {
+    pub fn new(cluster: &Cluster) -> Self {
+        Self { cluster: cluster.clone(), turns: Arc::new(Semaphore::new(PARTITIONS_AT_A_TIME)) }
+    }
+
+    /// `offsets` are those of the target's partitions.
+    pub async fn inspect(
+        &self,
+        stored: &StoredTopic,
+        offsets: &[Range<i64>],
+    ) -> Result<Inspection, CopyError> {
+        let entries = ResumeGroup::new(&self.cluster, stored.name()).read().await;
+        let mut entries = entries.map_err(|error| self.explain_resume_group(error, stored.name()))?;
+        // Entries can outlast a deleted topic for a while.
+        entries.retain(|number, entry| {
+            let offsets = usize::try_from(*number).ok().and_then(|at| offsets.get(at));
+            offsets.is_some_and(|offsets| entry.sequence_base <= offsets.end)
+        });
+        let is_empty = offsets.iter().all(Range::is_empty);
+        let mut partitions = Vec::new();
+        for ((partition, log), offsets) in stored.partitions().zip(offsets) {
+            let entry = entries.get(&partition.partition);
+            partitions.push(match entry {
+                None if is_empty => {
+                    PartitionContents { base: offsets.end, end: offsets.end, ..PartitionContents::default() }
+                }
+                _ => {
+                    let _turn = self.turns.acquire().await?;
+                    compare(&self.cluster, &partition, offsets.clone(), log, entry).await?
+                }
+            });
+        }
+        Ok(Inspection { partitions, entries, is_empty })
+    }
+
+    fn explain_resume_group(&self, error: ClientError, topic: &TopicName) -> CopyError {
+        let group = format!("group:{}", resume_group::group_of(topic));
+        CopyError::explaining(error, self.cluster.options(), "read,delete", &group)
+    }
+
+    /// Checks that the topic could be created with `settings`.
+    pub async fn validate(
+        &self,
+        stored: &StoredTopic,
+        replicas: i16,
+        settings: &Settings,
+    ) -> Result<(), ClientError> {
+        self.request_creation(stored, replicas, settings, true).await
+    }
+
+    /// Creates a topic without settings, of which the target may reject some.
+    pub async fn create(&self, stored: &StoredTopic, replicas: i16) -> Result<(), ClientError> {
+        self.request_creation(stored, replicas, &Settings::new(), false).await
+    }
+
+    async fn request_creation(
+        &self,
+        stored: &StoredTopic,
+        replication_factor: i16,
+        settings: &Settings,
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        let topic = NewTopic {
+            name: stored.name().to_string(),
+            partitions: Some(i32::try_from(stored.logs.len()).unwrap_or(i32::MAX)),
+            replication_factor: Some(replication_factor),
+            configs: settings.clone().into_iter().collect(),
+            ..NewTopic::default()
+        };
+        // If another client has created the topic meanwhile, its records will show in the offsets.
+        self.cluster.create_topic(topic, validate_only).await.map_err(|error| error.about(""))
+    }
+
+    /// Writes what the topic lacks. `desired` are all the settings that it is to have in the end.
+    pub async fn produce(
+        &self,
+        stored: &StoredTopic,
+        inspection: &Inspection,
+        desired: &Settings,
+        meter: &Arc<Meter>,
+    ) -> Result<Produced, CopyError> {
+        let cluster = &self.cluster;
+        let resource = &ConfigResource::topic(stored.name().as_str());
+        let suspended = SUSPENDED.iter().map(|(key, _)| *key).chain([MAX_MESSAGE_BYTES]);
+        let last_settings: Changes =
+            suspended.map(|key| (key.to_owned(), desired.get(key).cloned())).collect();
+        let resume_group = ResumeGroup::new(cluster, stored.name());
+        let entries = self.entries(stored, inspection, &last_settings).await?;
+        resume_group
+            .write(&entries)
+            .await
+            .map_err(|error| self.explain_resume_group(error, stored.name()))?;
+
+        let present = settings::describe(cluster, resource).await?;
+        let changes = present.lacking(while_restoring(desired, &present));
+        let skipped = settings::change(cluster, resource, &changes).await?;
+        if skipped.is_empty() {
+            settings::await_changes(cluster, resource, &changes).await;
+        }
+        let present = settings::describe(cluster, resource).await?;
+        let limits =
+            [present.number(MAX_MESSAGE_BYTES), present.number("segment.bytes"), meter.batch_bytes_max()];
+        let batch_bytes_max = usize::try_from(limits.into_iter().flatten().fold(BATCH_BYTES_MAX, i64::min))?;
+
+        let writers =
+            stored.partitions().zip(entries.values()).enumerate().map(|(at, ((partition, log), entry))| {
+                Writer {
+                    cluster: cluster.clone(),
+                    requested: group_offsets(stored, &partition),
+                    partition,
+                    log: log.clone(),
+                    resume_group: resume_group.clone(),
+                    entry: entry.clone(),
+                    end: inspection.partitions.get(at).map_or(0, |contents| contents.end),
+                    batch_bytes_max,
+                    meter: Arc::clone(meter),
+                }
+            });
+        let totals = concurrently(writers.collect::<Vec<_>>(), |writer| {
+            let turns = Arc::clone(&self.turns);
+            let partition = writer.partition.clone();
+            async move {
+                let _turn = turns.acquire().await?;
+                writer.run().await.context(|| format!("partition {}", partition.partition))
+            }
+        });
+        let totals = totals.await.into_iter().collect::<Result<Vec<Totals>, CopyError>>()?;
+        Ok(Produced { skipped, settings: last_settings, ..translated(stored, inspection, &totals) })
+    }
+
+    /// Keeps the producer of an earlier run, whose last request may still arrive.
+    async fn entries(
+        &self,
+        stored: &StoredTopic,
+        inspection: &Inspection,
+        settings: &Changes,
+    ) -> Result<BTreeMap<i32, Entry>, ClientError> {
+        let producer = match inspection.entries.values().next() {
+            Some(earlier) if inspection.entries.len() == stored.logs.len() => earlier.producer,
+            _ => Producer::new(&self.cluster).await?,
+        };
+        let entry = |(at, (number, log)): (usize, (i32, &StoredLog))| {
+            let PartitionContents { base, end, .. } =
+                inspection.partitions.get(at).cloned().unwrap_or_default();
+            let earlier = inspection.entries.get(&number);
+            let (producer, sequence_base) =
+                earlier.map_or((producer, end), |it| (it.producer, it.sequence_base));
+            (
+                number,
+                Entry { source: log.identity(), base, producer, sequence_base, settings: settings.clone() },
+            )
+        };
+        Ok((0..).zip(&stored.logs).enumerate().map(entry).collect())
+    }
+
+    /// The groups of a finished topic, with the target's offsets.
+    pub fn translate(stored: &StoredTopic, inspection: &Inspection) -> Result<Vec<Group>, CopyError> {
+        let totals = stored.partitions().map(|(partition, log)| {
+            let requested = group_offsets(stored, &partition);
+            if requested.is_empty() {
+                return Ok(Totals::default());
+            }
+            let mut records = CommittedRecords::new(log, requested);
+            records.skip_to(i64::MAX)?;
+            Ok(records.totals())
+        });
+        Ok(translated(stored, inspection, &totals.collect::<Result<Vec<_>, CopyError>>()?).groups)
+    }
+
+    /// Gives the topic its own settings, and marks it as finished. Returns the settings that the target rejects.
+    pub async fn finish(
+        &self,
+        topic: &TopicName,
+        produced: &Produced,
+    ) -> Result<Vec<SkippedItem>, CopyError> {
+        let resource = &ConfigResource::topic(topic.as_str());
+        let changes = settings::describe(&self.cluster, resource).await?.lacking(produced.settings.clone());
+        let skipped = settings::change(&self.cluster, resource, &changes).await?;
+        if skipped.is_empty() {
+            settings::await_changes(&self.cluster, resource, &changes).await;
+        }
+        ResumeGroup::new(&self.cluster, topic).delete().await?;
+        Ok(skipped)
+    }
+}
+
+fn while_restoring(desired: &Settings, present: &Described) -> Changes {
+    let mut changes: Changes =
+        desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+    for (key, value) in SUSPENDED {
+        changes.remove(key);
+        if present.effective.get(key).is_some_and(|effective| effective != value) {
+            changes.insert(key.to_owned(), Some(value.to_owned()));
+        }
+    }
+    changes
+}
+
+fn group_offsets(stored: &StoredTopic, partition: &TopicPartition) -> BTreeSet<Offset> {
+    let offsets = stored.groups.iter().filter_map(|group| {
+        let at = group.offsets.binary_search_by_key(&partition.partition, |it| it.partition).ok()?;
+        group.offsets.get(at)
+    });
+    offsets.map(|it| Offset(it.offset)).collect()
+}
+
+fn translated(stored: &StoredTopic, inspection: &Inspection, totals: &[Totals]) -> Produced {
+    let mut groups = stored.groups.clone();
+    for group in &mut groups {
+        group.offsets.retain_mut(|it| {
+            let at = usize::try_from(it.partition).unwrap_or(usize::MAX);
+            let number = totals.get(at).and_then(|totals| totals.numbers.get(&Offset(it.offset)));
+            let base = inspection.partitions.get(at).map_or(0, |contents| contents.base);
+            // The source's epochs mean nothing in the target.
+            number.map(|number| (it.offset, it.leader_epoch) = (base + number, None)).is_some()
+        });
+    }
+    let open = (0..)
+        .zip(totals)
+        .flat_map(|(number, it)| it.open.iter().map(move |(id, first)| (number, *id, *first)));
+    Produced { groups, open: open.collect(), ..Produced::default() }
+}

@@ -1,0 +1,109 @@
+//! What an unfinished restore needs to continue, kept in the target as the offsets of the group `klamm-restore-TOPIC`.
+//! The group is deleted when the restore of the topic has finished.
+
+use std::collections::BTreeMap;
+
+use klamm_client::{
+    BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata, Group, init_producer_id,
+};
+use klamm_protocol::ErrorCode;
+use klamm_record::ProducerState;
+use klamm_types::{ProducerEpoch, ProducerId, TopicName, TopicPartition};
+use serde::{Deserialize, Serialize};
+
+use crate::CopyError;
+use crate::cluster_target::settings::Changes;
+
+/// One partition's entry, stored as the metadata of its offset.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// Identifies the stored log and its offsets.
+    pub(super) source: String,
+    /// The target's offset of the first restored record.
+    pub(super) base: i64,
+    pub(super) producer: Producer,
+    /// The target's offset of the record with sequence number 0.
+    pub(super) sequence_base: i64,
+    /// The values that the suspended settings get in the end.
+    pub(super) settings: Changes,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Producer {
+    id: i64,
+    epoch: i16,
+}
+
+impl Producer {
+    pub(super) async fn new(cluster: &Cluster) -> Result<Self, ClientError> {
+        let (id, epoch) = cluster.retrying(|| init_producer_id(cluster)).await?;
+        Ok(Self { id: id.0, epoch: epoch.0 })
+    }
+}
+
+impl Entry {
+    /// The producer fields of the batch that belongs at `offset`.
+    pub(super) fn producer_at(&self, offset: i64) -> ProducerState {
+        ProducerState {
+            id: ProducerId(self.producer.id),
+            epoch: ProducerEpoch(self.producer.epoch),
+            // Sequence numbers wrap around.
+            base_sequence: ((offset - self.sequence_base) & i64::from(i32::MAX)) as i32,
+            is_transactional: false,
+        }
+    }
+}
+
+pub(super) fn group_of(topic: &TopicName) -> String {
+    format!("klamm-restore-{topic}")
+}
+
+#[derive(Clone)]
+pub(super) struct ResumeGroup {
+    group: Group,
+    topic: TopicName,
+}
+
+impl ResumeGroup {
+    pub(super) fn new(cluster: &Cluster, topic: &TopicName) -> Self {
+        Self { group: Group::new(cluster, &group_of(topic)), topic: topic.clone() }
+    }
+
+    pub(super) async fn read(&self) -> Result<BTreeMap<i32, Entry>, ClientError> {
+        let offsets = match self.group.committed(None, false).await {
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
+            offsets => offsets?,
+        };
+        let own = offsets.into_iter().filter(|(partition, _)| partition.topic == self.topic);
+        Ok(own
+            .filter_map(|(at, it)| Some((at.partition, serde_json::from_str(&it.ok()?.metadata).ok()?)))
+            .collect())
+    }
+
+    pub(super) async fn write(&self, entries: &BTreeMap<i32, Entry>) -> Result<(), ClientError> {
+        let offset = |(partition, entry): (&i32, &Entry)| {
+            let metadata = serde_json::json!(entry).to_string();
+            let committed = Committed { offset: entry.base, leader_epoch: -1, metadata };
+            (TopicPartition::new(self.topic.clone(), *partition), committed)
+        };
+        let offsets = entries.iter().map(offset).collect();
+        let attempt = || async {
+            let codes =
+                self.group.commit(&ConsumerGroupMetadata::default(), &offsets, &BTreeMap::new()).await?;
+            let about = || format!("group {}", self.group.id());
+            Ok(codes.values().try_for_each(|code| BrokerError::check(code.code(), about, None))?)
+        };
+        self.group.cluster().retrying(attempt).await
+    }
+
+    pub(super) async fn delete(&self) -> Result<(), CopyError> {
+        match self.group.delete().await {
+            // Another restore of the topic has finished at the same time.
+            Err(_) if self.read().await.is_ok_and(|entries| entries.is_empty()) => Ok(()),
+            Err(error) if error.code() == Some(ErrorCode::NonEmptyGroup) => {
+                Err(CopyError::GroupInUse(self.group.id().to_owned()))
+            }
+            deleted => Ok(deleted?),
+        }
+    }
+}
