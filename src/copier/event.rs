@@ -9,7 +9,7 @@ use super::partitions::Partitions;
 use super::{CopyError, Gap, Report, SkippedItem};
 
 /// All partitions wait while the copier calls it.
-pub trait Observer {
+pub trait Observer: Send {
     fn event(&mut self, event: Event<'_>);
 
     /// A copy that follows its source has committed a round. An error ends the copy.

@@ -185,3 +185,26 @@ mod uuid_text {
         String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn fields_keep_the_names_that_earlier_releases_wrote() {
+        let topic = json!({
+            "id": Uuid::ONE.to_string(), "has_source_id": true, "partitions": 1, "replication_factor": 1, "settings": {},
+            "old_line": {"number": 1, "topic": "t", "found_ms": 5, "last_run": 1},
+        });
+        let written = json!({
+            "number": 2, "time_ms": 5, "is_complete": true, "next_producer_id": 0, "leader_epoch": 0,
+            "topics": {"old.1.t": topic}, "coordinator_topics": {}, "group_settings": {}, "acls": [], "quotas": [],
+            "offsets": {}, "groups": {}, "omissions": ["user anna is not copied"],
+        });
+        let run: Run = serde_json::from_value(written.clone()).unwrap();
+        assert!(!run.catalog.topics["old.1.t"].is_current());
+        assert_eq!(serde_json::to_value(run).unwrap(), written);
+    }
+}
