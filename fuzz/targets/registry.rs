@@ -54,7 +54,7 @@ fuzz_target!(init: klamm_fuzz::write_texts("registry", &SEEDS), |data: &[u8]| {
         let (target, body) = rest.split_once(' ').unwrap_or((rest, ""));
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let request = Request { method, path, query, body: body.as_bytes() };
-        let Ok(decision) = state.answer(&request) else { continue };
+        let Ok(decision) = state.decide(&request) else { continue };
         assert!(decision.records.is_empty() || request.is_writing(), "a request that only needs to read writes");
         for record in decision.records {
             state.apply(&record.key.bytes(), record.value.map(|value| value.to_string()).as_deref().map(str::as_bytes), 0);

@@ -138,12 +138,12 @@ impl Api {
         }
         let incoming = Arc::new(incoming);
         if !is_writing {
-            return Ok(self.decide(&incoming).await?.answer);
+            return Ok(self.decide(&incoming).await?.response);
         }
         // A request that changes nothing needs no leader.
         let position = self.log.position();
         let tentative = match self.decide(&incoming).await {
-            Ok(decision) if decision.records.is_empty() => return Ok(decision.answer),
+            Ok(decision) if decision.records.is_empty() => return Ok(decision.response),
             outcome => Tentative { position, outcome },
         };
         match self.election.leader(&self.cluster).await {
@@ -159,7 +159,7 @@ impl Api {
     /// Parsing and comparing schemas can take long, so it runs outside the runtime's threads.
     async fn decide(self: &Arc<Self>, incoming: &Arc<ApiRequest>) -> Result<Decision, ApiError> {
         if !incoming.request().is_parsing() {
-            return self.log.state().answer(&incoming.request());
+            return self.log.state().decide(&incoming.request());
         }
         if incoming.body.len() > SCHEMA_BYTES_MAX {
             return Err(ApiError::new(
@@ -168,7 +168,7 @@ impl Api {
             ));
         }
         let incoming = Arc::clone(incoming);
-        let decided = self.log.examine(move |state| state.answer(&incoming.request())).await;
+        let decided = self.log.examine(move |state| state.decide(&incoming.request())).await;
         decided.unwrap_or_else(|error| {
             // Only the schema can make a decision fail, so a client should not retry.
             tracing::error!("cannot process a schema: {error}");
@@ -215,7 +215,7 @@ impl Api {
         for warning in decision.warnings() {
             tracing::warn!("{} {}: {warning}", incoming.method.name(), incoming.path);
         }
-        Ok(decision.answer)
+        Ok(decision.response)
     }
 
     async fn authorize(&self, incoming: &ApiRequest, peer: &HttpPeer) -> Result<(), ApiError> {

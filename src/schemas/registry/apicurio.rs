@@ -22,10 +22,10 @@ struct Artifact<'a> {
 
 impl Artifact<'_> {
     /// Converts a version from Confluent's format to Apicurio's.
-    fn version(&self, answer: &Value) -> Value {
+    fn version(&self, response: &Value) -> Value {
         json!({
-            "groupId": self.group, "artifactId": self.id, "version": answer["version"].to_string(),
-            "globalId": answer["id"], "contentId": answer["id"], "state": "ENABLED",
+            "groupId": self.group, "artifactId": self.id, "version": response["version"].to_string(),
+            "globalId": response["id"], "contentId": response["id"], "state": "ENABLED",
         })
     }
 }
@@ -40,9 +40,9 @@ fn version_number(version: &Value) -> Result<i32, ApiError> {
 }
 
 /// Converts the references in a response of Confluent's API.
-fn references(answer: &Value) -> Value {
+fn references(response: &Value) -> Value {
     let one = |it: &Value| json!({ "groupId": DEFAULT_GROUP, "artifactId": it["subject"], "version": it["version"].to_string(), "name": it["name"] });
-    answer["references"].as_array().into_iter().flatten().map(one).collect()
+    response["references"].as_array().into_iter().flatten().map(one).collect()
 }
 
 /// Converts the body that creates an artifact to that of a registration.
@@ -68,7 +68,7 @@ impl State {
     pub(super) fn handle_apicurio(&self, path: &[&str], request: &Request<'_>) -> Result<Decision, ApiError> {
         let is_resolved = request.parameter("references").is_some_and(|how| how == "DEREFERENCE");
         let lookup = Request { query: if is_resolved { "format=resolved" } else { "" }, ..*request };
-        let answer = match (request.method, path) {
+        let response = match (request.method, path) {
             (Method::Post, ["groups", group, "artifacts"]) => return self.create_artifact(group, request),
             (Method::Post, ["search", "versions"]) => self.search_versions(request)?,
             (Method::Get, ["ids", "contentIds" | "globalIds", id]) => {
@@ -99,7 +99,7 @@ impl State {
                 ));
             }
         };
-        Ok(answer.into())
+        Ok(response.into())
     }
 
     fn artifact<'a>(&self, group: &'a str, id: &'a str, request: &Request<'_>) -> Artifact<'a> {
@@ -124,11 +124,11 @@ impl State {
         let mut decision =
             self.register(artifact.subject.full(), &Request { body: body.as_bytes(), ..*request })?;
         let requested = version_number(&creation["firstVersion"]["version"])?;
-        if requested != -1 && !decision.records.is_empty() && decision.answer["version"] != requested {
+        if requested != -1 && !decision.records.is_empty() && decision.response["version"] != requested {
             return Err(ApiError::invalid_schema("the version is not one more than the last one"));
         }
         let about = json!({ "groupId": group, "artifactId": id, "artifactType": creation["artifactType"] });
-        decision.answer = json!({ "artifact": about, "version": artifact.version(&decision.answer) });
+        decision.response = json!({ "artifact": about, "version": artifact.version(&decision.response) });
         Ok(decision)
     }
 
@@ -154,7 +154,7 @@ impl State {
             self.look_up(artifact.subject.full(), &Request { body: body.to_string().as_bytes(), ..*request })
                 .ok()
         });
-        let versions: Vec<_> = found.iter().map(|found| artifact.version(&found.answer)).collect();
+        let versions: Vec<_> = found.iter().map(|found| artifact.version(&found.response)).collect();
         Ok(json!({ "count": versions.len(), "versions": versions }))
     }
 }

@@ -1,5 +1,5 @@
 //! The logic of the schema registry, without I/O. [`State`] is built from the records of `_schemas`, and
-//! [`State::answer`] decides an HTTP request: the response, and the records to write first.
+//! [`State::response`] decides an HTTP request: the response, and the records to write first.
 //!
 //! The API, the error codes and the records are those of Confluent's registry, so its clients work, and either can
 //! serve the other's topic.

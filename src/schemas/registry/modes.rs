@@ -40,7 +40,7 @@ impl Mode {
     }
 }
 
-fn answer(mode: Option<Mode>) -> Value {
+fn response(mode: Option<Mode>) -> Value {
     mode.map_or_else(|| json!({}), |mode| json!({ "mode": mode.name() }))
 }
 
@@ -70,9 +70,9 @@ impl State {
         let own = own.or_else(|| subject.covers_all().then_some(Mode::ReadWrite));
         match request.method {
             Method::Get if request.is_set("defaultToGlobal") => {
-                Ok(answer(Some(self.mode_of(&subject))).into())
+                Ok(response(Some(self.mode_of(&subject))).into())
             }
-            Method::Get if own.is_some() => Ok(answer(own).into()),
+            Method::Get if own.is_some() => Ok(response(own).into()),
             Method::Get => {
                 let what = format!("Subject '{name}' does not have subject-level mode configured");
                 Err(ApiError::new(40409, what))
@@ -88,7 +88,7 @@ impl State {
                     let within = others.filter(|it| subject.covers(it) && !Subject::new(it).covers_all());
                     records.extend(within.map(|other| tombstone(Some(other.clone()))));
                 }
-                Ok(Decision { records, answer: answer(own) })
+                Ok(Decision { records, response: response(own) })
             }
             Method::Post => Err(ApiError::wrong_method()),
         }
@@ -99,7 +99,7 @@ impl State {
         if body.get("mode") == Some(&Value::Null) {
             return Ok(Decision {
                 records: vec![tombstone(subject.scope())],
-                answer: json!({ "mode": null }),
+                response: json!({ "mode": null }),
             });
         }
         let mode = body.get("mode").and_then(Value::as_str).and_then(Mode::of_name).ok_or_else(|| {
@@ -110,7 +110,7 @@ impl State {
         let mut records = if is_clearing { self.clear_for_import(subject)? } else { Vec::new() };
         let value = json!({ "subject": subject.scope(), "mode": mode.name() });
         records.push(Record { key: Key::Mode(subject.scope()), value: Some(value) });
-        Ok(Decision { records, answer: answer(Some(mode)) })
+        Ok(Decision { records, response: response(Some(mode)) })
     }
 
     /// Frees the ids and numbers of deleted versions. There must be no others.

@@ -42,11 +42,11 @@ fn heading(subject: &str, number: i32, version: &Version) -> Map<String, Value> 
 }
 
 /// Tells consumers that records with this schema may have the encoding of an earlier version of klamm.
-fn mark_legacy(mut answer: Value, entry: &IdEntry) -> Value {
+fn mark_legacy(mut response: Value, entry: &IdEntry) -> Value {
     if entry.schema.is_legacy {
-        answer["legacy"] = json!(true);
+        response["legacy"] = json!(true);
     }
-    answer
+    response
 }
 
 pub(super) fn entity(subject: &str, number: i32, version: &Version) -> Value {
@@ -142,15 +142,15 @@ impl State {
         located: &FoundVersion<'_>,
         request: &Request<'_>,
     ) -> Result<Value, ApiError> {
-        let mut answer = heading(located.subject.full(), located.number, located.version);
-        self.add_schema(&mut answer, located.subject.context(), &located.version.schema, request)?;
-        Ok(answer.into())
+        let mut response = heading(located.subject.full(), located.number, located.version);
+        self.add_schema(&mut response, located.subject.context(), &located.version.schema, request)?;
+        Ok(response.into())
     }
 
     /// Adds a schema of `context` to a response, as `format`, `referenceFormat` and `findTags` ask for it.
     pub(super) fn add_schema(
         &self,
-        answer: &mut Map<String, Value>,
+        response: &mut Map<String, Value>,
         context: &str,
         schema: &Stored,
         request: &Request<'_>,
@@ -165,10 +165,10 @@ impl State {
             let qualified = |it: &Reference| self.referred(context, it).full().to_owned();
             shown.references.iter_mut().for_each(|reference| reference.subject = qualified(reference));
         }
-        shown.add_to(answer);
+        shown.add_to(response);
         let tags = request.parameters("findTags");
         if !tags.is_empty() {
-            answer.insert("schemaTags".into(), self.find_tags(context, schema, &tags)?);
+            response.insert("schemaTags".into(), self.find_tags(context, schema, &tags)?);
         }
         Ok(())
     }
@@ -270,12 +270,12 @@ impl State {
         let versions = self.versions_of(entry, request.is_set("deleted"));
         match part {
             None => {
-                let mut answer = self.describe(&located, request)?;
-                answer.as_object_mut().map(|answer| answer.shift_remove("id"));
+                let mut response = self.describe(&located, request)?;
+                response.as_object_mut().map(|response| response.shift_remove("id"));
                 if request.is_set("fetchMaxId") {
-                    answer["maxId"] = json!(self.ids.get(located.subject.context()).map(|ids| ids.last));
+                    response["maxId"] = json!(self.ids.get(located.subject.context()).map(|ids| ids.last));
                 }
-                Ok(mark_legacy(answer, entry))
+                Ok(mark_legacy(response, entry))
             }
             Some("schema") => Ok(self.describe(&located, request)?["schema"].take()),
             Some("subjects") => {
@@ -303,14 +303,14 @@ impl State {
             found.first().ok_or_else(|| ApiError::new(40403, format!("Schema {guid} not found")))?;
         match part {
             None => {
-                let mut answer = Map::from_iter([("guid".to_owned(), json!(guid))]);
-                self.add_schema(&mut answer, context, &entry.schema, request)?;
+                let mut response = Map::from_iter([("guid".to_owned(), json!(guid))]);
+                self.add_schema(&mut response, context, &entry.schema, request)?;
                 let mut versions = self.versions_of(entry, false).chain(self.versions_of(entry, true));
                 if let Some((_, _, version)) = versions.next() {
-                    answer.insert("ts".into(), json!(version.timestamp_ms));
-                    answer.insert("deleted".into(), json!(version.is_deleted));
+                    response.insert("ts".into(), json!(version.timestamp_ms));
+                    response.insert("deleted".into(), json!(version.is_deleted));
                 }
-                Ok(mark_legacy(answer.into(), entry))
+                Ok(mark_legacy(response.into(), entry))
             }
             Some("ids") => {
                 let ids = found.iter().map(|(context, (id, _))| {

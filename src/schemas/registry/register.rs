@@ -61,9 +61,9 @@ impl State {
         // confluent-kafka caches the text of the response, and its deserializer then takes that for a descriptor.
         if registration.schema.kind == Kind::Protobuf
             && protobuf::is_descriptor(&registration.schema.text)
-            && let Some(answer) = decision.answer.as_object_mut()
+            && let Some(response) = decision.response.as_object_mut()
         {
-            answer.shift_remove("schema");
+            response.shift_remove("schema");
         }
         Ok(decision)
     }
@@ -113,7 +113,7 @@ impl<'a> Target<'a> {
             found = self.existing(registration, &candidate);
         }
         match (found, rejection) {
-            (Some((number, version)), _) => Ok(self.answer(number, version.id, &version.schema)?.into()),
+            (Some((number, version)), _) => Ok(self.response(number, version.id, &version.schema)?.into()),
             (None, Some(rejection)) => Err(rejection),
             (None, None) => self.create(registration, candidate),
         }
@@ -195,7 +195,7 @@ impl<'a> Target<'a> {
         let mut records: Vec<_> = self.context_record().into_iter().collect();
         records.push(schema_record((subject.full(), number), id, (schema, former_guids), false));
         records.extend(self.tombstones(number, id));
-        Ok(Decision { answer: self.answer(number, id, schema)?, records })
+        Ok(Decision { response: self.response(number, id, schema)?, records })
     }
 
     fn check_compatible(&self, candidate: &Candidate) -> Result<(), ApiError> {
@@ -269,13 +269,13 @@ impl<'a> Target<'a> {
         numbers.into_iter().map(|at| Record::version_tombstone(self.subject.full(), at)).collect()
     }
 
-    fn answer(&self, number: i32, id: i32, schema: &SchemaEntry) -> Result<Value, ApiError> {
-        let mut answer = Map::new();
-        answer.insert("id".into(), json!(id));
-        answer.insert("version".into(), json!(number));
-        answer.insert("guid".into(), json!(guid_text(schema.guid)));
-        self.state.add_schema(&mut answer, self.subject.context(), schema, self.request)?;
-        Ok(answer.into())
+    fn response(&self, number: i32, id: i32, schema: &SchemaEntry) -> Result<Value, ApiError> {
+        let mut response = Map::new();
+        response.insert("id".into(), json!(id));
+        response.insert("version".into(), json!(number));
+        response.insert("guid".into(), json!(guid_text(schema.guid)));
+        self.state.add_schema(&mut response, self.subject.context(), schema, self.request)?;
+        Ok(response.into())
     }
 }
 

@@ -48,7 +48,7 @@ impl State {
             let record = Record { key: Key::DeleteSubject(name.to_owned()), value: Some(value) };
             [vec![record], self.settings_removed(&subject)].concat()
         };
-        Ok(Decision { records, answer: json!(numbers) })
+        Ok(Decision { records, response: json!(numbers) })
     }
 
     /// `DELETE /subjects/SUBJECT/versions/VERSION`.
@@ -93,7 +93,7 @@ impl State {
         if !is_permanent && self.versions(&subject, false).count() == 1 {
             records.extend(self.settings_removed(&subject));
         }
-        Ok(Decision { records, answer: json!(number) })
+        Ok(Decision { records, response: json!(number) })
     }
 
     /// `DELETE /contexts/CONTEXT`: one without subjects.
@@ -108,7 +108,7 @@ impl State {
         }
         Ok(Decision {
             records: vec![Record { key: Key::Context(context), value: None }],
-            answer: Value::Null,
+            response: Value::Null,
         })
     }
 }

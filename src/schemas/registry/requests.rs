@@ -41,28 +41,28 @@ pub struct Request<'a> {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decision {
     pub records: Vec<Record>,
-    pub answer: Value,
+    pub response: Value,
 }
 
 const WARNINGS: &str = "warnings";
 
 impl Decision {
     pub(super) fn with_warnings(mut self, warnings: Vec<String>) -> Self {
-        if let Some(answer) = self.answer.as_object_mut().filter(|_| !warnings.is_empty()) {
-            answer.insert(WARNINGS.into(), warnings.into());
+        if let Some(response) = self.response.as_object_mut().filter(|_| !warnings.is_empty()) {
+            response.insert(WARNINGS.into(), warnings.into());
         }
         self
     }
 
     /// What the response says about parts of the request that have no effect.
     pub fn warnings(&self) -> impl Iterator<Item = &str> {
-        self.answer[WARNINGS].as_array().into_iter().flatten().filter_map(Value::as_str)
+        self.response[WARNINGS].as_array().into_iter().flatten().filter_map(Value::as_str)
     }
 }
 
 impl From<Value> for Decision {
-    fn from(answer: Value) -> Self {
-        Self { records: Vec::new(), answer }
+    fn from(response: Value) -> Self {
+        Self { records: Vec::new(), response }
     }
 }
 
@@ -158,7 +158,7 @@ impl Request<'_> {
 
 impl State {
     /// Decides a request against this state, without changing it.
-    pub fn answer(&self, request: &Request<'_>) -> Result<Decision, ApiError> {
+    pub fn decide(&self, request: &Request<'_>) -> Result<Decision, ApiError> {
         let path = self.path(request)?;
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
         match (request.method, &path[..]) {

@@ -169,7 +169,7 @@ impl Settings {
     }
 
     /// Clients expect a level in every response.
-    fn answer(&self, level: &str) -> Value {
+    fn response(&self, level: &str) -> Value {
         let mut all = self.0.clone();
         all.entry(LEVEL).or_insert_with(|| json!(level));
         all.into()
@@ -195,22 +195,22 @@ impl State {
         let subject = Subject::new(name);
         let effective = self.settings_of(&subject);
         let own = match self.settings.get(&subject.scope()) {
-            Some(own) => Some(own.answer(effective.level_name())),
-            None => subject.covers_all().then(|| Settings::default().answer(DEFAULT_LEVEL)),
+            Some(own) => Some(own.response(effective.level_name())),
+            None => subject.covers_all().then(|| Settings::default().response(DEFAULT_LEVEL)),
         };
         match request.method {
-            Method::Get if request.is_set("defaultToGlobal") => Ok(effective.answer(DEFAULT_LEVEL).into()),
+            Method::Get if request.is_set("defaultToGlobal") => Ok(effective.response(DEFAULT_LEVEL).into()),
             Method::Get => own.map(Decision::from).ok_or_else(|| {
                 let what = format!("Subject '{name}' does not have subject-level compatibility configured");
                 ApiError::new(40408, what)
             }),
             Method::Put => self.set_config(&Subject::valid(name)?, request),
             Method::Delete => {
-                let answer = own.ok_or_else(|| ApiError::no_subject(name))?;
+                let response = own.ok_or_else(|| ApiError::no_subject(name))?;
                 self.check_writable(&subject)?;
                 Ok(Decision {
                     records: vec![Record { key: Key::Config(subject.scope()), value: None }],
-                    answer,
+                    response,
                 })
             }
             Method::Post => Err(ApiError::wrong_method()),
@@ -222,7 +222,7 @@ impl State {
         let body = request.object()?;
         let Settings(mut settings) = self.settings.get(&subject.scope()).cloned().unwrap_or_default();
         let mut warnings = Vec::new();
-        let mut answer = Map::new();
+        let mut response = Map::new();
         // A value wins over null where a client sends both names of the level.
         let (cleared, set): (Vec<_>, Vec<_>) = body.iter().partition(|(_, value)| value.is_null());
         for (key, value) in cleared.into_iter().chain(set) {
@@ -233,7 +233,7 @@ impl State {
             }
             let why = match accepted(name, value)? {
                 Ok(value) => {
-                    answer.insert(key.clone(), value.clone());
+                    response.insert(key.clone(), value.clone());
                     settings.insert(name.to_owned(), value);
                     ineffective(name, subject)
                 }
@@ -243,12 +243,12 @@ impl State {
         }
         self.check_writable(subject)?;
         for (name, value) in &settings {
-            answer.insert(if name == LEVEL { REQUESTED_LEVEL } else { name }.to_owned(), value.clone());
+            response.insert(if name == LEVEL { REQUESTED_LEVEL } else { name }.to_owned(), value.clone());
         }
         let mut value: Map<_, _> =
             subject.scope().map(|name| ("subject".into(), json!(name))).into_iter().collect();
         value.extend(settings);
         let record = Record { key: Key::Config(subject.scope()), value: Some(value.into()) };
-        Ok(Decision { records: vec![record], answer: answer.into() }.with_warnings(warnings))
+        Ok(Decision { records: vec![record], response: response.into() }.with_warnings(warnings))
     }
 }

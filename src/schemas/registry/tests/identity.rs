@@ -91,8 +91,8 @@ fn schemas_whose_guids_collide_keep_their_own_ids() {
     let mut registry = Registry::default();
     for (id, properties) in [(1, json!({ "ab": "c" })), (2, json!({ "a": "bc" }))] {
         let body = json!({ "schema": "\"int\"", "metadata": { "properties": properties } });
-        let answer = registry.must(&format!("POST /subjects/s{id}/versions"), &body);
-        assert_eq!((&answer["id"], &answer["metadata"]["properties"]), (&json!(id), &properties));
+        let response = registry.must(&format!("POST /subjects/s{id}/versions"), &body);
+        assert_eq!((&response["id"], &response["metadata"]["properties"]), (&json!(id), &properties));
     }
     let guid = registry.get("/schemas/ids/1").1["guid"].take();
     assert_eq!([registry.delete("/subjects/s1"), registry.delete("/subjects/s1?permanent=true")], [200; 2]);

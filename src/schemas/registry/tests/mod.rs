@@ -34,9 +34,9 @@ impl Registry {
     /// The answer to a request that must succeed.
     #[track_caller]
     fn must(&mut self, line: &str, body: &Value) -> Value {
-        let (code, answer) = self.request(line, body);
-        assert_eq!(code, 200, "{line} {body}: {answer}");
-        answer
+        let (code, response) = self.request(line, body);
+        assert_eq!(code, 200, "{line} {body}: {response}");
+        response
     }
 
     fn delete(&mut self, path: &str) -> u32 {
@@ -49,14 +49,14 @@ impl Registry {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
         let request = Request { method: Method::of_name(method).unwrap(), path, query, body: &body };
-        match self.state.answer(&request) {
+        match self.state.decide(&request) {
             Ok(decision) => {
                 assert!(decision.records.is_empty() || request.is_writing(), "{line} writes");
                 for record in &decision.records {
                     let value = record.value.as_ref().map(|value| value.to_string().into_bytes());
                     self.apply(&record.key.bytes(), value.as_deref());
                 }
-                (200, decision.answer)
+                (200, decision.response)
             }
             Err(rejection) => (rejection.code, rejection.body()),
         }
@@ -145,9 +145,9 @@ fn levels_hold_for_a_subject_its_context_or_all() {
     assert_eq!(registry.code("PUT /config/a", &json!({"compatibility": "SOME"})), 42203);
     let verbose = json!({"schema": "\"string\""});
     registry.code("DELETE /config/a", &Value::Null);
-    let (_, answer) =
+    let (_, response) =
         registry.request("POST /compatibility/subjects/a/versions/latest?verbose=true", &verbose);
-    assert!(answer["messages"][0].as_str().unwrap().contains("TYPE_MISMATCH"), "{answer}");
+    assert!(response["messages"][0].as_str().unwrap().contains("TYPE_MISMATCH"), "{response}");
 }
 
 #[test]

@@ -9,8 +9,8 @@ fn null_clears_a_setting_or_a_mode() {
     let mut registry = Registry::default();
     registry.must("PUT /config", &json!({ "compatibility": "FULL" }));
     registry.must("PUT /config/a", &json!({ "compatibility": "none", "normalize": "true", "alias": "b" }));
-    let answer = registry.must("PUT /config/a", &json!({ "compatibility": null, "alias": null }));
-    assert_eq!(answer, json!({ "normalize": true }));
+    let response = registry.must("PUT /config/a", &json!({ "compatibility": null, "alias": null }));
+    assert_eq!(response, json!({ "normalize": true }));
     for path in ["/config/a", "/config/a?defaultToGlobal=true"] {
         assert_eq!(
             registry.restarted().get(path).1,
@@ -33,8 +33,8 @@ fn a_setting_without_effect_is_reported() {
         ("validateRules", json!(true), true),
     ] {
         let mut registry = Registry::default();
-        let answer = registry.must("PUT /config", &json!({ name: value }));
-        assert!(answer["warnings"][0].as_str().unwrap().starts_with(&format!("{name:?} has no effect")));
+        let response = registry.must("PUT /config", &json!({ name: value }));
+        assert!(response["warnings"][0].as_str().unwrap().starts_with(&format!("{name:?} has no effect")));
         assert_eq!(registry.get("/config").1.get(name).is_some(), is_stored, "{name}");
     }
 }

@@ -31,13 +31,13 @@ fn adding_and_removing_tags_makes_versions_and_changes_nothing_else() {
             registry.must("POST /subjects/a/versions", &json!({ "schemaType": kind, "schema": schema }));
         let all =
             json!([tagged(record, "sr_record", &["OWNED"]), tagged(field, "sr_field", &["PII", "MONEY"])]);
-        let answer = registry.must("POST /subjects/a/versions/1/tags", &json!({ "tagsToAdd": all }));
-        assert_eq!(answer["metadata"]["properties"]["confluent:version"], "2", "{kind}");
+        let response = registry.must("POST /subjects/a/versions/1/tags", &json!({ "tagsToAdd": all }));
+        assert_eq!(response["metadata"]["properties"]["confluent:version"], "2", "{kind}");
         assert_eq!(found(&mut registry, "*"), all, "{kind}");
         assert_eq!(found(&mut registry, "PII"), json!([all[1]]), "{kind}");
         let body = json!({ "tagsToRemove": all, "newVersion": 3 });
-        let answer = registry.must("POST /subjects/a/versions/latest/tags", &body);
-        assert_eq!((&answer["version"], &answer["schema"]), (&json!(3), &first["schema"]), "{kind}");
+        let response = registry.must("POST /subjects/a/versions/latest/tags", &body);
+        assert_eq!((&response["version"], &response["schema"]), (&json!(3), &first["schema"]), "{kind}");
     }
 }
 
@@ -79,9 +79,9 @@ fn rules_are_merged_and_removed_by_name() {
     registry
         .must("POST /subjects/a/versions", &json!({ "schema": AVRO, "ruleSet": rules(&["a", "b", "c"]) }));
     let mut body = json!({ "rulesToMerge": rules(&["a", "d"]), "rulesToRemove": ["c"] });
-    let answer = registry.must("POST /subjects/a/versions/1/tags", &body);
+    let response = registry.must("POST /subjects/a/versions/1/tags", &body);
     let names: Vec<_> =
-        answer["ruleSet"]["domainRules"].as_array().unwrap().iter().map(|it| &it["name"]).collect();
+        response["ruleSet"]["domainRules"].as_array().unwrap().iter().map(|it| &it["name"]).collect();
     assert_eq!(names, ["b", "a", "d"]);
     body["ruleSet"] = rules(&[]);
     assert_eq!(registry.code("POST /subjects/a/versions/1/tags", &body), 42210);
