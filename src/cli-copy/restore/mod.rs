@@ -120,10 +120,11 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let choice = Choice { selection: &args.selection.selection(), run: args.run, until_ms: args.until };
     let contents = contents::open(&args.directory, choice)?;
-    // Unlike a short command, a restore waits for an election.
+    // Unlike a short command, a restore waits for an election, and for a broker that restarts while it writes.
     let is_limited = args.connection.timeout.is_given;
     let connected = args.connection.cluster_with(output, |options| {
         options.leader_timeout = options.leader_timeout.filter(|_| is_limited);
+        options.unresponsive_timeout = options.unresponsive_timeout.filter(|_| is_limited || !args.execute);
     });
     let plan = Plan::new(args, contents, connected.await?).await?;
     summary::announce(&plan, output);
