@@ -68,11 +68,11 @@ fn exact_copy_of(name: &str) -> tempfile::TempDir {
     let copy = tempfile::tempdir().unwrap();
     let from = testdata(name);
     fs::create_dir(copy.path().join("__cluster_metadata-0")).unwrap();
-    for folder in ["", "__cluster_metadata-0"] {
-        for entry in fs::read_dir(from.join(folder)).unwrap() {
+    for directory in ["", "__cluster_metadata-0"] {
+        for entry in fs::read_dir(from.join(directory)).unwrap() {
             let path = entry.unwrap().path();
             if path.is_file() {
-                fs::copy(&path, copy.path().join(folder).join(path.file_name().unwrap())).unwrap();
+                fs::copy(&path, copy.path().join(directory).join(path.file_name().unwrap())).unwrap();
             }
         }
     }
@@ -144,9 +144,9 @@ fn every_record_that_kafka_wrote_is_written_again_to_the_same_bytes() {
 
 #[test]
 fn a_snapshot_has_kafkas_records_in_kafkas_order() {
-    let folder = testdata("clean").join("__cluster_metadata-0");
+    let directory = testdata("clean").join("__cluster_metadata-0");
     for name in ["00000000000000000089-0000000001.checkpoint", "00000000000000000194-0000000001.checkpoint"] {
-        let kafkas = values(&folder.join(name));
+        let kafkas = values(&directory.join(name));
         let image = image_of(&kafkas);
         let written: Vec<Bytes> =
             image.to_records().iter().map(|record| record.encode(30).unwrap()).collect();

@@ -10,7 +10,7 @@ async fn deleting_the_topic_ends_its_reassignment_and_removes_the_throttle() {
     let source = nodes.all_in_sync("t", 1).await[0].leader_id;
     // A move to a dead broker never completes.
     let target = source % 3 + 1;
-    nodes.kill(nodes.place(target));
+    nodes.kill(nodes.index_of(target));
     nodes.nodes.retain(|node| node.id != target);
     let nodes = &nodes;
     let is_throttled =
@@ -19,7 +19,7 @@ async fn deleting_the_topic_ends_its_reassignment_and_removes_the_throttle() {
         (nodes.metadata(0, "t").await.brokers.len() == 2).then_some(())
     })
     .await;
-    let said = std::thread::scope(|scope| {
+    let output = std::thread::scope(|scope| {
         let run = scope
             .spawn(|| nodes.klamm(&["reassign", "run", &format!("t:0={target}"), "--throttle", "1KiB"], ""));
         eventually_blocking("the reassignment has begun", || {
@@ -29,8 +29,8 @@ async fn deleting_the_topic_ends_its_reassignment_and_removes_the_throttle() {
         nodes.output_of(&["topics", "delete", "t", "--execute"], "");
         run.join().unwrap()
     });
-    let errors = said.err;
-    assert_eq!(said.code, Some(1), "{errors}");
+    let errors = output.err;
+    assert_eq!(output.code, Some(1), "{errors}");
     assert!(
         errors.contains("its topic was deleted") && errors.contains("the throttle is removed"),
         "{errors}"

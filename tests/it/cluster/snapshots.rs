@@ -53,12 +53,12 @@ impl Node {
         })
     }
 
-    fn folder(&self) -> PathBuf {
+    fn snapshot_dir(&self) -> PathBuf {
         self.directory.path().join("__cluster_metadata-0")
     }
 
     fn names(&self) -> BTreeSet<String> {
-        let names = fs::read_dir(self.folder()).unwrap();
+        let names = fs::read_dir(self.snapshot_dir()).unwrap();
         names.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
     }
 
@@ -136,7 +136,7 @@ async fn a_start_from_a_snapshot_and_the_log_behind_it_knows_what_the_whole_log_
     assert_eq!(agreed(&again.image()), agreed(&image));
     drop(again);
     for snapshot in node.snapshots() {
-        fs::remove_file(node.folder().join(snapshot.file_name())).unwrap();
+        fs::remove_file(node.snapshot_dir().join(snapshot.file_name())).unwrap();
     }
     assert_eq!(agreed(&node.start().image()), agreed(&image), "the log alone says the same");
 }
@@ -194,10 +194,10 @@ async fn what_snapshots_stand_for_is_deleted_and_the_rest_survives_a_restart() {
     // The log begins behind what the snapshot holds: without it nobody may make the cluster up.
     // The second start may have added a snapshot.
     for id in node.snapshots() {
-        fs::remove_file(node.folder().join(id.file_name())).unwrap();
+        fs::remove_file(node.snapshot_dir().join(id.file_name())).unwrap();
     }
-    let said = node.try_start().err().unwrap().to_string();
-    assert!(said.contains("no snapshot has the records before it"), "{said}");
+    let message = node.try_start().err().unwrap().to_string();
+    assert!(message.contains("no snapshot has the records before it"), "{message}");
 }
 
 #[tokio::test]
@@ -207,10 +207,10 @@ async fn what_a_crash_leaves_of_a_snapshot_is_no_snapshot() {
     let id = create_until_snapshot(&controller, "t").await;
     let image = controller.image();
     controller.shutdown().await.unwrap();
-    let whole = fs::read(node.folder().join(id.file_name())).unwrap();
+    let whole = fs::read(node.snapshot_dir().join(id.file_name())).unwrap();
     let later = SnapshotId { end_offset: image.end_offset() + 1000, ..id };
-    fs::write(node.folder().join(later.part_name(1)), &whole[..whole.len() / 2]).unwrap();
-    fs::write(node.folder().join(later.deleted_name()), b"").unwrap();
+    fs::write(node.snapshot_dir().join(later.part_name(1)), &whole[..whole.len() / 2]).unwrap();
+    fs::write(node.snapshot_dir().join(later.deleted_name()), b"").unwrap();
     let again = node.start();
     assert_eq!(agreed(&again.image()), agreed(&image));
     drop(again);

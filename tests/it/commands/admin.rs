@@ -37,8 +37,8 @@ fn topics_live_from_creation_to_deletion() {
 fn what_the_broker_refuses_is_said_and_the_rest_is_done() {
     let broker = Server::start(&[]);
     broker.run(&["topics", "create", "a"]).succeeded();
-    let said = broker.run(&["topics", "create", "a", "b"]);
-    assert!(said.failed(1).contains("topic a:"));
+    let output = broker.run(&["topics", "create", "a", "b"]);
+    assert!(output.failed(1).contains("topic a:"));
     assert_eq!(broker.run(&["topics", "list"]).succeeded(), "a\nb\n");
     assert!(
         broker.run(&["topics", "create", "c", "-r", "3"]).failed(1).contains("INVALID_REPLICATION_FACTOR")
@@ -84,10 +84,10 @@ fn configs_say_where_they_come_from() {
     assert!(broker.run(&["configs", "get", "topic:no"]).failed(1).contains("topic no does not exist"));
 
     let changed = broker.run(&["configs", "set", "topic:t", "retention.ms=5", "--json"]).json();
-    let told = serde_json::json!({
+    let reported = serde_json::json!({
         "entity": "topic:t", "key": "retention.ms", "operation": "set", "value": "5", "applied": true
     });
-    assert_eq!(changed, [told]);
+    assert_eq!(changed, [reported]);
     let changed = broker.run(&["configs", "unset", "topic:t", "retention.ms", "--validate-only", "--json"]);
     assert_eq!(changed.json()[0]["applied"], false);
     assert!(broker.run(&["configs", "set", "broker:1", "num.io.threads=999"]).failed(1).contains("double"));
@@ -156,8 +156,8 @@ fn offsets_are_found_and_the_front_is_cut_off() {
 
 #[test]
 fn a_broker_in_this_process_is_measured_on_a_directory() {
-    let folder = tempfile::tempdir().unwrap();
-    let on_dir = |arguments: &[&str]| run(klamm().args(arguments).arg("-d").arg(folder.path()));
+    let dir = tempfile::tempdir().unwrap();
+    let on_dir = |arguments: &[&str]| run(klamm().args(arguments).arg("-d").arg(dir.path()));
     assert!(on_dir(&["bench", "produce", "t", "-n", "100"]).failed(1).contains("topic t does not exist"));
     on_dir(&["topics", "create", "t"]).succeeded();
     let report = on_dir(&["bench", "produce", "t", "-n", "1000", "--batch", "10", "--json"]).json();
@@ -212,9 +212,9 @@ fn a_directory_beside_its_broker_answers_as_the_broker_does() {
         assert_eq!(broker.read(question).succeeded(), by_broker, "{question:?}");
         assert!(!by_broker.is_empty(), "{question:?}");
     }
-    let partitions = |said: &serde_json::Value| {
+    let partitions = |message: &serde_json::Value| {
         let mut rows: Vec<String> =
-            said["partitions"].as_array().unwrap().iter().map(ToString::to_string).collect();
+            message["partitions"].as_array().unwrap().iter().map(ToString::to_string).collect();
         rows.sort();
         rows
     };
@@ -286,8 +286,8 @@ fn bench_ends_transactions_as_it_says() {
 
 #[test]
 fn a_directory_without_a_broker_is_changed_by_one_inside_the_command() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("new");
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("new");
     let on_dir = |arguments: &[&str]| run(klamm().args(arguments).arg("-d").arg(&dir));
     assert!(on_dir(&["topics", "delete", "t", "--execute"]).failed(1).contains("new"));
     assert!(on_dir(&["configs", "set", "topic:t", "retention.ms=1"]).failed(1).contains("new"));

@@ -16,18 +16,18 @@ fn check(address: &str, properties: &[&str], more: &[&str]) -> CommandOutput {
 
 /// The last step that was reported, which has to be the one that failed.
 #[track_caller]
-fn obstacle(said: &CommandOutput) -> (String, String) {
-    assert_eq!(said.code, Some(4), "{said:?}");
-    let at = said.out.lines().position(|line| line.starts_with("failed")).unwrap();
-    let lines: Vec<&str> = said.out.lines().collect();
-    assert!(lines[..at].iter().all(|line| line.starts_with("ok ")), "{said:?}");
+fn failed_step(output: &CommandOutput) -> (String, String) {
+    assert_eq!(output.code, Some(4), "{output:?}");
+    let at = output.out.lines().position(|line| line.starts_with("failed")).unwrap();
+    let lines: Vec<&str> = output.out.lines().collect();
+    assert!(lines[..at].iter().all(|line| line.starts_with("ok ")), "{output:?}");
     let step = lines[at].split_whitespace().nth(1).unwrap().to_owned();
     (step, lines[at..].join(" "))
 }
 
 #[track_caller]
-fn assert_fails_at(said: &CommandOutput, step: &str, word: &str) {
-    let (found, why) = obstacle(said);
+fn assert_fails_at(output: &CommandOutput, step: &str, word: &str) {
+    let (found, why) = failed_step(output);
     assert!(found == step && why.contains(word), "{step} {word}: {found}: {why}");
 }
 
@@ -60,7 +60,7 @@ fn an_advertised_address_that_leads_nowhere_is_named_with_its_setting() {
     let elsewhere = closed_port();
     let broker = Server::start(&["--advertise", &elsewhere]);
     broker.run(&["topics", "list"]).succeeded();
-    let (step, why) = obstacle(&check(broker.address(), &[], &[]));
+    let (step, why) = failed_step(&check(broker.address(), &[], &[]));
     assert_eq!(step, "broker");
     assert!(why.contains(&elsewhere) && why.contains("advertised.listeners of broker 1"), "{why}");
     // Another cluster behind the address is as bad.
@@ -93,7 +93,7 @@ fn tls_on_one_side_alone_and_a_certificate_that_nobody_trusts_are_named() {
 
 #[test]
 fn a_login_that_is_missing_wrong_or_without_rights_is_named() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let settings = [
         "listeners=GUARDED://127.0.0.1:0",
         "listener.security.protocol.map=GUARDED:SASL_PLAINTEXT",
@@ -105,7 +105,7 @@ fn a_login_that_is_missing_wrong_or_without_rights_is_named() {
         "sasl.mechanism.inter.broker.protocol=PLAIN",
     ];
     let flags: Vec<&str> = settings.iter().flat_map(|setting| ["--set", setting]).collect();
-    let broker = Server::configured(folder, &flags);
+    let broker = Server::configured(dir, &flags);
     let login = |mechanism: &'static str, user: &'static str, password: &'static str| {
         [
             "security.protocol=SASL_PLAINTEXT".to_owned(),

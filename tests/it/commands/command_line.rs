@@ -58,10 +58,10 @@ fn a_broker_that_cannot_be_reached_is_given_up_after_the_timeout() {
     let gone = closed_port();
     let mut command = klamm();
     command.args(["topics", "list", "--timeout", "300ms", "-b", &gone]).args(NO_CLIENT_TIMEOUTS);
-    let said = Process::start(&mut command).wait().failed(1);
+    let message = Process::start(&mut command).wait().failed(1);
     assert!(
-        said.contains(&gone) && said.contains("Connection refused") && said.contains("timed out"),
-        "{said}"
+        message.contains(&gone) && message.contains("Connection refused") && message.contains("timed out"),
+        "{message}"
     );
 }
 
@@ -94,9 +94,9 @@ fn a_format_may_be_named_and_a_number_may_have_the_minus_of_other_tools() {
 fn a_summary_shows_empty_partitions_only_where_there_are_no_others() {
     let dir = tempfile::tempdir().unwrap();
     let summary = |path: &Path| run(klamm().args(["dump-segment", "--summary"]).arg(path));
-    for (folder, content) in [("empty-0", &b""[..]), ("empty-1", b""), ("full-0", FIRST_SEGMENT)] {
-        std::fs::create_dir(dir.path().join(folder)).unwrap();
-        std::fs::write(dir.path().join(folder).join("00000000000000000000.log"), content).unwrap();
+    for (directory, content) in [("empty-0", &b""[..]), ("empty-1", b""), ("full-0", FIRST_SEGMENT)] {
+        std::fs::create_dir(dir.path().join(directory)).unwrap();
+        std::fs::write(dir.path().join(directory).join("00000000000000000000.log"), content).unwrap();
     }
     let all = summary(dir.path());
     assert!(all.err.contains("2 logs of empty partitions"), "{all:?}");

@@ -24,25 +24,25 @@ fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-fn files_below(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).unwrap() {
+fn files_below(directory: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() { files_below(&path, found) } else { found.push(path) }
     }
 }
 
 /// What Kafka's tool said of one file.
-struct Said {
+struct KafkaDump {
     name: String,
     args: Vec<String>,
     stdout: Vec<u8>,
     /// It ended with an exception: then what we say begins with what it said.
     broke_off: bool,
     /// It complained on stderr of more than an exception.
-    complaint: Option<String>,
+    stderr_message: Option<String>,
 }
 
-fn said(path: &Path) -> Said {
+fn kafka_dump(path: &Path) -> KafkaDump {
     let bytes = fs::read(path).unwrap();
     let end = bytes.iter().position(|&byte| byte == b'\n').unwrap();
     let command = String::from_utf8(bytes[..end].to_vec()).unwrap();
@@ -51,24 +51,24 @@ fn said(path: &Path) -> Said {
     let mark = b"--- stderr\n";
     let split = rest.windows(mark.len()).position(|window| window == mark);
     let stdout = rest[..split.unwrap_or(rest.len())].to_vec();
-    let complaint = split.map(|at| String::from_utf8(rest[at + mark.len()..].to_vec()).unwrap());
-    let broke_off = complaint.as_ref().is_some_and(|text| text.contains("Exception"));
+    let stderr_message = split.map(|at| String::from_utf8(rest[at + mark.len()..].to_vec()).unwrap());
+    let broke_off = stderr_message.as_ref().is_some_and(|text| text.contains("Exception"));
     let name = path.strip_prefix(root().join("testdata/kafka/dump")).unwrap().display().to_string();
-    Said { name, args, stdout, broke_off, complaint }
+    KafkaDump { name, args, stdout, broke_off, stderr_message }
 }
 
-fn all_said() -> Vec<Said> {
+fn all_kafka_dumps() -> Vec<KafkaDump> {
     let mut files = Vec::new();
     files_below(&root().join("testdata/kafka/dump"), &mut files);
     files.sort();
     assert!(files.len() > 400, "testdata/kafka/dump is there");
-    files.iter().map(|path| said(path)).collect()
+    files.iter().map(|path| kafka_dump(path)).collect()
 }
 
 #[test]
 fn prints_what_kafka_dump_log_prints_to_the_letter() {
     let mut differing = Vec::new();
-    for case in all_said() {
+    for case in all_kafka_dumps() {
         let args: Vec<&str> = case.args.iter().map(String::as_str).collect();
         let ours = dump(&args).stdout;
         // Where Kafka broke off, its last line may be half a line.
@@ -90,13 +90,13 @@ fn prints_what_kafka_dump_log_prints_to_the_letter() {
 
 #[test]
 fn finds_the_damage_that_kafka_finds_and_nothing_in_sound_directories() {
-    for case in all_said() {
+    for case in all_kafka_dumps() {
         let args: Vec<&str> = case.args.iter().map(String::as_str).collect();
         let output = dump(&args);
         let text = String::from_utf8_lossy(&case.stdout);
         // Kafka takes every segment that does not begin at 0 for one with a gap before it, and a cleaned log for
         // one with gaps: neither is damage.
-        let only_gaps = case.complaint.as_ref().is_some_and(|text| text.starts_with("Non-consecutive"));
+        let only_gaps = case.stderr_message.as_ref().is_some_and(|text| text.starts_with("Non-consecutive"));
         // An index that was made and not yet written to holds one zero for Kafka's tool, which matches nothing.
         let unwritten =
             ["\noffset: 0 position: 0\n", "\noffset: 20 position: 0\n", "\ntimestamp: 0 offset: "];
@@ -107,7 +107,7 @@ fn finds_the_damage_that_kafka_finds_and_nothing_in_sound_directories() {
             assert_eq!(output.status.code(), Some(0), "{}: {}", case.name, stderr(&output));
             continue;
         }
-        let is_damaged = (case.complaint.is_some() && !only_gaps)
+        let is_damaged = (case.stderr_message.is_some() && !only_gaps)
             || text.contains("isvalid: false")
             || text.contains("invalid bytes at the end");
         // An index is not to blame for what stands at the end of its log.
@@ -142,12 +142,12 @@ fn damage_is_named_with_file_and_position() {
         ),
         ("snapshot-0", "00000000000000000056.snapshot", "the snapshot is corrupt: CRC-32C mismatch"),
     ];
-    for (folder, file, expected) in cases {
-        let path = format!("testdata/kafka/damaged/{folder}/{file}");
+    for (directory, file, expected) in cases {
+        let path = format!("testdata/kafka/damaged/{directory}/{file}");
         let output = dump(&[&path, "--deep-iteration"]);
-        let said = stderr(&output);
-        assert!(said.contains(expected) && said.contains(&path), "{folder}: {said}");
-        assert_eq!(output.status.code(), Some(3), "{folder}");
+        let kafka_dump = stderr(&output);
+        assert!(kafka_dump.contains(expected) && kafka_dump.contains(&path), "{directory}: {kafka_dump}");
+        assert_eq!(output.status.code(), Some(3), "{directory}");
     }
 }
 

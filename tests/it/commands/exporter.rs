@@ -59,17 +59,17 @@ impl Exporter {
         let mut command = klamm();
         command.args(["metrics", "--listen", "127.0.0.1:0", "--timeout", "1s", "-b", bootstrap]);
         let process = Process::start(&mut command);
-        let said = process.log_line();
-        let address = said.trim().rsplit_once("http://").and_then(|(_, url)| url.strip_suffix("/metrics"));
-        Self { address: address.unwrap_or_else(|| panic!("{said}")).to_owned(), process }
+        let message = process.log_line();
+        let address = message.trim().rsplit_once("http://").and_then(|(_, url)| url.strip_suffix("/metrics"));
+        Self { address: address.unwrap_or_else(|| panic!("{message}")).to_owned(), process }
     }
 
     fn get(&self, path: &str) -> String {
         let mut stream = TcpStream::connect(&self.address).unwrap();
         write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        response
     }
 }
 

@@ -29,8 +29,8 @@ fn consume(broker: &Server, more: &[&str]) -> CommandOutput {
     broker.run(&arguments)
 }
 
-fn count(said: CommandOutput) -> usize {
-    said.succeeded().lines().count()
+fn count(output: CommandOutput) -> usize {
+    output.succeeded().lines().count()
 }
 
 fn total_lag(broker: &Server) -> i64 {
@@ -62,8 +62,8 @@ fn a_group_goes_on_behind_what_was_printed() {
         assert!(numbers.into_iter().eq(1..=100), "{protocol}: each once");
         assert_eq!(count(consume(&broker, &["-X", protocol, "-e"])), 0, "{protocol}");
         // The directory says the same, beside the broker.
-        let asked = broker.run(&["groups", "export", "g"]).succeeded();
-        assert_eq!(broker.read(&["groups", "export", "g"]).succeeded(), asked, "{protocol}");
+        let requested = broker.run(&["groups", "export", "g"]).succeeded();
+        assert_eq!(broker.read(&["groups", "export", "g"]).succeeded(), requested, "{protocol}");
     }
 }
 
@@ -79,8 +79,8 @@ fn commits_come_before_after_or_never() {
 }
 
 fn total_lag_or_none(broker: &Server) -> Option<i64> {
-    let said = broker.run(&["groups", "export", "g"]);
-    (said.code == Some(0) && !said.out.is_empty()).then(|| total_lag(broker))
+    let output = broker.run(&["groups", "export", "g"]);
+    (output.code == Some(0) && !output.out.is_empty()).then(|| total_lag(broker))
 }
 
 #[test]
@@ -156,8 +156,8 @@ fn a_second_signal_does_not_wait_for_a_broker_that_stands_still() {
     for signal in [Signal::SIGTERM, Signal::SIGINT] {
         reader.signal(signal);
     }
-    let said = reader.wait().failed(130);
-    assert!(!said.contains("failed to commit"), "it waited: {said}");
+    let message = reader.wait().failed(130);
+    assert!(!message.contains("failed to commit"), "it waited: {message}");
 }
 
 #[test]
@@ -189,9 +189,9 @@ fn patterns_find_the_topics_and_pass_over_kafkas_own() {
         let broker = serving();
         broker.run(&["topics", "create", "other"]).succeeded();
         produce(&broker, 1..=3);
-        let said =
+        let output =
             broker.run(&["consume", "^t", "^__.*", "-g", "g", "-c", "3", "-X", protocol, "-f", "%t\\n"]);
-        assert_eq!(said.succeeded(), "t\nt\nt\n", "{protocol}");
+        assert_eq!(output.succeeded(), "t\nt\nt\n", "{protocol}");
     }
 }
 
@@ -254,25 +254,25 @@ fn lag_in_time_is_the_age_of_the_first_unread_record() {
         arguments.extend(more);
         [broker.run(&arguments), broker.read(&arguments)]
     };
-    for said in in_all(&["--total", "--json"]) {
-        assert_eq!(said.json()[0]["lag_seconds"], 0.0, "all is read");
+    for output in in_all(&["--total", "--json"]) {
+        assert_eq!(output.json()[0]["lag_seconds"], 0.0, "all is read");
     }
     // In the first partition the oldest is not the first, in the second one nothing is committed.
     produce("0", "-1h");
     produce("0", "-2h");
-    for said in in_all(&["--json"]) {
-        let said = said.json();
-        let seconds = |partition: usize| said[partition]["lag_seconds"].as_f64().unwrap();
-        assert!((3_600.0..3_700.0).contains(&seconds(0)), "{said:?}");
-        assert_eq!((&said[0]["lag"], seconds(1)), (&4.into(), 0.0));
+    for output in in_all(&["--json"]) {
+        let output = output.json();
+        let seconds = |partition: usize| output[partition]["lag_seconds"].as_f64().unwrap();
+        assert!((3_600.0..3_700.0).contains(&seconds(0)), "{output:?}");
+        assert_eq!((&output[0]["lag"], seconds(1)), (&4.into(), 0.0));
     }
-    for said in in_all(&["--fail-above", "2h", "--fail-above", "4"]) {
-        let said = said.succeeded();
-        assert!(said.lines().next().unwrap().ends_with("  HOST  BEHIND"), "{said}");
-        assert!(said.lines().last().unwrap().ends_with("  1h"), "{said}");
+    for output in in_all(&["--fail-above", "2h", "--fail-above", "4"]) {
+        let output = output.succeeded();
+        assert!(output.lines().next().unwrap().ends_with("  HOST  BEHIND"), "{output}");
+        assert!(output.lines().last().unwrap().ends_with("  1h"), "{output}");
     }
-    for said in in_all(&["--fail-above", "30m"]) {
-        assert_eq!(said.failed(4), "error: group g is 1h behind, more than 30m\n");
+    for output in in_all(&["--fail-above", "30m"]) {
+        assert_eq!(output.failed(4), "error: group g is 1h behind, more than 30m\n");
     }
 }
 

@@ -147,10 +147,10 @@ fn what_cannot_be_sent_is_named_by_its_line_and_the_rest_is_sent() {
     input.resize(input.len() + (2 << 20), b'x');
     input.extend_from_slice(b"\nb:2\n");
     let ended = pipe(dir.path(), &["produce", "t", "-K", ":"], &input);
-    let complaint = String::from_utf8(ended.stderr).unwrap();
-    assert_eq!(ended.status.code(), Some(1), "{complaint}");
-    assert!(complaint.contains("stdin:2: ") && complaint.contains("stdin:3: "), "{complaint}");
-    assert!(complaint.contains("2 of 4 records were not acknowledged"), "{complaint}");
+    let message = String::from_utf8(ended.stderr).unwrap();
+    assert_eq!(ended.status.code(), Some(1), "{message}");
+    assert!(message.contains("stdin:2: ") && message.contains("stdin:3: "), "{message}");
+    assert!(message.contains("2 of 4 records were not acknowledged"), "{message}");
     assert_eq!(succeeded(pipe(dir.path(), &["consume", "t", "-e", "-K", ":"], b"")), b"a:1\nb:2\n");
 }
 
@@ -225,9 +225,9 @@ fn wrong_usage_is_2_and_what_is_not_there_is_1() {
         (&["produce"], 2, "topic"),
     ] {
         let ended = pipe(dir.path(), arguments, b"x\n");
-        let said = String::from_utf8_lossy(&ended.stderr).into_owned();
-        assert_eq!(ended.status.code(), Some(code), "{arguments:?}: {said}");
-        assert!(said.contains(named), "{arguments:?}: {said}");
+        let message = String::from_utf8_lossy(&ended.stderr).into_owned();
+        assert_eq!(ended.status.code(), Some(code), "{arguments:?}: {message}");
+        assert!(message.contains(named), "{arguments:?}: {message}");
     }
     assert_eq!(succeeded(pipe(dir.path(), &["consume", "t", "-e"], b"")), b"x\n", "nothing of that was sent");
 }
@@ -245,8 +245,8 @@ fn an_unreachable_broker_is_said_within_the_timeout() {
     for command in ["consume", "produce"] {
         let mut waiting = klamm();
         waiting.args([command, "t", "-b", &gone, "--timeout", "300ms"]).args(NO_CLIENT_TIMEOUTS);
-        let said = Process::start(&mut waiting).wait().failed(1);
-        assert!(said.contains(&gone) && said.contains("timed out"), "{said}");
+        let message = Process::start(&mut waiting).wait().failed(1);
+        assert!(message.contains(&gone) && message.contains("timed out"), "{message}");
     }
 }
 
@@ -309,11 +309,11 @@ fn keys_land_where_javas_client_puts_them() {
     let input = dir.path().join("keys");
     std::fs::write(&input, "21:a\nfoobar:b\nabc:c\n").unwrap();
     serving.run(&["produce", "t", input.to_str().unwrap(), "-K", ":"]).succeeded();
-    let placed = serving.run(&["consume", "t", "-e", "-f", "%k %p\\n"]).succeeded();
-    let mut placed: Vec<&str> = placed.lines().collect();
-    placed.sort_unstable();
+    let assigned = serving.run(&["consume", "t", "-e", "-f", "%k %p\\n"]).succeeded();
+    let mut assigned: Vec<&str> = assigned.lines().collect();
+    assigned.sort_unstable();
     let partition = |hash: i32| (hash & 0x7fff_ffff) % 10;
     let expected = [("21", -973_932_308), ("abc", 479_470_107), ("foobar", -790_332_482)];
     let expected: Vec<String> = expected.map(|(key, hash)| format!("{key} {}", partition(hash))).to_vec();
-    assert_eq!(placed, expected);
+    assert_eq!(assigned, expected);
 }

@@ -75,10 +75,10 @@ fn a_groups_member_reads_on_after_all_brokers_were_gone() {
     let dir = tempfile::tempdir().unwrap();
     let lines = dir.path().join("lines");
     std::fs::write(&lines, "1\n2\n").unwrap();
-    let ask = |arguments: &[&str]| run(klamm().args(arguments).args(["-b", &at(dir.path())])).succeeded();
+    let invoke = |arguments: &[&str]| run(klamm().args(arguments).args(["-b", &at(dir.path())])).succeeded();
     let broker = serve_at(dir.path());
-    ask(&["topics", "create", "t"]);
-    ask(&["produce", "t", lines.to_str().unwrap()]);
+    invoke(&["topics", "create", "t"]);
+    invoke(&["produce", "t", lines.to_str().unwrap()]);
     let mut command = klamm();
     command.args(["consume", "t", "-g", "g", "-u", "-b", &at(dir.path())]);
     let follower = Process::start(&mut command);
@@ -86,7 +86,7 @@ fn a_groups_member_reads_on_after_all_brokers_were_gone() {
     drop(broker);
     follower.wait_for_log("t-0: no broker is available");
     let _broker = serve_at(dir.path());
-    ask(&["produce", "t", lines.to_str().unwrap()]);
+    invoke(&["produce", "t", lines.to_str().unwrap()]);
     assert_eq!(follower.lines(2), ["1", "2"]);
 }
 
@@ -116,9 +116,9 @@ fn a_commit_beyond_the_logs_end_is_out_of_range_with_and_without_an_end() {
         assert_eq!(lag[0]["lag"], serde_json::Value::Null);
         let judged = broker.run(&["groups", "lag", "g", "--total", "--fail-above", "0"]).failed(4);
         assert!(judged.contains("t-0 ends at 3, before the committed offset 10"), "{judged}");
-        let said = broker.run(&[&["consume", "t", "-e"], protocol].concat());
-        assert!(said.err.contains("t-0: offset 10 is out of range"), "{said:?}");
-        assert_eq!(said.succeeded(), "1\n2\n3\n", "{protocol:?}");
+        let output = broker.run(&[&["consume", "t", "-e"], protocol].concat());
+        assert!(output.err.contains("t-0: offset 10 is out of range"), "{output:?}");
+        assert_eq!(output.succeeded(), "1\n2\n3\n", "{protocol:?}");
         broker.run(&["groups", "lag", "g", "--total", "--fail-above", "0"]).succeeded();
     }
 }
@@ -148,23 +148,26 @@ fn a_window_of_time_has_the_records_that_came_late() {
         (format!(":@{day}13:01:30Z"), "0\n1\n"),
         (format!("@{day}13:05:00Z:@{day}13:05:40Z"), "2\n"),
     ] {
-        let asked = ["consume", "t", "-o", &range];
-        assert_eq!(broker.run(&asked).succeeded(), expected, "{range}");
-        assert_eq!(broker.read(&asked).succeeded(), expected, "{range} of the directory");
+        let requested = ["consume", "t", "-o", &range];
+        assert_eq!(broker.run(&requested).succeeded(), expected, "{range}");
+        assert_eq!(broker.read(&requested).succeeded(), expected, "{range} of the directory");
     }
 }
 
 /// A segment that Kafka wrote before 0.11, as it still stands in a directory of today.
 #[test]
 fn records_of_old_formats_are_read_from_a_directory() {
-    for folder in ["magic-0-0", "magic-1-0"] {
+    for root in ["magic-0-0", "magic-1-0"] {
         let dir = tempfile::tempdir().unwrap();
         let on_dir = |arguments: &[&str]| run(klamm().args(arguments).arg("-d").arg(dir.path()));
         on_dir(&["topics", "create", "t"]).succeeded();
         let segment = "00000000000000000000.log";
-        let old = format!("testdata/kafka/old-magic/{folder}/{segment}");
+        let old = format!("testdata/kafka/old-magic/{root}/{segment}");
         std::fs::copy(old, dir.path().join("t-0").join(segment)).unwrap();
-        let said = on_dir(&["consume", "t", "-e", "-f", "%o %k %s\n"]).succeeded();
-        assert!(said.starts_with("0 k0 v0\n1  v1\n2 k2 \n") && said.lines().count() > 3, "{folder}: {said}");
+        let stdout = on_dir(&["consume", "t", "-e", "-f", "%o %k %s\n"]).succeeded();
+        assert!(
+            stdout.starts_with("0 k0 v0\n1  v1\n2 k2 \n") && stdout.lines().count() > 3,
+            "{root}: {stdout}"
+        );
     }
 }

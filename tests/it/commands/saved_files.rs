@@ -15,9 +15,9 @@ fn marked(text: &str) -> Vec<u8> {
 }
 
 /// A folder with a log directory in it and room for files.
-struct Desk(tempfile::TempDir);
+struct WorkingDir(tempfile::TempDir);
 
-impl Desk {
+impl WorkingDir {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -47,66 +47,66 @@ impl Desk {
 
 #[test]
 fn a_byte_order_mark_is_no_part_of_the_first_record() {
-    let desk = Desk::new();
-    assert_eq!(desk.sent("lines", &marked("a\nb\n"), &[]), ("=a|=b|".to_owned(), String::new()));
-    assert_eq!(desk.sent("keys", &marked("k1:v\n"), &["-K", ":"]).0, "k1=v|");
-    assert_eq!(desk.sent("format", &marked("k1:v\n"), &["-f", "%k:%v\\n"]).0, "k1=v|");
+    let cwd = WorkingDir::new();
+    assert_eq!(cwd.sent("lines", &marked("a\nb\n"), &[]), ("=a|=b|".to_owned(), String::new()));
+    assert_eq!(cwd.sent("keys", &marked("k1:v\n"), &["-K", ":"]).0, "k1=v|");
+    assert_eq!(cwd.sent("format", &marked("k1:v\n"), &["-f", "%k:%v\\n"]).0, "k1=v|");
     let two = marked("{\"key\":\"a\",\"value\":\"1\"}\r\n");
-    assert_eq!(desk.sent("json", &[two.clone(), two].concat(), &["--json"]).0, "a=1|a=1|");
+    assert_eq!(cwd.sent("json", &[two.clone(), two].concat(), &["--json"]).0, "a=1|a=1|");
     // What is sent as it is keeps it.
-    assert_eq!(desk.sent("whole", &marked("a"), &["-D", ""]).0, "=\u{feff}a|");
+    assert_eq!(cwd.sent("whole", &marked("a"), &["-D", ""]).0, "=\u{feff}a|");
 }
 
 #[test]
 fn line_ends_of_windows_are_sent_as_they_came_and_said() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     let windows = b"a\r\nb\r\nc\n";
-    let (read, said) = desk.sent("as-it-came", windows, &[]);
+    let (read, message) = cwd.sent("as-it-came", windows, &[]);
     assert_eq!(read, "=a\r|=b\r|=c|");
-    assert!(said.contains("2 of 3 records end in \\r") && said.contains(r"-D '\r\n'"), "{said}");
-    assert_eq!(said.lines().count(), 1, "{said}");
-    assert_eq!(desk.sent("meant", b"a\r\nb\r\n", &["-D", "\\r\\n"]), ("=a|=b|".to_owned(), String::new()));
-    let (read, said) = desk.sent("format", b"k:v\r\n", &["-f", "%k:%v\\n"]);
-    assert!(read == "k=v\r|" && said.contains(r"'\r\n' in -f"), "{read:?} {said}");
+    assert!(message.contains("2 of 3 records end in \\r") && message.contains(r"-D '\r\n'"), "{message}");
+    assert_eq!(message.lines().count(), 1, "{message}");
+    assert_eq!(cwd.sent("meant", b"a\r\nb\r\n", &["-D", "\\r\\n"]), ("=a|=b|".to_owned(), String::new()));
+    let (read, message) = cwd.sent("format", b"k:v\r\n", &["-f", "%k:%v\\n"]);
+    assert!(read == "k=v\r|" && message.contains(r"'\r\n' in -f"), "{read:?} {message}");
 }
 
 #[test]
 fn utf16_is_refused_before_anything_is_sent_with_the_command_that_mends_it() {
-    let desk = Desk::new();
-    let (clean, wide) = (desk.save("clean.txt", b"a\n"), desk.save("wide.txt", &utf16("a\nb\n")));
+    let cwd = WorkingDir::new();
+    let (clean, wide) = (cwd.save("clean.txt", b"a\n"), cwd.save("wide.txt", &utf16("a\nb\n")));
     for arguments in [&["produce", "t", &clean, &wide][..], &["produce", "t", "--json"], &["produce", "t"]] {
-        let said = desk.klamm(arguments, Some(&wide)).failed(1);
-        assert!(said.contains("UTF-16") && said.contains("iconv -f UTF-16 -t UTF-8"), "{said}");
-        assert_eq!(said.lines().count(), 1, "{said}");
+        let message = cwd.klamm(arguments, Some(&wide)).failed(1);
+        assert!(message.contains("UTF-16") && message.contains("iconv -f UTF-16 -t UTF-8"), "{message}");
+        assert_eq!(message.lines().count(), 1, "{message}");
     }
-    desk.klamm(&["produce", "t", "-D", ""], Some(&wide)).succeeded();
+    cwd.klamm(&["produce", "t", "-D", ""], Some(&wide)).succeeded();
     assert_eq!(
-        desk.klamm(&["consume", "t", "-e", "-f", "%v{hex}|"], None).succeeded(),
+        cwd.klamm(&["consume", "t", "-e", "-f", "%v{hex}|"], None).succeeded(),
         "fffe61000a0062000a00|"
     );
-    let unmarked = desk.save("unmarked.txt", b"a\0b\0\n\0");
-    let said = desk.klamm(&["produce", "t", &unmarked], None).failed(1);
-    assert!(said.contains("iconv -f UTF-16LE -t UTF-8"), "{said}");
+    let unmarked = cwd.save("unmarked.txt", b"a\0b\0\n\0");
+    let message = cwd.klamm(&["produce", "t", &unmarked], None).failed(1);
+    assert!(message.contains("iconv -f UTF-16LE -t UTF-8"), "{message}");
 }
 
 #[test]
 fn json_that_is_not_one_object_a_line_names_the_command_that_makes_it_so() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     for (saved, remedy) in [
         ("{\n  \"value\": \"a\"\n}\n", "jq -c ."),
         ("[\n  {\"value\": \"a\"}\n]\n", "jq -c .[]"),
         ("[{\"value\":\"a\"}]\n", "jq -c .[]"),
         ("{\"payload\":{\"id\":1}}\n", "jq -c \".payload |= tojson\""),
     ] {
-        let said =
-            desk.klamm(&["produce", "t", "--json"], Some(&desk.save("in", saved.as_bytes()))).failed(1);
-        assert!(said.lines().next().unwrap().contains(remedy), "{saved}: {said}");
+        let message =
+            cwd.klamm(&["produce", "t", "--json"], Some(&cwd.save("in", saved.as_bytes()))).failed(1);
+        assert!(message.lines().next().unwrap().contains(remedy), "{saved}: {message}");
     }
 }
 
 #[test]
 fn plans_offsets_and_properties_read_the_same_however_they_were_saved() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     let broker = Server::start(&[]);
     broker.run(&["topics", "create", "t"]).succeeded();
     let plan =
@@ -119,28 +119,28 @@ fn plans_offsets_and_properties_read_the_same_however_they_were_saved() {
     let save = [|text: &str| text.as_bytes().to_vec(), marked, utf16];
     for save in save {
         for plan in [plan, &printed] {
-            broker.run(&["reassign", "run", &desk.save("plan.json", &save(plan))]).succeeded();
+            broker.run(&["reassign", "run", &cwd.save("plan.json", &save(plan))]).succeeded();
         }
         for offsets in offsets {
-            let file = desk.save("offsets.csv", &save(offsets));
+            let file = cwd.save("offsets.csv", &save(offsets));
             let shown = broker.run(&["groups", "reset", "g", "--from-file", &file, "--csv"]).succeeded();
             assert_eq!(shown, "t,0,0\n");
         }
-        let file = desk.save("client.properties", &save(properties));
+        let file = cwd.save("client.properties", &save(properties));
         assert_eq!(broker.run(&["topics", "list", "--command-config", &file]).succeeded(), "t\n");
     }
 }
 
 #[test]
 fn a_file_of_client_properties_says_where_to_unless_a_flag_does() {
-    let desk = Desk::new();
-    let file = desk.save("client.properties", b"bootstrap.servers=127.0.0.1:1\nacks=1\n");
-    let ask = |more: &[&str]| {
+    let cwd = WorkingDir::new();
+    let file = cwd.save("client.properties", b"bootstrap.servers=127.0.0.1:1\nacks=1\n");
+    let invoke = |more: &[&str]| {
         run(klamm().args(["topics", "list", "--timeout", "100ms", "--command-config", &file]).args(more))
     };
-    assert!(ask(&[]).failed(1).contains("127.0.0.1:1"));
-    assert!(ask(&["-d", "testdata/kafka/cluster-node"]).succeeded().contains("replicated"));
-    let secret = desk.save("secret.properties", b"security.protocol=SASL_SSL\n");
+    assert!(invoke(&[]).failed(1).contains("127.0.0.1:1"));
+    assert!(invoke(&["-d", "testdata/kafka/cluster-node"]).succeeded().contains("replicated"));
+    let secret = cwd.save("secret.properties", b"security.protocol=SASL_SSL\n");
     let refused = run(klamm().args(["topics", "list", "--command-config", &secret]));
     assert!(refused.failed(2).contains("sasl.mechanism"));
 }
@@ -159,21 +159,21 @@ fn names_that_clients_choose_cannot_draw_on_the_terminal() {
     let refused = broker.run(&["groups", "describe", &format!("{chosen}?")]).failed(1);
     assert!(refused.contains(shown) && refused.lines().count() == 1, "{refused}");
     // A file's name is somebody's choice too; records stay what they are.
-    let desk = Desk::new();
-    let error = desk.klamm(&["produce", "t", "no\x1b[2Jfile"], None).failed(1);
+    let cwd = WorkingDir::new();
+    let error = cwd.klamm(&["produce", "t", "no\x1b[2Jfile"], None).failed(1);
     assert!(error.contains("no\\u{1b}[2Jfile"), "{error}");
     let usage = run(klamm().args(["consume", "t", "--\x1b[2J"])).failed(2);
     assert!(usage.contains("--\\u{1b}[2J") && !usage.contains("as a value"), "{usage}");
-    assert_eq!(desk.sent("raw", b"\x1b[1mbold\n", &[]).0, "=\x1b[1mbold|");
+    assert_eq!(cwd.sent("raw", b"\x1b[1mbold\n", &[]).0, "=\x1b[1mbold|");
 }
 
 #[test]
 fn client_properties_of_one_long_line_are_refused_with_a_short_message() {
-    let (desk, long) = (Desk::new(), "x".repeat(4 << 20));
+    let (cwd, long) = (WorkingDir::new(), "x".repeat(4 << 20));
     let continued = format!("a={}", "\\\\\\\n".repeat(1 << 20));
     for text in [format!("linger.ms={long}"), long, continued] {
-        let file = desk.save("client.properties", text.as_bytes());
-        let said = run(klamm().args(["topics", "list", "-b", "unix:nowhere", "-F", &file])).failed(2);
-        assert!(said.len() < 500, "{said:.500}");
+        let file = cwd.save("client.properties", text.as_bytes());
+        let message = run(klamm().args(["topics", "list", "-b", "unix:nowhere", "-F", &file])).failed(2);
+        assert!(message.len() < 500, "{message:.500}");
     }
 }

@@ -42,10 +42,10 @@ fn one_round_has_rates() {
 fn a_pipe_gets_tables_once() {
     let broker = Server::start(&[]);
     broker.run(&["topics", "create", "orders"]).succeeded();
-    let said = broker.run(&["top", "-i", "100ms"]).succeeded();
+    let stdout = broker.run(&["top", "-i", "100ms"]).succeeded();
     assert!(
-        said.starts_with("BROKER  ADDRESS") && said.lines().any(|line| line.starts_with("orders ")),
-        "{said}"
+        stdout.starts_with("BROKER  ADDRESS") && stdout.lines().any(|line| line.starts_with("orders ")),
+        "{stdout}"
     );
 }
 

@@ -50,9 +50,9 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-fn files_below(folder: &Path) -> Vec<PathBuf> {
+fn files_below(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).unwrap() {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() { found.extend(files_below(&path)) } else { found.push(path) }
     }
@@ -81,15 +81,15 @@ fn what_a_killed_broker_leaves_is_noted_and_no_damage() {
 
 #[test]
 fn a_stray_that_no_start_recovered_is_no_damage_in_a_clean_directory() {
-    let folder = tempfile::tempdir().unwrap();
-    copy(&testdata("clean"), folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    copy(&testdata("clean"), dir.path());
     let killed = testdata("killed");
     let unfinished =
         check(&killed).findings.into_iter().find(|finding| finding.what.contains("zero bytes at the end"));
     let torn = unfinished.unwrap().file.parent().unwrap().to_owned();
     let name = format!("gone-0.{}-stray", "ab".repeat(16));
-    copy(&torn, &folder.path().join(&name));
-    let checked = check(folder.path());
+    copy(&torn, &dir.path().join(&name));
+    let checked = check(dir.path());
     assert_eq!((lines(&damage(&checked)).as_str(), checked.state.name()), ("", "clean"));
     assert!(checked.findings.iter().any(|finding| finding.what.contains("zero bytes at the end")));
 }
@@ -170,51 +170,55 @@ enum Nothing {
     Configuration,
 }
 
-/// Why nothing can be said about a change at `place`.
-fn says_nothing(root: &Path, file: &Path, place: usize, sound: &[u8]) -> Option<Nothing> {
+/// Why nothing can be said about a change at `byte_position`.
+fn harmless_change(root: &Path, file: &Path, byte_position: usize, sound: &[u8]) -> Option<Nothing> {
     let name = file.file_name()?.to_str()?;
     let text = String::from_utf8_lossy(sound);
-    let line_start =
-        sound[..place.min(sound.len())].iter().rposition(|&byte| byte == b'\n').map_or(0, |at| at + 1);
+    let line_start = sound[..byte_position.min(sound.len())]
+        .iter()
+        .rposition(|&byte| byte == b'\n')
+        .map_or(0, |at| at + 1);
     let line = text.get(line_start..)?.lines().next().unwrap_or_default();
-    let folder = file.parent()?.file_name()?.to_str()?;
-    let is_compacted = folder == "compacted-0" || folder.starts_with("__consumer_offsets");
+    let directory = file.parent()?.file_name()?.to_str()?;
+    let is_compacted = directory == "compacted-0" || directory.starts_with("__consumer_offsets");
     match name {
         // A byte that is added or changed at the end of the line before may hide in a comment too.
         "meta.properties" if line.starts_with('#') || line.is_empty() => Some(Nothing::Comment),
-        "meta.properties" if line.starts_with("cluster.id=") && place >= line_start + 11 => {
+        "meta.properties" if line.starts_with("cluster.id=") && byte_position >= line_start + 11 => {
             Some(Nothing::ClusterId)
         }
         "leader-epoch-checkpoint"
-            if is_compacted && (6..=text.match_indices('\n').nth(2)?.0).contains(&place) =>
+            if is_compacted && (6..=text.match_indices('\n').nth(2)?.0).contains(&byte_position) =>
         {
             Some(Nothing::StartBeforeHole)
         }
         "leader-epoch-checkpoint" => {
             let (epoch, start) = text.lines().last()?.split_once(' ')?;
             let last_line = text.trim_end().rfind('\n')? + 1;
-            let is_number = (last_line..=last_line + epoch.len()).contains(&place);
-            (is_number && start == end_of(root, folder)?).then_some(Nothing::UnusedEpoch)
+            let is_number = (last_line..=last_line + epoch.len()).contains(&byte_position);
+            (is_number && start == end_of(root, directory)?).then_some(Nothing::UnusedEpoch)
         }
         "topic-defaults.properties" => Some(Nothing::Configuration),
         "cleaner-offset-checkpoint" => {
             let words: Vec<&str> = line.split(' ').collect();
             let offset_at = line_start + line.rfind(' ')?;
-            (words.len() == 3 && place > offset_at).then_some(Nothing::CleanedUpTo)
+            (words.len() == 3 && byte_position > offset_at).then_some(Nothing::CleanedUpTo)
         }
         "quorum-state" => {
             let value = text.find("leaderEpoch\":")? + 13;
-            (value..value + 10).contains(&place).then_some(Nothing::LaterEpoch)
+            (value..value + 10).contains(&byte_position).then_some(Nothing::LaterEpoch)
         }
-        _ if name.ends_with(".txnindex") && is_compacted && place % 34 >= 10 => {
+        _ if name.ends_with(".txnindex") && is_compacted && byte_position % 34 >= 10 => {
             Some(Nothing::CleanedTransaction)
         }
-        _ if name.ends_with(".timeindex") && place % 12 >= 8 => Some(Nothing::SameTime),
+        _ if name.ends_with(".timeindex") && byte_position % 12 >= 8 => Some(Nothing::SameTime),
         _ if name.ends_with(".log") => {
-            let batch = batch_at(sound, place)?;
-            match place - batch {
+            let batch = batch_at(sound, byte_position)?;
+            match byte_position - batch {
                 0..8 if is_compacted => Some(Nothing::OffsetBesideHole),
-                12..16 if folder == "emptied-0" || folder == "trimmed-0" => Some(Nothing::EpochOfDeleted),
+                12..16 if directory == "emptied-0" || directory == "trimmed-0" => {
+                    Some(Nothing::EpochOfDeleted)
+                }
                 _ => None,
             }
         }
@@ -223,19 +227,19 @@ fn says_nothing(root: &Path, file: &Path, place: usize, sound: &[u8]) -> Option<
 }
 
 /// Where a partition's log ends, by the checkpoint.
-fn end_of(root: &Path, folder: &str) -> Option<String> {
+fn end_of(root: &Path, directory: &str) -> Option<String> {
     let text = fs::read_to_string(root.join("recovery-point-offset-checkpoint")).unwrap();
-    let (topic, partition) = folder.rsplit_once('-')?;
+    let (topic, partition) = directory.rsplit_once('-')?;
     let entry = format!("{topic} {partition} ");
     text.lines().find_map(|line| Some(line.strip_prefix(&entry)?.to_owned()))
 }
 
-/// Where the batch begins that `place` is in.
-fn batch_at(log: &[u8], place: usize) -> Option<usize> {
+/// Where the batch begins that `byte_position` is in.
+fn batch_at(log: &[u8], byte_position: usize) -> Option<usize> {
     let mut at = 0;
     loop {
         let length = u32::from_be_bytes(log.get(at + 8..at + 12)?.try_into().ok()?) as usize;
-        if place < at + 12 + length {
+        if byte_position < at + 12 + length {
             return Some(at);
         }
         at += 12 + length;
@@ -262,7 +266,7 @@ impl Changes {
         if parent == self.root { self.root.clone() } else { parent.to_owned() }
     }
 
-    fn try_one(&mut self, file: &Path, place: usize, how: &str, sound: &[u8], changed: &[u8]) {
+    fn try_one(&mut self, file: &Path, byte_position: usize, how: &str, sound: &[u8], changed: &[u8]) {
         fs::write(file, changed).unwrap();
         self.made += 1;
         let mut pass = Pass::new(1);
@@ -272,31 +276,37 @@ impl Changes {
         if checked.iter().any(|one| one.damage > 0) || !pass.failed.is_empty() {
             return;
         }
-        match says_nothing(&self.root, file, place, sound) {
+        match harmless_change(&self.root, file, byte_position, sound) {
             Some(nothing) => *self.silent.entry(nothing).or_default() += 1,
-            None => self.unseen.push(format!("{} at {place}: {how}", file.display())),
+            None => self.unseen.push(format!("{} at {byte_position}: {how}", file.display())),
         }
     }
 
-    fn flip(&mut self, file: &Path, place: usize, bit: usize, sound: &[u8]) {
+    fn flip(&mut self, file: &Path, byte_position: usize, bit: usize, sound: &[u8]) {
         let mut changed = sound.to_vec();
-        changed[place] ^= 1 << bit;
-        self.try_one(file, place, &format!("bit {bit} flipped"), sound, &changed);
+        changed[byte_position] ^= 1 << bit;
+        self.try_one(file, byte_position, &format!("bit {bit} flipped"), sound, &changed);
     }
 
-    fn cut_and_add(&mut self, file: &Path, place: usize, byte: u8, sound: &[u8]) {
-        if let Some((_, rest)) = sound[place..].split_first() {
-            self.try_one(file, place, "a byte cut out", sound, &[&sound[..place], rest].concat());
+    fn cut_and_add(&mut self, file: &Path, byte_position: usize, byte: u8, sound: &[u8]) {
+        if let Some((_, rest)) = sound[byte_position..].split_first() {
+            self.try_one(
+                file,
+                byte_position,
+                "a byte cut out",
+                sound,
+                &[&sound[..byte_position], rest].concat(),
+            );
         }
-        let added = [&sound[..place], &[byte], &sound[place..]].concat();
-        self.try_one(file, place, "a byte added", sound, &added);
+        let added = [&sound[..byte_position], &[byte], &sound[byte_position..]].concat();
+        self.try_one(file, byte_position, "a byte added", sound, &added);
     }
 
     fn everything(&mut self, file: &Path) {
         let sound = fs::read(file).unwrap();
-        for place in 0..sound.len() {
-            (0..8).for_each(|bit| self.flip(file, place, bit, &sound));
-            self.cut_and_add(file, place, 0x5a, &sound);
+        for byte_position in 0..sound.len() {
+            (0..8).for_each(|bit| self.flip(file, byte_position, bit, &sound));
+            self.cut_and_add(file, byte_position, 0x5a, &sound);
         }
         self.cut_and_add(file, sound.len(), 0, &sound);
     }
@@ -304,12 +314,12 @@ impl Changes {
     fn some(&mut self, file: &Path, random: &mut Random) {
         let sound = fs::read(file).unwrap();
         if !sound.is_empty() {
-            let place = random.below(sound.len());
-            self.flip(file, place, random.below(8), &sound);
+            let byte_position = random.below(sound.len());
+            self.flip(file, byte_position, random.below(8), &sound);
         }
         if random.one_in(3) {
-            let place = random.below(sound.len() + 1);
-            self.cut_and_add(file, place, random.next() as u8, &sound);
+            let byte_position = random.below(sound.len() + 1);
+            self.cut_and_add(file, byte_position, random.next() as u8, &sound);
         }
     }
 
@@ -331,8 +341,8 @@ impl Changes {
 
 #[test]
 fn every_changed_byte_of_kafkas_directory_is_found_or_says_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let root = folder.path().join("d");
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().join("d");
     copy(&testdata("clean"), &root);
     Changes::on(&root).run();
 }
@@ -397,10 +407,12 @@ async fn a_directory_in_use_is_sound_at_every_moment() {
     assert_eq!((lines(&damage(&checked)), checked.state.name()), (String::new(), "not marked clean"));
 }
 
-/// The payload of every sound batch in the logs below `folder`, whatever its place.
-fn sound_batches(folder: &Path) -> Vec<Vec<u8>> {
+/// The payload of every sound batch in the logs below `directory`, whatever its place.
+fn sound_batches(directory: &Path) -> Vec<Vec<u8>> {
     let mut found = Vec::new();
-    for file in files_below(folder).iter().filter(|file| file.extension().is_some_and(|name| name == "log")) {
+    for file in
+        files_below(directory).iter().filter(|file| file.extension().is_some_and(|name| name == "log"))
+    {
         let log = fs::read(file).unwrap();
         let mut at = 0;
         while let Ok(batch) = BatchRef::first(log.get(at..).unwrap_or_default()) {
@@ -420,8 +432,8 @@ fn repair(root: &Path) -> (i32, String) {
 
 #[test]
 fn a_repair_takes_out_what_is_bad_and_keeps_every_sound_batch() {
-    let folder = tempfile::tempdir().unwrap();
-    let root = folder.path().join("d");
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().join("d");
     copy(&testdata("clean"), &root);
     let before = sound_batches(&root);
     let log = |partition: &str| root.join(partition).join("00000000000000000000.log");
@@ -441,22 +453,22 @@ fn a_repair_takes_out_what_is_bad_and_keeps_every_sound_batch() {
     change(&root.join("recovery-point-offset-checkpoint"), &|bytes| bytes[20] ^= 1);
     change(&root.join(".kafka_cleanshutdown"), &|bytes| bytes[26] ^= 1);
     assert_eq!(verify(&root, &["-q"]).0, 3);
-    let (code, said) = repair(&root);
-    assert_eq!(code, 0, "{said}");
+    let (code, message) = repair(&root);
+    assert_eq!(code, 0, "{message}");
     assert_eq!(lines(&damage(&check(&root))), "");
     assert_eq!(check(&root).state.name(), "clean", "a directory that was clean is clean again");
     let after = sound_batches(&root);
     let lost: Vec<_> = before.iter().filter(|batch| !after.contains(batch)).collect();
-    assert_eq!(lost.len(), 1, "only the batch that was damaged: {said}");
+    assert_eq!(lost.len(), 1, "only the batch that was damaged: {message}");
     let kept = fs::read(root.join("segments-0/00000000000000000000.log.451.kept")).unwrap();
-    assert_eq!(kept.len(), 451, "{said}");
-    assert!(said.contains("an empty batch holds offsets 5 to 9"), "{said}");
-    assert!(said.contains("base offset set to 5"), "{said}");
+    assert_eq!(kept.len(), 451, "{message}");
+    assert!(message.contains("an empty batch holds offsets 5 to 9"), "{message}");
+    assert!(message.contains("base offset set to 5"), "{message}");
     let cut = fs::read(root.join("idempotent-0/00000000000000000000.log.1760.kept")).unwrap();
     assert_eq!(cut, [0; 33]);
     // Whoever repairs again has nothing to do.
-    let (code, said) = repair(&root);
-    assert!(code == 0 && !said.contains("mended"), "{said}");
+    let (code, message) = repair(&root);
+    assert!(code == 0 && !message.contains("mended"), "{message}");
 }
 
 /// A change to one file of a clean directory, what `verify` says of it, and what the repair does.
@@ -464,8 +476,8 @@ fn repair_one(
     file: &str,
     change: &dyn Fn(&mut Vec<u8>),
 ) -> (String, i32, String, PathBuf, tempfile::TempDir) {
-    let folder = tempfile::tempdir().unwrap();
-    let root = folder.path().join("d");
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().join("d");
     copy(&testdata("clean"), &root);
     let path = root.join(file);
     let mut bytes = fs::read(&path).unwrap();
@@ -473,8 +485,8 @@ fn repair_one(
     fs::write(&path, bytes).unwrap();
     let found = lines(&damage(&check(&root)));
     assert_ne!(found, "", "{file}");
-    let (code, said) = repair(&root);
-    (found, code, said, root, folder)
+    let (code, message) = repair(&root);
+    (found, code, message, root, dir)
 }
 
 #[test]
@@ -499,20 +511,20 @@ fn a_repair_mends_what_another_file_says_too() {
             let at = if is_properties { at_id.unwrap() } else { at };
             bytes[at] ^= 2;
         };
-        let (found, code, said, root, _folder) = repair_one(file, &change);
+        let (found, code, message, root, _root) = repair_one(file, &change);
         let remedy = if is_properties { "--repair writes cluster.id=" } else { remedy };
         assert!(found.contains(remedy), "{file}: {found}");
-        assert_eq!((code, lines(&damage(&check(&root)))), (0, String::new()), "{file}: {said}");
-        assert!(root.join(format!("{file}.kept")).exists(), "{file}: {said}");
-        assert!(said.contains("mended"), "{said}");
+        assert_eq!((code, lines(&damage(&check(&root)))), (0, String::new()), "{file}: {message}");
+        assert!(root.join(format!("{file}.kept")).exists(), "{file}: {message}");
+        assert!(message.contains("mended"), "{message}");
     }
 }
 
 #[test]
 fn what_quorum_state_says_is_held_against_the_log() {
-    let says = |directory: &str, was: &str, is: &str| {
-        let folder = tempfile::tempdir().unwrap();
-        let root = folder.path().join("d");
+    let reports = |directory: &str, was: &str, is: &str| {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().join("d");
         copy(&testdata(directory), &root);
         let file = root.join("__cluster_metadata-0/quorum-state");
         let text = fs::read_to_string(&file).unwrap();
@@ -528,7 +540,7 @@ fn what_quorum_state_says_is_held_against_the_log() {
         ("cluster-node", r#""votedId":1"#, r#""votedId":5"#, "its vote is for 5, which is not a voter"),
         ("clean", r#""leaderEpoch":2"#, r#""leaderEpoch":1"#, "the log has batches of a newer one"),
     ] {
-        let found = says(directory, was, is);
+        let found = reports(directory, was, is);
         assert!(found.contains(what), "{directory}, {is}: {found}");
     }
     // A node may hear of an election before it has the leader's first batch, and may have voted for who lost.
@@ -538,7 +550,7 @@ fn what_quorum_state_says_is_held_against_the_log() {
         ("cluster-node", r#""votedId":1"#, r#""votedId":3"#),
         ("cluster-node", r#""leaderId":1,"leaderEpoch":1"#, r#""leaderId":2,"leaderEpoch":4"#),
     ] {
-        assert_eq!(says(directory, was, is), "", "{directory}, {is}");
+        assert_eq!(reports(directory, was, is), "", "{directory}, {is}");
     }
 }
 
@@ -556,16 +568,16 @@ fn a_hole_in_the_metadata_log_is_mended_where_a_snapshot_covers_it_and_else_expl
         }
         panic!("no batch at {offset}");
     };
-    let (found, code, said, root, _folder) = repair_one(log, &|bytes| bytes[start_of(40) + 30] ^= 1);
+    let (found, code, message, root, _root) = repair_one(log, &|bytes| bytes[start_of(40) + 30] ^= 1);
     assert!(found.contains("--repair removes the bytes"), "{found}");
-    assert_eq!((code, lines(&damage(&check(&root)))), (0, String::new()), "{said}");
+    assert_eq!((code, lines(&damage(&check(&root)))), (0, String::new()), "{message}");
     let hole = start_of(200) + 30;
-    let (found, code, said, root, _folder) = repair_one(log, &|bytes| bytes[hole] ^= 1);
+    let (found, code, message, root, _root) = repair_one(log, &|bytes| bytes[hole] ^= 1);
     assert!(found.contains("--repair cannot fix it: what the cluster decided at offsets"), "{found}");
-    assert_eq!(code, 3, "{said}");
+    assert_eq!(code, 3, "{message}");
     let mut expected = bytes.clone();
     expected[hole] ^= 1;
-    assert_eq!(fs::read(root.join(log)).unwrap(), expected, "left alone: {said}");
+    assert_eq!(fs::read(root.join(log)).unwrap(), expected, "left alone: {message}");
 }
 
 #[test]
@@ -587,8 +599,8 @@ fn files_that_are_missing_are_found() {
         ("transactions-0/00000000000000000002.txnindex", "is not in it"),
         ("compacted-0/00000000000000000041.txnindex", "is not in it"),
     ] {
-        let folder = tempfile::tempdir().unwrap();
-        let root = folder.path().join("d");
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().join("d");
         copy(&testdata("clean"), &root);
         fs::remove_file(root.join(file)).unwrap();
         let found = damage(&check(&root));
@@ -598,49 +610,49 @@ fn files_that_are_missing_are_found() {
 
 #[test]
 fn a_repair_leaves_lost_offsets_and_says_so() {
-    let folder = tempfile::tempdir().unwrap();
-    let root = folder.path().join("gap-0");
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().join("gap-0");
     copy(&testdata("damaged/gap-0"), &root);
     let before = sound_batches(&root);
-    let (code, said) = repair(&root);
-    assert_eq!(code, 3, "{said}");
-    assert!(said.contains("offsets 8 to 15 are missing"), "{said}");
+    let (code, message) = repair(&root);
+    assert_eq!(code, 3, "{message}");
+    assert!(message.contains("offsets 8 to 15 are missing"), "{message}");
     assert_eq!(sound_batches(&root), before);
 }
 
 #[test]
 fn a_repair_that_takes_a_logs_only_batch_leaves_no_entries_in_its_indexes() {
     let log = "binary-0/00000000000000000000.log";
-    let (_, _, said, root, _folder) = repair_one(log, &|bytes| bytes[100] ^= 1);
+    let (_, _, message, root, _root) = repair_one(log, &|bytes| bytes[100] ^= 1);
     let left = fs::read(root.join(log)).unwrap();
     let counts = klamm_record::batches(&left).map(|batch| batch.unwrap().header.record_count);
-    assert_eq!(Vec::from_iter(counts), [0], "{said}");
-    assert_eq!(lines(&damage(&check(&root))), "", "{said}");
+    assert_eq!(Vec::from_iter(counts), [0], "{message}");
+    assert_eq!(lines(&damage(&check(&root))), "", "{message}");
 }
 
 #[test]
 fn a_repair_of_random_damage_never_loses_a_sound_batch() {
     let mut random = Random::new();
     for _ in 0..6 {
-        let folder = tempfile::tempdir().unwrap();
-        let root = folder.path().join("d");
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().join("d");
         copy(&testdata("clean"), &root);
         let files: Vec<PathBuf> =
             files_below(&root).into_iter().filter(|file| fs::metadata(file).unwrap().len() > 0).collect();
         for _ in 0..5 {
             let file = &files[random.below(files.len())];
             let mut bytes = fs::read(file).unwrap();
-            let place = random.below(bytes.len());
-            bytes[place] ^= 1 << random.below(8);
+            let byte_position = random.below(bytes.len());
+            bytes[byte_position] ^= 1 << random.below(8);
             fs::write(file, bytes).unwrap();
         }
         let sound = sound_batches(&root);
-        let (_, said) = repair(&root);
+        let (_, message) = repair(&root);
         let after = sound_batches(&root);
-        assert!(sound.iter().all(|batch| after.contains(batch)), "{said}");
+        assert!(sound.iter().all(|batch| after.contains(batch)), "{message}");
         let left = damage(&check(&root));
         let is_known = |finding: &Finding| !finding.remedy.is_repairable();
-        assert!(left.iter().all(is_known), "{}\n{said}", lines(&left));
+        assert!(left.iter().all(is_known), "{}\n{message}", lines(&left));
     }
 }
 
@@ -648,6 +660,9 @@ fn a_repair_of_random_damage_never_loses_a_sound_batch() {
 async fn a_directory_in_use_is_not_repaired() {
     let broker = TestBroker::start().await;
     let root = broker.dir().to_owned();
-    let said = run(klamm().args(["verify", "--repair"]).arg(&root)).failed(1);
-    assert!(said.contains("is in use by another process") && said.contains("stop it before"), "{said}");
+    let message = run(klamm().args(["verify", "--repair"]).arg(&root)).failed(1);
+    assert!(
+        message.contains("is in use by another process") && message.contains("stop it before"),
+        "{message}"
+    );
 }

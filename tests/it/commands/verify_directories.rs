@@ -16,8 +16,8 @@ fn serve(dirs: &[PathBuf]) -> Server {
     Server::of(&mut command)
 }
 
-fn dirs_in(folder: &TempDir) -> [PathBuf; 2] {
-    ["1", "1b"].map(|name| folder.path().join(name))
+fn dirs_in(dir: &TempDir) -> [PathBuf; 2] {
+    ["1", "1b"].map(|name| dir.path().join(name))
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -32,19 +32,19 @@ fn copy(from: &Path, to: &Path) {
 /// The two directories of a node that has a topic of four partitions, and was stopped in order.
 fn stopped() -> (TempDir, [PathBuf; 2]) {
     static MADE: LazyLock<TempDir> = LazyLock::new(|| {
-        let folder = tempfile::tempdir().unwrap();
-        let server = serve(&dirs_in(&folder));
+        let directory = tempfile::tempdir().unwrap();
+        let server = serve(&dirs_in(&directory));
         server.run(&["topics", "create", "plain", "-p", "4"]).succeeded();
         for partition in ["0", "1", "2", "3"] {
             server.run(&["produce", "plain", "-p", partition, "Cargo.toml"]).succeeded();
         }
         server.stop();
-        folder
+        directory
     });
-    let folder = tempfile::tempdir().unwrap();
-    let dirs = dirs_in(&folder);
+    let directory = tempfile::tempdir().unwrap();
+    let dirs = dirs_in(&directory);
     dirs_in(&MADE).iter().zip(&dirs).for_each(|(from, to)| copy(from, to));
-    (folder, dirs)
+    (directory, dirs)
 }
 
 fn verify(arguments: &[&str], dirs: &[PathBuf]) -> CommandOutput {
@@ -58,15 +58,15 @@ fn home<'a>(dirs: &'a [PathBuf], partition: &str) -> &'a Path {
 
 #[track_caller]
 fn is_damage(dirs: &[PathBuf], what: &str) {
-    let said = verify(&["-q"], dirs);
-    assert!(said.code == Some(3) && said.out.contains(what), "{what}: {said:?}");
+    let output = verify(&["-q"], dirs);
+    assert!(output.code == Some(3) && output.out.contains(what), "{what}: {output:?}");
 }
 
 #[track_caller]
 fn is_sound(dirs: &[PathBuf]) -> String {
-    let said = verify(&[], dirs);
-    assert!(said.code == Some(0), "{said:?}");
-    said.out
+    let output = verify(&[], dirs);
+    assert!(output.code == Some(0), "{output:?}");
+    output.out
 }
 
 /// Changes a value in a `meta.properties`.
@@ -82,7 +82,7 @@ fn change(dir: &Path, key: &str, value: &str) {
 
 #[test]
 fn nothing_is_found_in_the_directories_of_a_healthy_node_stopped_running_or_killed() {
-    let (_folder, dirs) = stopped();
+    let (_root, dirs) = stopped();
     assert!(!is_sound(&dirs).contains("note:"));
     let server = serve(&dirs);
     server.run(&["topics", "create", "later", "-p", "6"]).succeeded();
@@ -100,23 +100,23 @@ fn properties_that_do_not_agree_are_damage() {
     for (key, value) in
         [("cluster.id", "another"), ("node.id", "7"), ("directory.id", "AAAAAAAAAAAAAAAAAAABbA")]
     {
-        let (_folder, dirs) = stopped();
+        let (_root, dirs) = stopped();
         change(&dirs[1], key, value);
         is_damage(&dirs, &format!("{key} is {value}"));
     }
     for (from, to) in [(0, 1), (1, 0)] {
-        let (_folder, dirs) = stopped();
+        let (_root, dirs) = stopped();
         fs::copy(dirs[from].join("meta.properties"), dirs[to].join("meta.properties")).unwrap();
         is_damage(&dirs, "and so is that of");
-        let said = verify(&["--repair"], &dirs);
-        assert!(said.code == Some(0) && said.out.contains("mended"), "{said:?}");
+        let output = verify(&["--repair"], &dirs);
+        assert!(output.code == Some(0) && output.out.contains("mended"), "{output:?}");
         serve(&dirs).stop();
     }
 }
 
 #[test]
 fn a_live_partition_that_is_about_to_be_erased_is_damage() {
-    let (_folder, dirs) = stopped();
+    let (_root, dirs) = stopped();
     let home = home(&dirs, "plain-0");
     let renamed = home.join("plain-0.0123456789abcdef0123456789abcdef-delete");
     fs::rename(home.join("plain-0"), &renamed).unwrap();
@@ -127,15 +127,15 @@ fn a_live_partition_that_is_about_to_be_erased_is_damage() {
 
 #[test]
 fn a_partition_whose_folder_is_gone_is_damage_before_and_after_a_repair() {
-    let (_folder, dirs) = stopped();
+    let (_root, dirs) = stopped();
     let home = home(&dirs, "plain-1");
     fs::remove_dir_all(home.join("plain-1")).unwrap();
     // Something to mend beside it.
     fs::write(home.join("replication-offset-checkpoint"), "").unwrap();
     let what = "plain-1: the metadata log assigns the partition here, but its folder is in none";
     is_damage(&dirs, what);
-    let said = verify(&["--repair"], &dirs);
-    assert!(said.code == Some(3) && said.out.contains("no other broker has its records"), "{said:?}");
+    let output = verify(&["--repair"], &dirs);
+    assert!(output.code == Some(3) && output.out.contains("no other broker has its records"), "{output:?}");
     is_damage(&dirs, what);
     fs::remove_file(home.join(".kafka_cleanshutdown")).unwrap();
     is_damage(&dirs, what);
@@ -146,7 +146,7 @@ fn a_partition_whose_folder_is_gone_is_damage_before_and_after_a_repair() {
 
 #[test]
 fn a_partition_in_two_directories_is_damage_and_both_are_named() {
-    let (_folder, dirs) = stopped();
+    let (_root, dirs) = stopped();
     let home = home(&dirs, "plain-2");
     let other = dirs.iter().find(|dir| *dir != home).unwrap();
     copy(&home.join("plain-2"), &other.join("plain-2"));
@@ -157,15 +157,15 @@ fn a_partition_in_two_directories_is_damage_and_both_are_named() {
 
 #[test]
 fn directories_without_their_metadata_log_are_said_to_be_unchecked() {
-    let (_folder, dirs) = stopped();
+    let (_root, dirs) = stopped();
     fs::remove_dir_all(dirs[0].join("__cluster_metadata-0")).unwrap();
-    let said = verify(&["-q"], &dirs);
-    assert!(said.err.contains("the given directories have no metadata log"), "{said:?}");
+    let output = verify(&["-q"], &dirs);
+    assert!(output.err.contains("the given directories have no metadata log"), "{output:?}");
 }
 
 #[test]
 fn a_directory_that_its_broker_did_not_have_last_time_is_no_damage() {
-    let (_folder, dirs) = stopped();
+    let (_root, dirs) = stopped();
     serve(&dirs[..1]).stop();
     assert!(is_sound(&dirs).contains("that directory was not among those it had"));
 }
@@ -179,7 +179,7 @@ fn what_is_no_file_is_named_and_holds_nobody_up() {
         ("cleaner-offset-checkpoint", "not a regular file"),
         ("meta.properties", "a folder where a file is expected"),
     ] {
-        let (_folder, dirs) = stopped();
+        let (_root, dirs) = stopped();
         let path = home(&dirs, "plain-0").join(name);
         let _ = fs::remove_file(&path);
         if what.starts_with("a folder") {
@@ -188,8 +188,8 @@ fn what_is_no_file_is_named_and_holds_nobody_up() {
             nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU).unwrap();
         }
         is_damage(&dirs, &format!("{name}: {what}"));
-        let said = verify(&["--repair"], &dirs);
-        assert!(said.out.contains(&format!("mended: {}: moved to", path.display())), "{name}: {said:?}");
+        let output = verify(&["--repair"], &dirs);
+        assert!(output.out.contains(&format!("mended: {}: moved to", path.display())), "{name}: {output:?}");
         assert!(
             !path.is_dir()
                 && path
@@ -202,26 +202,26 @@ fn what_is_no_file_is_named_and_holds_nobody_up() {
 #[test]
 fn a_log_that_is_gone_is_missed_whatever_is_left_of_its_segment() {
     for is_clean in [true, false] {
-        let (_folder, dirs) = stopped();
-        let folder = home(&dirs, "plain-3").join("plain-3");
-        let log = folder.join("00000000000000000000.log");
+        let (_root, dirs) = stopped();
+        let directory = home(&dirs, "plain-3").join("plain-3");
+        let log = directory.join("00000000000000000000.log");
         fs::remove_file(&log).unwrap();
         if !is_clean {
-            fs::remove_file(folder.with_file_name(".kafka_cleanshutdown")).unwrap();
+            fs::remove_file(directory.with_file_name(".kafka_cleanshutdown")).unwrap();
         }
         is_damage(&dirs, "00000000000000000000.log: offset 0: it is missing, but its indexes are not");
-        let said = verify(&["--repair"], &dirs);
-        assert!(said.out.contains("00000000000000000000.index.kept"), "{said:?}");
+        let output = verify(&["--repair"], &dirs);
+        assert!(output.out.contains("00000000000000000000.index.kept"), "{output:?}");
     }
 }
 
 #[test]
 fn a_partition_behind_a_link_is_looked_into() {
-    let (folder, dirs) = stopped();
-    let place = home(&dirs, "plain-0").join("plain-0");
-    let elsewhere = folder.path().join("elsewhere");
-    fs::rename(&place, &elsewhere).unwrap();
-    std::os::unix::fs::symlink(&elsewhere, &place).unwrap();
+    let (root, dirs) = stopped();
+    let location = home(&dirs, "plain-0").join("plain-0");
+    let elsewhere = root.path().join("elsewhere");
+    fs::rename(&location, &elsewhere).unwrap();
+    std::os::unix::fs::symlink(&elsewhere, &location).unwrap();
     is_sound(&dirs);
     let log = elsewhere.join("00000000000000000000.log");
     let mut bytes = fs::read(&log).unwrap();
@@ -232,9 +232,9 @@ fn a_partition_behind_a_link_is_looked_into() {
 
 #[test]
 fn a_folder_with_nothing_of_kafkas_is_no_sound_one() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::create_dir_all(folder.path().join("dbus-1/session.d")).unwrap();
-    fs::write(folder.path().join("dbus-1/hosts"), "x").unwrap();
-    let said = verify(&[], &[folder.path().to_owned()]);
-    assert!(said.code == Some(1) && said.err.contains("no Kafka log files found"), "{said:?}");
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir_all(dir.path().join("dbus-1/session.d")).unwrap();
+    fs::write(dir.path().join("dbus-1/hosts"), "x").unwrap();
+    let output = verify(&[], &[dir.path().to_owned()]);
+    assert!(output.code == Some(1) && output.err.contains("no Kafka log files found"), "{output:?}");
 }

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::support::{CommandOutput, Process, Server, klamm, run};
 
 /// Prints a record with its delivery count, and leaves the record in `$job`.
-const TELL: &str = r#"read job; echo "$job $KLAMM_DELIVERY_COUNT""#;
+const PRINT_JOB: &str = r#"read job; echo "$job $KLAMM_DELIVERY_COUNT""#;
 
 /// A broker with these jobs in topic `t`.
 fn queue(jobs: &str, flags: &[&str]) -> Server {
@@ -80,21 +80,24 @@ impl Held {
 fn jobs_that_came_before_the_group_are_done_once_and_none_is_fetched_ahead() {
     // The markers of transactions are gaps between the jobs.
     let broker = queue("a\nb\nc\nd\ne\n", &["--transactional-id", "x", "--commit-every", "2"]);
-    assert_eq!(work(&broker, &["-c", "3"], TELL).succeeded(), "a 1\nb 1\nc 1\n");
-    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "d 1\ne 1\n");
-    assert_eq!((work(&broker, &["-e"], TELL).succeeded(), lag(&broker)), (String::new(), json!(0)));
+    assert_eq!(work(&broker, &["-c", "3"], PRINT_JOB).succeeded(), "a 1\nb 1\nc 1\n");
+    assert_eq!(work(&broker, &["-e"], PRINT_JOB).succeeded(), "d 1\ne 1\n");
+    assert_eq!((work(&broker, &["-e"], PRINT_JOB).succeeded(), lag(&broker)), (String::new(), json!(0)));
 }
 
 #[test]
 fn exit_codes_confirm_reject_and_give_back() {
     let broker = queue("0\n2\n1\n", &[]);
-    let said =
-        work(&broker, &["-e", "--retry-after=0s", "--dead-letters=dlq.t"], &format!("{TELL}; exit $job"));
-    assert!(said.err.contains("t-0, offset 1, delivery 1: sh exited with code 2; rejected"), "{said:?}");
-    assert!(said.err.contains("t-0, offset 2, delivery 5: sh exited with code 1; archived"), "{said:?}");
-    assert_eq!(said.succeeded(), "0 1\n2 1\n1 1\n1 2\n1 3\n1 4\n1 5\n");
+    let output = work(
+        &broker,
+        &["-e", "--retry-after=0s", "--dead-letters=dlq.t"],
+        &format!("{PRINT_JOB}; exit $job"),
+    );
+    assert!(output.err.contains("t-0, offset 1, delivery 1: sh exited with code 2; rejected"), "{output:?}");
+    assert!(output.err.contains("t-0, offset 2, delivery 5: sh exited with code 1; archived"), "{output:?}");
+    assert_eq!(output.succeeded(), "0 1\n2 1\n1 1\n1 2\n1 3\n1 4\n1 5\n");
     assert_eq!(broker.run(&["consume", "dlq.t", "-e"]).succeeded(), "2\n1\n");
-    assert!(work(&broker, &["--dead-letters=failed"], TELL).failed(1).contains("such as dlq.failed"));
+    assert!(work(&broker, &["--dead-letters=failed"], PRINT_JOB).failed(1).contains("such as dlq.failed"));
 }
 
 #[test]
@@ -102,21 +105,21 @@ fn a_job_that_exceeds_its_time_limit_is_ended_with_its_children_and_delivered_ag
     let broker = queue("a\n", &[]);
     // The child ignores SIGTERM and keeps stdout open, and the shell claims success.
     let hang = "(trap '' TERM; exec sleep 1000) & trap 'exit 0' TERM; wait";
-    let script = format!("{TELL}; if [ $KLAMM_DELIVERY_COUNT = 1 ]; then {hang}; fi");
-    let said = work(&broker, &["-e", "--retry-after=0s", "--job-timeout=3s"], &script);
+    let script = format!("{PRINT_JOB}; if [ $KLAMM_DELIVERY_COUNT = 1 ]; then {hang}; fi");
+    let output = work(&broker, &["-e", "--retry-after=0s", "--job-timeout=3s"], &script);
     assert!(
-        said.err.contains("offset 0, delivery 1: sh timed out after 3s (--job-timeout); released"),
-        "{said:?}"
+        output.err.contains("offset 0, delivery 1: sh timed out after 3s (--job-timeout); released"),
+        "{output:?}"
     );
-    assert_eq!(said.succeeded(), "a 1\na 2\n");
-    assert!(work(&broker, &["--job-timeout=0"], TELL).failed(2).contains("omit it for no limit"));
+    assert_eq!(output.succeeded(), "a 1\na 2\n");
+    assert!(work(&broker, &["--job-timeout=0"], PRINT_JOB).failed(2).contains("omit it for no limit"));
 }
 
 #[test]
 fn a_record_that_waits_for_another_try_stays_locked_and_holds_nothing_up() {
     let broker = queue("a\nb\n", &[]);
     broker.run(&["configs", "set", "group:g", "share.record.lock.duration.ms=2000"]).succeeded();
-    let script = format!("{TELL}; [ $job$KLAMM_DELIVERY_COUNT != a1 ]");
+    let script = format!("{PRINT_JOB}; [ $job$KLAMM_DELIVERY_COUNT != a1 ]");
     assert_eq!(work(&broker, &["-e", "--retry-after=3s"], &script).succeeded(), "a 1\nb 1\na 2\n");
 }
 
@@ -146,7 +149,7 @@ fn a_command_that_cannot_be_started_leaves_the_queue_alone() {
     }
     // What a shell cannot start shows only with a record in hand.
     assert!(work(&broker, &["--retry-after=1h"], "./missing").failed(1).contains("every record would fail"));
-    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "a 2\nb 2\n");
+    assert_eq!(work(&broker, &["-e"], PRINT_JOB).succeeded(), "a 2\nb 2\n");
 }
 
 #[test]
@@ -178,12 +181,12 @@ fn a_command_that_never_succeeds_loses_no_job_however_often_it_is_run() {
         let broker = queue("a\nb\nc\nd\ne\nf\n", &[]);
         broker.run(&["configs", "set", "group:g", "share.delivery.count.limit=2"]).succeeded();
         for _ in 0..3 {
-            let said = work(&broker, &[flags, &["--retry-after=0s"]].concat(), script).failed(1);
-            assert!(said.contains("'--allow-all-failures'") || script == "exit 127", "{script}: {said}");
+            let output = work(&broker, &[flags, &["--retry-after=0s"]].concat(), script).failed(1);
+            assert!(output.contains("'--allow-all-failures'") || script == "exit 127", "{script}: {output}");
         }
-        let said = work(&broker, &["-e"], "cat");
+        let output = work(&broker, &["-e"], "cat");
         assert_eq!(
-            (&*said.out, &*said.err),
+            (&*output.out, &*output.err),
             ("a\nb\nc\nd\ne\nf\n", "6 jobs done, 0 rejected, 0 archived\n"),
             "{script}"
         );
@@ -193,17 +196,20 @@ fn a_command_that_never_succeeds_loses_no_job_however_often_it_is_run() {
 #[test]
 fn a_late_success_lets_the_earlier_verdicts_count() {
     let broker = queue(&format!("{}1\n0\n", "2\n".repeat(30)), &[]);
-    let said = work(&broker, &["-e", "--retry-after=0s"], "exit $(cat)");
-    assert!(said.err.contains("t-0, offset 0, delivery 1: sh exited with code 2; rejected\n"), "{said:?}");
-    assert!(said.err.ends_with("1 job done, 30 rejected, 1 archived\n"), "{said:?}");
-    assert_eq!((said.code, lag(&broker)), (Some(0), json!(0)));
+    let output = work(&broker, &["-e", "--retry-after=0s"], "exit $(cat)");
+    assert!(
+        output.err.contains("t-0, offset 0, delivery 1: sh exited with code 2; rejected\n"),
+        "{output:?}"
+    );
+    assert!(output.err.ends_with("1 job done, 30 rejected, 1 archived\n"), "{output:?}");
+    assert_eq!((output.code, lag(&broker)), (Some(0), json!(0)));
 }
 
 #[test]
 fn jobs_that_succeed_only_on_their_last_delivery_are_done() {
     let broker = queue("a\nb\nc\n", &[]);
-    let said = work(&broker, &["-e", "--retry-after=10ms"], "[ $KLAMM_DELIVERY_COUNT = 5 ] && cat");
-    assert_eq!(said.succeeded().lines().count(), 3);
+    let output = work(&broker, &["-e", "--retry-after=10ms"], "[ $KLAMM_DELIVERY_COUNT = 5 ] && cat");
+    assert_eq!(output.succeeded().lines().count(), 3);
 }
 
 #[test]
@@ -257,7 +263,7 @@ fn a_closed_pipe_ends_the_worker_and_costs_no_job() {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     run(worker(&broker, &["-e", "--retry-after=0s"], &["cat"]).stdout(writer)).succeeded();
-    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "a 2\nb 1\n");
+    assert_eq!(work(&broker, &["-e"], PRINT_JOB).succeeded(), "a 2\nb 1\n");
 }
 
 #[test]
@@ -267,7 +273,7 @@ fn an_interrupt_lets_what_runs_end_and_starts_nothing() {
     assert!(held.interrupt().starts_with("waiting for 2 command"));
     held.gate.write_all(b"\n\n").unwrap();
     assert_eq!(held.process.wait().code, Some(130));
-    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "c 1\n");
+    assert_eq!(work(&broker, &["-e"], PRINT_JOB).succeeded(), "c 1\n");
 }
 
 #[test]
@@ -277,7 +283,7 @@ fn a_second_interrupt_ends_what_runs_and_gives_it_back() {
     held.interrupt();
     held.interrupt();
     assert_eq!(held.process.wait().code, Some(130));
-    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "a 2\n");
+    assert_eq!(work(&broker, &["-e"], PRINT_JOB).succeeded(), "a 2\n");
 }
 
 #[test]
@@ -316,9 +322,12 @@ async fn locks_are_shown_only_to_those_who_may_describe_group_and_topic() {
 fn delayed_records_come_when_they_are_due_and_only_to_a_topic_that_delays() {
     let broker = queue("later\n", &["--delay", "1h"]);
     produce(&broker, "soon\n", &["--delay", "200ms"]).succeeded();
-    assert_eq!(work(&broker, &["-c", "1"], TELL).succeeded(), "soon 1\n");
-    let said = work(&broker, &["-e"], TELL);
-    assert_eq!((said.code, &*said.out, &*said.err), (Some(0), "", "0 jobs done, 0 rejected, 0 archived\n"));
+    assert_eq!(work(&broker, &["-c", "1"], PRINT_JOB).succeeded(), "soon 1\n");
+    let output = work(&broker, &["-e"], PRINT_JOB);
+    assert_eq!(
+        (output.code, &*output.out, &*output.err),
+        (Some(0), "", "0 jobs done, 0 rejected, 0 archived\n")
+    );
     broker.run(&["configs", "unset", "topic:t", "klamm.delivery.delay.enable"]).succeeded();
     assert!(produce(&broker, "x\n", &["--delay", "1h"]).failed(1).contains("'klamm configs set topic:t"));
 }
@@ -340,16 +349,16 @@ fn every_command_counts_as_lag_only_what_is_not_finished() {
 fn a_share_group_is_made_reset_and_deleted() {
     let broker = queue("a\nb\nc\n", &[]);
     broker.run(&["groups", "reset", "g", "t", "--share", "--to=2", "--execute"]).succeeded();
-    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "c 1\n");
+    assert_eq!(work(&broker, &["-e"], PRINT_JOB).succeeded(), "c 1\n");
     broker.run(&["groups", "reset", "g", "--all-topics", "--shift-by=-2", "--execute"]).succeeded();
     assert_eq!(broker.run(&["groups", "export", "g", "--csv"]).succeeded(), "t,0,1\n");
-    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "b 1\nc 1\n");
+    assert_eq!(work(&broker, &["-e"], PRINT_JOB).succeeded(), "b 1\nc 1\n");
     assert!(broker.run(&["groups", "delete-offsets", "g", "t:0"]).failed(1).contains("whole topics"));
     broker.run(&["groups", "delete-offsets", "g", "t", "--execute"]).succeeded();
     assert_eq!(broker.run(&["groups", "export", "g"]).succeeded(), "");
     broker.run(&["groups", "delete", "g", "--execute"]).succeeded();
     broker.run(&["groups", "reset", "g", "t", "--to=0", "--execute"]).succeeded();
-    assert!(work(&broker, &["-e"], TELL).failed(1).contains("is a consumer group"));
+    assert!(work(&broker, &["-e"], PRINT_JOB).failed(1).contains("is a consumer group"));
 }
 
 #[test]

@@ -24,7 +24,7 @@ struct Coordinator {
     settings: GroupSettings,
     now_ms: i64,
     token: u64,
-    answers: Vec<(Token, Response)>,
+    responses: Vec<(Token, Response)>,
 }
 
 impl Coordinator {
@@ -33,7 +33,7 @@ impl Coordinator {
         let mut settings = GroupSettings::default();
         settings.initial_rebalance_delay_ms = 0;
         let (shard, image) = (Shard::new(), Arc::new(image(partitions)));
-        Self { shard, image, settings, now_ms: 1_000_000, token: 0, answers: Vec::new() }
+        Self { shard, image, settings, now_ms: 1_000_000, token: 0, responses: Vec::new() }
     }
 }
 
@@ -66,15 +66,15 @@ impl Coordinator {
             authorization: klamm_metadata::Authorization::ALL,
         };
         self.token += 1;
-        let asked = ClientRequest { token: Token(self.token), client, version, request };
-        let answered = self.call(|shard, around| shard.handle(around, asked).responses);
-        self.answers.extend(answered);
+        let client_request = ClientRequest { token: Token(self.token), client, version, request };
+        let handled = self.call(|shard, around| shard.handle(around, client_request).responses);
+        self.responses.extend(handled);
         // A rebalance that waits for nobody ends with the clock's next look.
         while let Some(effects) = self.call(Shard::tick) {
-            self.answers.extend(effects.responses);
+            self.responses.extend(effects.responses);
         }
-        let at = self.answers.iter().position(|(token, _)| *token == Token(self.token))?;
-        Some(self.answers.swap_remove(at).1)
+        let at = self.responses.iter().position(|(token, _)| *token == Token(self.token))?;
+        Some(self.responses.swap_remove(at).1)
     }
 
     fn call<R>(&mut self, act: impl FnOnce(&mut Shard, StepContext<'_>) -> R) -> R {

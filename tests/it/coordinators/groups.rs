@@ -430,8 +430,8 @@ async fn refusals_look_as_kafkas_do() {
     empty.topics[0].partitions.clear();
     assert_eq!(client.call(9, &empty).await.topics.len(), 0);
     empty.topics[0].topic_id = Uuid::ZERO;
-    let answered = client.call(10, &empty).await.topics;
-    assert_eq!((answered.len(), answered[0].partitions.len()), (1, 0));
+    let responded = client.call(10, &empty).await.topics;
+    assert_eq!((responded.len(), responded[0].partitions.len()), (1, 0));
 }
 
 /// An operator sees who had what while a group rebalances.
@@ -460,8 +460,8 @@ async fn ten_thousand_groups_are_kept_and_one_more_is_as_well_served() {
             client.send(9, &commit(&format!("g-{number}"), 0, number)).await;
         }
         for _ in 0..50 {
-            let answer = client.receive::<OffsetCommitRequest>().await;
-            assert_eq!(name_of(answer.topics[0].partitions[0].error_code), "NONE");
+            let response = client.receive::<OffsetCommitRequest>().await;
+            assert_eq!(name_of(response.topics[0].partitions[0].error_code), "NONE");
         }
     }
     let joined = member(&mut client, "one more").await;
@@ -673,8 +673,8 @@ async fn a_stop_does_not_wait_for_members_that_wait_for_others() {
         .await;
     broker.stop().await;
     // After a wait for the rebalance, the join would have succeeded.
-    let answer = client.try_receive::<JoinGroupRequest>().await;
-    assert_eq!(answer.map(|answer| name_of(answer.error_code)), Some("NOT_COORDINATOR"));
+    let response = client.try_receive::<JoinGroupRequest>().await;
+    assert_eq!(response.map(|response| name_of(response.error_code)), Some("NOT_COORDINATOR"));
 }
 
 #[test]

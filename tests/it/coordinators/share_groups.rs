@@ -81,8 +81,8 @@ pub fn starts_and_lags(response: &DescribeShareGroupOffsetsResponse) -> Vec<(i64
 /// Joins, and waits for partitions. Returns them with the member's epoch.
 pub async fn assigned(connect: impl Fn() -> Client, group: &str, topic: &str) -> (Vec<i32>, i32) {
     eventually("the member has partitions", || async {
-        let answer = connect().call(1, &heartbeat(group, 0, topic)).await;
-        Some((answer.assignment?.topic_partitions.pop()?.partitions, answer.member_epoch))
+        let response = connect().call(1, &heartbeat(group, 0, topic)).await;
+        Some((response.assignment?.topic_partitions.pop()?.partitions, response.member_epoch))
     })
     .await
 }

@@ -181,9 +181,9 @@ async fn what_members_have_said_holds_after_a_restart_in_each_version() {
         member.request.share_session_epoch = 0;
         assert_eq!(member.fetch().await.acquired, [(0, 4, 1)]);
         let acknowledge_types = vec![ACCEPT, RELEASE, REJECT];
-        let said =
+        let message =
             AcknowledgementBatch { first_offset: 0, last_offset: 2, acknowledge_types, ..Default::default() };
-        member.request.topics[0].partitions[0].acknowledgement_batches.push(said);
+        member.request.topics[0].partitions[0].acknowledgement_batches.push(message);
         assert_eq!(member.fetch().await.acquired, [(1, 1, 2)]);
         assert_eq!(member.acknowledge(1, &[RELEASE, ACCEPT]).await, "INVALID_RECORD_STATE");
         assert_eq!(member.acknowledge(1, &[RELEASE]).await, "NONE");

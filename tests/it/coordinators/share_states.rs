@@ -30,13 +30,13 @@ const LATEST: i64 = -1;
 
 async fn call<A: StateApi>(
     client: &mut Client,
-    place: TopicIdPartition,
+    share_partition: TopicIdPartition,
     state: State,
 ) -> Result<State, ErrorCode> {
-    let request = A::build_request(GROUP, vec![(place, state)]);
+    let request = A::build_request(GROUP, vec![(share_partition, state)]);
     eventually("the share coordinator is loaded", async || {
         let result = A::response_entries(&client.call_latest(&request).await).remove(0).1;
-        Some(result.map_err(|refusal| refusal.code()))
+        Some(result.map_err(|rejection| rejection.code()))
             .filter(|result| !matches!(result, Err(ErrorCode::CoordinatorLoadInProgress)))
     })
     .await
@@ -46,7 +46,7 @@ async fn call<A: StateApi>(
 struct Scene {
     broker: TestBroker,
     client: Client,
-    place: TopicIdPartition,
+    share_partition: TopicIdPartition,
 }
 
 impl Scene {
@@ -61,13 +61,13 @@ impl Scene {
         let coordinator_keys = vec![format!("a:b:{topic_id}:0").into()];
         let find = FindCoordinatorRequest { key_type: 2, coordinator_keys, ..Default::default() };
         assert_eq!(client.call(6, &find).await.coordinators[0].error_code, 0);
-        let mut scene = Self { broker, client, place: (topic_id, 0) };
+        let mut scene = Self { broker, client, share_partition: (topic_id, 0) };
         scene.call::<Initialize>(State::initial(STATE_EPOCH, 0)).await.unwrap();
         scene
     }
 
     async fn call<A: StateApi>(&mut self, state: State) -> Result<State, ErrorCode> {
-        call::<A>(&mut self.client, self.place, state).await
+        call::<A>(&mut self.client, self.share_partition, state).await
     }
 
     async fn read(&mut self) -> Progress {
@@ -210,7 +210,7 @@ async fn what_is_no_state_is_refused_and_costs_the_coordinator_nothing() {
         scene.call::<Write>(written(0, some)).await.unwrap();
     }
     assert!(scene.read().await.batches == many);
-    scene.place.1 = 2;
+    scene.share_partition.1 = 2;
     assert_eq!(scene.call::<Initialize>(State::default()).await, Err(ErrorCode::UnknownTopicOrPartition));
 }
 
@@ -220,9 +220,9 @@ async fn only_version_1_has_the_count_of_finished_records() {
     for (start, (write, summarize, count)) in (1..).zip([(0, 1, -1), (1, 0, -1), (1, 1, 6)]) {
         let mut state = written(start, &[]);
         state.progress.complete_count = 6;
-        let asked = vec![(scene.place, state)];
-        scene.client.call(write, &Write::build_request(GROUP, asked.clone())).await;
-        let response = scene.client.call(summarize, &Summarize::build_request(GROUP, asked)).await;
+        let requested = vec![(scene.share_partition, state)];
+        scene.client.call(write, &Write::build_request(GROUP, requested.clone())).await;
+        let response = scene.client.call(summarize, &Summarize::build_request(GROUP, requested)).await;
         let summary = &response.results[0].partitions[0];
         assert_eq!((summary.start_offset, summary.delivery_complete_count), (start, count));
     }
@@ -235,7 +235,7 @@ async fn the_log_is_pruned_to_one_snapshot_each_and_to_nothing_once_the_topic_is
         ("share.coordinator.state.topic.prune.interval.ms", "10"),
     ])
     .await;
-    let cold = (scene.place.0, 1);
+    let cold = (scene.share_partition.0, 1);
     call::<Initialize>(&mut scene.client, cold, State::initial(1, 77)).await.unwrap();
     let at = |start| written(start, &[batch(40, 41, Available, 2)]);
     for start in 1..=20 {
@@ -265,9 +265,9 @@ async fn states_that_kafka_wrote_are_read_and_go_on() {
         node.attach(theirs);
         let mut client = Client::over(ours);
         let topics = client.call_latest(&MetadataRequest { topics: None, ..Default::default() }).await.topics;
-        let place =
+        let share_partition =
             (topics.iter().find(|topic| topic.name.as_deref() == Some("shared")).unwrap().topic_id, 0);
-        let mut state = call::<Read>(&mut client, place, State::default()).await.unwrap();
+        let mut state = call::<Read>(&mut client, share_partition, State::default()).await.unwrap();
         assert_eq!(
             state.progress.batches[..2],
             [batch(0, 1, Acknowledged, 1), batch(2, 2, Archived, 1)],
@@ -276,7 +276,7 @@ async fn states_that_kafka_wrote_are_read_and_go_on() {
         state.progress.start_offset = 9;
         state.progress.delay =
             Some(DelayMark { first_waiting: 9, scanned_to: 9, released_ms: 0, released_offset: 0 });
-        call::<Write>(&mut client, place, state).await.unwrap();
+        call::<Write>(&mut client, share_partition, state).await.unwrap();
         node.shutdown().await.unwrap();
         // Kafka's segment may be old enough to have been rolled.
         let files = std::fs::read_dir(copy.path().join("__share_group_state-0"))

@@ -70,8 +70,8 @@ pub async fn until(
 ) -> StreamsGroupHeartbeatResponse {
     eventually(words, || async {
         let response = connect().call(1, request).await;
-        let is_said = response.status.iter().flatten().any(|status| status.status_detail.contains(words));
-        (is_said || response.active_tasks.iter().flatten().count() > 0).then_some(response)
+        let has_status = response.status.iter().flatten().any(|status| status.status_detail.contains(words));
+        (has_status || response.active_tasks.iter().flatten().count() > 0).then_some(response)
     })
     .await
 }
@@ -246,8 +246,8 @@ async fn the_groups_command_shows_the_tasks_from_a_broker_and_from_its_directory
     let (broker, mut client) = broker(&[]).await;
     let address = broker.node().ready().listeners[0].to_string();
     let shown = |group: &str| {
-        [["-b", &address], ["-d", broker.dir().to_str().unwrap()]].map(|place| {
-            run(klamm().args(["groups", "describe", group, "--json"]).args(place)).json().remove(0)
+        [["-b", &address], ["-d", broker.dir().to_str().unwrap()]].map(|location| {
+            run(klamm().args(["groups", "describe", group, "--json"]).args(location)).json().remove(0)
         })
     };
     until(|| broker.connect(), &join("g"), "tasks").await;

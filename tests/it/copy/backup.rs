@@ -32,8 +32,8 @@ fn on(dir: &Path, line: &str) -> CommandOutput {
     run(klamm().args(words(line)).arg("-d").arg(dir))
 }
 
-fn sorted(said: CommandOutput) -> Vec<String> {
-    let mut lines: Vec<String> = said.succeeded().lines().map(str::to_owned).collect();
+fn sorted(output: CommandOutput) -> Vec<String> {
+    let mut lines: Vec<String> = output.succeeded().lines().map(str::to_owned).collect();
     lines.sort();
     lines
 }
@@ -93,8 +93,8 @@ impl Scene {
 
     #[track_caller]
     fn assert_sound(&self) {
-        let said = run(klamm().arg("verify").arg(self.dir()));
-        assert!(said.code == Some(0) && !said.out.contains("note:"), "{said:?}");
+        let output = run(klamm().arg("verify").arg(self.dir()));
+        assert!(output.code == Some(0) && !output.out.contains("note:"), "{output:?}");
     }
 }
 
@@ -111,7 +111,7 @@ fn commands_read_a_backup_as_they_read_its_source_and_leave_it_unchanged() {
     }
     let topics = on(scene.dir(), "topics list").succeeded();
     assert!(topics.contains("_schemas") && !topics.contains("other"), "{topics}");
-    let id = |said: CommandOutput| said.json()[0]["id"].as_str().unwrap().to_owned();
+    let id = |output: CommandOutput| output.json()[0]["id"].as_str().unwrap().to_owned();
     let describe = "topics describe t --json";
     assert_eq!(id(on(scene.dir(), describe)), id(scene.source.run(&words(describe))));
     for line in [
@@ -177,8 +177,8 @@ fn what_the_source_deletes_is_kept_and_a_gap_is_reported() {
         scene.source.run(&words(line)).succeeded();
     }
     produce(&scene.source, "t", 100..103);
-    let said = scene.back_up(&[]).failed(3);
-    assert!(said.contains("offsets 4 to 6") && said.contains("kept as old.1.t"), "{said}");
+    let message = scene.back_up(&[]).failed(3);
+    assert!(message.contains("offsets 4 to 6") && message.contains("kept as old.1.t"), "{message}");
     assert_eq!(
         [scene.saved("old.1.t"), scene.saved("gone"), scene.saved("t")],
         [old, gone, scene.given("t")]
@@ -210,8 +210,8 @@ fn a_partition_whose_source_lost_records_stops_until_it_is_cut() {
     fs::hard_link(&segment, &link).unwrap();
     scene.source = Server::on(lagging_replica, &[]);
     produce(&scene.source, "u", 10..15);
-    let said = scene.back_up(&[]).failed(1);
-    assert!(said.contains("offsets 3 to 5") && said.contains("--cut"), "{said}");
+    let message = scene.back_up(&[]).failed(1);
+    assert!(message.contains("offsets 3 to 5") && message.contains("--cut"), "{message}");
     assert_eq!(scene.saved("u"), before);
     scene.back_up(&["--cut"]).succeeded();
     assert_eq!([scene.saved("u"), scene.saved("old.1.u")], [scene.given("u"), before[3..].to_vec()]);
@@ -233,8 +233,8 @@ fn a_time_before_a_cut_restores_the_records_and_the_groups_of_that_time() {
     produce(&scene.source, "u", 10..15);
     scene.back_up(&["--cut"]).succeeded();
     let target = Server::start(&words("--set group.initial.rebalance.delay.ms=0"));
-    let said = target.run(&["restore", scene.dir().to_str().unwrap(), "u", "--until", &until, "--execute"]);
-    assert!(said.code == Some(0) && said.err.contains("are those of old.1.u"), "{said:?}");
+    let output = target.run(&["restore", scene.dir().to_str().unwrap(), "u", "--until", &until, "--execute"]);
+    assert!(output.code == Some(0) && output.err.contains("are those of old.1.u"), "{output:?}");
     assert_eq!(sorted(target.run(&["consume", "u", "-e", "-f", EVERYTHING])), before);
     assert_eq!(target.run(&words("consume u -g reader -e")).succeeded(), "5\n");
 }
@@ -310,16 +310,16 @@ fn records_that_a_repair_has_dropped_are_reported_and_copied_again() {
         let dir = copy.path().to_str().unwrap();
         fs::write(copy.path().join(segment), damaged).unwrap();
         run(klamm().args(["verify", "--repair", dir])).succeeded();
-        let ask = |line: &str| scene.source.run(&words(&line.replace("DIR", dir)));
-        assert!(ask("restore DIR u --as v").failed(1).contains("offsets 4 to"));
-        ask("restore DIR u --as v --partial").succeeded();
-        assert!(ask("backup DIR u").failed(1).contains("'--cut'"));
-        ask("backup DIR u --cut").succeeded();
-        ask("backup DIR u").succeeded();
-        ask("restore DIR u --as v").succeeded();
-        assert!(ask("restore DIR u --as v --until -1h").failed(0).contains("old.1.u has records"));
-        assert!(ask("restore DIR u --as v --run 1").failed(1).contains("offsets 4 to"));
-        assert_eq!(on(copy.path(), "consume u -e").succeeded(), ask("consume u -e").succeeded());
+        let invoke = |line: &str| scene.source.run(&words(&line.replace("DIR", dir)));
+        assert!(invoke("restore DIR u --as v").failed(1).contains("offsets 4 to"));
+        invoke("restore DIR u --as v --partial").succeeded();
+        assert!(invoke("backup DIR u").failed(1).contains("'--cut'"));
+        invoke("backup DIR u --cut").succeeded();
+        invoke("backup DIR u").succeeded();
+        invoke("restore DIR u --as v").succeeded();
+        assert!(invoke("restore DIR u --as v --until -1h").failed(0).contains("old.1.u has records"));
+        assert!(invoke("restore DIR u --as v --run 1").failed(1).contains("offsets 4 to"));
+        assert_eq!(on(copy.path(), "consume u -e").succeeded(), invoke("consume u -e").succeeded());
     }
 }
 

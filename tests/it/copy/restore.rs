@@ -119,16 +119,17 @@ fn other_records_or_another_partition_count_refuse_the_whole_restore() {
         assert!(!target.run(&["topics", "list"]).succeeded().contains('u'));
 
         target.run(&["topics", "create", "two", "-p", "2"]).succeeded();
-        let said = restore(copy.path(), &target, way, &["u", "--as", "two"]).failed(1);
-        assert!(said.contains("it has 2 partitions in the target, but 1 in the backup"), "{said}");
+        let message = restore(copy.path(), &target, way, &["u", "--as", "two"]).failed(1);
+        assert!(message.contains("it has 2 partitions in the target, but 1 in the backup"), "{message}");
 
         target.run(&["topics", "create", "u", "-c", "segment.ms=99999999"]).succeeded();
         restore(copy.path(), &target, way, &["--exclude", "t"]).succeeded();
         assert_eq!(consume(&target, "u", "%o %s"), ["0 a"]);
         assert_eq!(described(&target, "u")["configs"], json!({"segment.ms": "99999999"}));
         restore(copy.path(), &source, way, &["t"]).failed(1);
-        let said = restore(copy.path(), &target, way, &["u", "--as", "w", "-c", "retention.ms=x"]).failed(1);
-        assert!(said.contains("topic w cannot be restored"), "{said}");
+        let message =
+            restore(copy.path(), &target, way, &["u", "--as", "w", "-c", "retention.ms=x"]).failed(1);
+        assert!(message.contains("topic w cannot be restored"), "{message}");
         assert!(restore(copy.path(), &target, way, &["v"]).failed(1).contains("has no topic v"));
     }
 }
@@ -181,8 +182,8 @@ fn start_slowly(dir: &Path, target: &Server, way: &[&str]) -> Process {
 
 fn await_records_beyond(target: &Server, end: i64, restoring: &mut Process) -> i64 {
     eventually_blocking("more records are restored", || {
-        let said = target.run(&["topics", "describe", "t", "--json"]);
-        let topic: Value = serde_json::from_str(&said.out).unwrap_or_default();
+        let output = target.run(&["topics", "describe", "t", "--json"]);
+        let topic: Value = serde_json::from_str(&output.out).unwrap_or_default();
         let grown = topic["partitions"][0]["end_offset"].as_i64().filter(|now| *now > end);
         assert!(grown.is_some() || restoring.is_running());
         grown
@@ -238,8 +239,8 @@ fn old_and_large_records_survive_the_settings_of_the_target() {
     for way in BOTH_WAYS {
         let strict = ["--set", "log.message.timestamp.type=LogAppendTime", "--set", "message.max.bytes=5000"];
         let target = Server::start(&strict);
-        let said = restore(copy.path(), &target, way, &[]);
-        assert!(said.code == Some(0) && said.err.contains("so it gets retention.ms=-1"), "{said:?}");
+        let output = restore(copy.path(), &target, way, &[]);
+        assert!(output.code == Some(0) && output.err.contains("so it gets retention.ms=-1"), "{output:?}");
         assert_eq!(consume(&target, "t", "%T %s"), [format!("{old} {line}")]);
         assert_eq!(described(&target, "t")["configs"], json!({"retention.ms": "-1"}));
         let shown = plan(copy.path(), &target, &["t", "--as", "u", "-c", "retention.ms=1000"]);
@@ -257,8 +258,8 @@ fn one_topic_brings_no_rights_unless_asked_and_revoked_rights_stay_revoked() {
     let (copy, target) = (backup(&source), Server::start(&AUTHORIZER));
     let list = |broker: &Server, what: &str| broker.run(&[what, "list", "--json"]).json();
 
-    let said = restore(copy.path(), &target, &[], &["orders", "--as", "other"]);
-    assert!(said.code == Some(0) && said.err.contains("only '--acls' restores them"), "{said:?}");
+    let output = restore(copy.path(), &target, &[], &["orders", "--as", "other"]);
+    assert!(output.code == Some(0) && output.err.contains("only '--acls' restores them"), "{output:?}");
     assert_eq!((list(&target, "acls").len(), list(&target, "quotas").len()), (0, 0));
     restore(copy.path(), &target, &[], &["orders", "--as", "other", "--acls"]).succeeded();
     assert_eq!(list(&target, "acls").len(), 1);
@@ -293,8 +294,8 @@ fn damage_is_exit_3_and_leaves_the_topic_unfinished() {
         let mut flipped = whole.clone();
         flipped[whole.len() / 3 + 66] ^= 1;
         fs::write(&segment, &flipped).unwrap();
-        let said = restore(copy.path(), &target, way, &["-c", "retention.ms=-1"]).failed(3);
-        assert!(said.contains("offset 1 is unreadable"), "{said}");
+        let message = restore(copy.path(), &target, way, &["-c", "retention.ms=-1"]).failed(3);
+        assert!(message.contains("offset 1 is unreadable"), "{message}");
         assert_eq!(fs::read(&segment).unwrap(), flipped);
 
         fs::write(&segment, &whole).unwrap();
@@ -346,11 +347,11 @@ fn a_group_with_members_refuses_the_restore() {
         assert!(member.is_running());
         target.run(&["groups", "list"]).succeeded().contains("Stable")
     });
-    let refusals = BOTH_WAYS.map(|way| restore(copy.path(), &target, way, &[]));
+    let rejections = BOTH_WAYS.map(|way| restore(copy.path(), &target, way, &[]));
     let without_groups = plan(copy.path(), &target, &["--no-groups"]);
     drop(member);
-    for said in refusals {
-        assert!(said.failed(1).contains("group g has members"));
+    for output in rejections {
+        assert!(output.failed(1).contains("group g has members"));
     }
     assert!(without_groups.succeeded().contains("create"));
 }
@@ -383,8 +384,11 @@ fn the_plan_refuses_acls_and_quotas_that_the_user_may_not_store() {
     plan(copy.path(), &target, &[]).succeeded();
     target.run(&["acls", "allow", "ANONYMOUS", "all", "cluster"]).succeeded();
     target.run(&["acls", "deny", "ANONYMOUS", "alter,alter-configs", "cluster"]).succeeded();
-    let said = restore(copy.path(), &target, &[], &[]).failed(1);
-    assert!(said.contains("'alter' on cluster") && said.contains("a quota cannot be restored"), "{said}");
+    let message = restore(copy.path(), &target, &[], &[]).failed(1);
+    assert!(
+        message.contains("'alter' on cluster") && message.contains("a quota cannot be restored"),
+        "{message}"
+    );
     assert!(!restore(copy.path(), &target, &[], &["--no-acls"]).succeeded().contains("already"));
     assert!(plan(copy.path(), &target, &[]).err.contains("stored only with '--acls'"));
 }
@@ -421,8 +425,8 @@ fn new_partitions_and_deleted_topics_that_no_run_has_finished_are_pointed_out() 
     produce(&source, &["t"], "new\n");
     back_up(&source, copy.path());
     for topic in ["u", "old.1.t"] {
-        let said = plan(copy.path(), &target, &[topic]).failed(0);
-        assert!(said.contains(&format!("has copied topic {topic} to its end")), "{said}");
+        let message = plan(copy.path(), &target, &[topic]).failed(0);
+        assert!(message.contains(&format!("has copied topic {topic} to its end")), "{message}");
     }
     assert!(!plan(copy.path(), &target, &["t"]).failed(0).contains("to its end"));
 }

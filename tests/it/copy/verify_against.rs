@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::storage::adoption::copy_folder;
+use crate::storage::adoption::copy_directory;
 use crate::support::{CommandOutput, Server, eventually_blocking, klamm, run};
 
 fn produce(broker: &Server, arguments: &[&str], lines: &str) {
@@ -25,9 +25,9 @@ fn against(broker: &Server, other: &Path, more: &[&str]) -> CommandOutput {
 }
 
 #[track_caller]
-fn difference(said: &CommandOutput) -> String {
-    assert_eq!(said.code, Some(3), "{said:?}");
-    said.out.lines().next().unwrap().to_owned()
+fn difference(output: &CommandOutput) -> String {
+    assert_eq!(output.code, Some(3), "{output:?}");
+    output.out.lines().next().unwrap().to_owned()
 }
 
 #[test]
@@ -61,9 +61,9 @@ fn a_backup_may_have_what_the_source_has_deleted() {
     source.run(&["topics", "delete", "gone", "--execute"]).succeeded();
     assert!(difference(&against(&source, copy.path(), &[])).contains("topic gone: it is only in"));
     source.run(&["backup", copy.path().to_str().unwrap()]).succeeded();
-    let said = against(&source, copy.path(), &[]);
-    assert!(said.err.contains("topic t: 2 offsets were not compared"), "{said:?}");
-    said.succeeded();
+    let output = against(&source, copy.path(), &[]);
+    assert!(output.err.contains("topic t: 2 offsets were not compared"), "{output:?}");
+    output.succeeded();
 
     produce(&source, &["t"], "missed\n");
     source.run(&["offsets", "trim", "t:0=4", "--execute"]).succeeded();
@@ -98,9 +98,9 @@ fn the_first_batch_that_differs_is_named_and_so_is_damage() {
     for (broker, lines) in [(&one, "left\n"), (&other, "right\n"), (&one, "x\n"), (&other, "y\n")] {
         produce(broker, &["t"], lines);
     }
-    let said = compare(&["--json", "--quiet"]);
-    assert_eq!((said.code, said.out.lines().count()), (Some(3), 1), "{said:?}");
-    let finding: serde_json::Value = serde_json::from_str(&said.out).unwrap();
+    let output = compare(&["--json", "--quiet"]);
+    assert_eq!((output.code, output.out.lines().count()), (Some(3), 1), "{output:?}");
+    let finding: serde_json::Value = serde_json::from_str(&output.out).unwrap();
     assert_eq!((&finding["offset"], &finding["held"][1]["sides"][0]), (&1.into(), &other.address().into()));
     other.run(&["topics", "alter", "t", "-p", "2"]).succeeded();
     assert!(difference(&compare(&[])).contains("partition counts differ"));
@@ -110,8 +110,8 @@ fn the_first_batch_that_differs_is_named_and_so_is_damage() {
     let mut bytes = fs::read(&segment).unwrap();
     bytes[68] ^= 1;
     fs::write(segment, bytes).unwrap();
-    let said = against(&one, copy.path(), &[]);
-    assert!(said.out.contains("t-0: offset 0") && said.code != Some(0), "{said:?}");
+    let output = against(&one, copy.path(), &[]);
+    assert!(output.out.contains("t-0: offset 0") && output.code != Some(0), "{output:?}");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_topic_can_have_another_name_on_the_other_side() {
     let broker = Server::start(&[]);
     produce(&broker, &["t"], "a\n");
     let copy = tempfile::tempdir().unwrap();
-    copy_folder(&backup(&broker).path().join("t-0"), &copy.path().join("renamed-0"));
+    copy_directory(&backup(&broker).path().join("t-0"), &copy.path().join("renamed-0"));
     against(&broker, copy.path(), &["t=renamed"]).succeeded();
     assert!(difference(&against(&broker, copy.path(), &["t"])).contains("topic t: it is only in"));
 }

@@ -14,16 +14,16 @@ const OPEN_TRANSACTION: &str = "open transaction";
 const QUOTED_LINES_MAX: usize = 12;
 
 #[derive(Clone, Debug)]
-pub struct Fault {
+pub struct Violation {
     pub kind: &'static str,
     pub reader: Option<Name>,
     pub details: String,
 }
 
-impl Fault {
+impl Violation {
     pub fn new(kind: &'static str, output: &Output) -> Self {
-        let fault = Self { kind, reader: None, details: format!("exit code {}\n", output.code) };
-        fault.with(&output.stdout).with(&output.stderr)
+        let violation = Self { kind, reader: None, details: format!("exit code {}\n", output.code) };
+        violation.with(&output.stdout).with(&output.stderr)
     }
 
     /// Adds the last lines of a text to the details.
@@ -63,17 +63,19 @@ pub struct Reading {
 }
 
 impl Reading {
-    pub fn parse(topic: Name, output: Output) -> Result<Self, Fault> {
+    pub fn parse(topic: Name, output: Output) -> Result<Self, Violation> {
         let mut reading = Self { topic, output, shown: BTreeMap::new() };
         for line in reading.output.stdout.lines() {
             let fields: Vec<&str> = line.split(',').collect();
-            let place =
+            let location =
                 (fields.len() == 4).then(|| fields[0].parse().ok().zip(fields[1].parse().ok())).flatten();
-            let Some((partition, offset)) = place else {
-                return Err(Fault::new("a line is no record", &reading.output).with(line));
+            let Some((partition, offset)) = location else {
+                return Err(Violation::new("a line is no record", &reading.output).with(line));
             };
             if reading.last(partition) >= Some(offset) {
-                return Err(Fault::new("a record is repeated or out of order", &reading.output).with(line));
+                return Err(
+                    Violation::new("a record is repeated or out of order", &reading.output).with(line)
+                );
             }
             reading.shown.insert((partition, offset), (fields[2].to_owned(), fields[3].to_owned()));
         }
@@ -85,7 +87,7 @@ impl Reading {
     }
 
     fn offsets(&self, partition: usize) -> impl DoubleEndedIterator<Item = i64> {
-        self.shown.range((partition, i64::MIN)..=(partition, i64::MAX)).map(|(place, _)| place.1)
+        self.shown.range((partition, i64::MIN)..=(partition, i64::MAX)).map(|(location, _)| location.1)
     }
 
     pub fn first(&self, partition: usize) -> Option<i64> {
@@ -96,33 +98,38 @@ impl Reading {
         self.offsets(partition).next_back()
     }
 
-    pub fn fault(&self, kind: &'static str) -> Fault {
-        Fault::new(kind, &self.output)
+    pub fn violation(&self, kind: &'static str) -> Violation {
+        Violation::new(kind, &self.output)
     }
 
     /// `is_selected` tells which records of a partition the command was asked for.
-    pub fn check(&self, topic: &Topic, is_selected: impl Fn(usize, &Record) -> bool) -> Result<(), Fault> {
+    pub fn check(
+        &self,
+        topic: &Topic,
+        is_selected: impl Fn(usize, &Record) -> bool,
+    ) -> Result<(), Violation> {
         let found = self.identify(topic)?;
         let is_damaged = topic.partitions.iter().any(|partition| !partition.damages.is_empty());
         if ![0, 1, 3].contains(&self.output.code) {
-            return Err(self.fault("the reader fails"));
+            return Err(self.violation("the reader fails"));
         }
         // A broker finds aborted transactions by this index alone. No reader needs the others.
         let may_refuse =
             topic.partitions.iter().any(|partition| partition.damaged_indexes.contains(&"txnindex"));
         if self.output.code != 0 && !is_damaged && !may_refuse {
-            return Err(self.fault("a loss or failure is reported that did not happen"));
+            return Err(self.violation("a loss or failure is reported that did not happen"));
         }
         let may_be_open =
             topic.partitions.iter().flat_map(|partition| &partition.records).any(Record::may_be_open);
         if self.output.stderr.contains(OPEN_TRANSACTION) && !may_be_open && !is_damaged {
-            return Err(self.fault("a transaction that has ended is reported as open"));
+            return Err(self.violation("a transaction that has ended is reported as open"));
         }
         for (number, partition) in topic.partitions.iter().enumerate() {
             for (index, record) in partition.records.iter().enumerate() {
                 if record.is_required() && is_selected(number, record) && !found.contains(&(number, index)) {
-                    self.explain_absence(number, partition, record)
-                        .map_err(|kind| self.fault(kind).with(&format!("partition {number}: {record:?}")))?;
+                    self.explain_absence(number, partition, record).map_err(|kind| {
+                        self.violation(kind).with(&format!("partition {number}: {record:?}"))
+                    })?;
                 }
             }
         }
@@ -130,23 +137,24 @@ impl Reading {
     }
 
     /// The partition and the index in the model of each record that was printed.
-    fn identify(&self, topic: &Topic) -> Result<BTreeSet<(usize, usize)>, Fault> {
+    fn identify(&self, topic: &Topic) -> Result<BTreeSet<(usize, usize)>, Violation> {
         let mut found = BTreeSet::new();
         for ((number, offset), (key, value)) in &self.shown {
-            let fault =
-                |kind| self.fault(kind).with(&format!("partition {number}, offset {offset}: {key}:{value}"));
+            let violation = |kind| {
+                self.violation(kind).with(&format!("partition {number}, offset {offset}: {key}:{value}"))
+            };
             let records = topic.partitions.get(*number).map_or(&[][..], |partition| &partition.records);
             let find = |offset| {
                 records.iter().position(|it| it.offset == offset && it.value == *value && it.key == *key)
             };
             let index = find(Some(*offset)).or_else(|| find(None));
-            let index = index.ok_or_else(|| fault("a record appears where it was not written"))?;
+            let index = index.ok_or_else(|| violation("a record appears where it was not written"))?;
             match records[index].outcome {
-                _ if !found.insert((*number, index)) => return Err(fault("a record is there twice")),
-                Outcome::Aborted => return Err(fault("an aborted record appears")),
-                Outcome::Open => return Err(fault("a record appears that was not committed")),
+                _ if !found.insert((*number, index)) => return Err(violation("a record is there twice")),
+                Outcome::Aborted => return Err(violation("an aborted record appears")),
+                Outcome::Open => return Err(violation("a record appears that was not committed")),
                 _ if records[index].deletion == Deletion::Done => {
-                    return Err(fault("a deleted record appears"));
+                    return Err(violation("a deleted record appears"));
                 }
                 Outcome::Committed | Outcome::Unknown => {}
             }
@@ -190,7 +198,7 @@ impl Reading {
     }
 
     /// Fixes what the model has left open to what this reading of the whole topic shows, so that all readers have to agree.
-    pub fn teach(&self, topic: &mut Topic) -> Result<(), Fault> {
+    pub fn teach(&self, topic: &mut Topic) -> Result<(), Violation> {
         let found = self.identify(topic)?;
         for (number, partition) in topic.partitions.iter_mut().enumerate() {
             let before = partition.clone();
@@ -216,7 +224,7 @@ impl Reading {
 }
 
 /// `verify` finds damage if a record is lost, and none if nothing was damaged.
-pub fn check_verify(model: &Model, output: &Output) -> Result<(), Fault> {
+pub fn check_verify(model: &Model, output: &Output) -> Result<(), Violation> {
     let mut may_find_damage = false;
     for (name, topic) in &model.topics {
         for (number, partition) in topic.partitions.iter().enumerate() {
@@ -224,13 +232,13 @@ pub fn check_verify(model: &Model, output: &Output) -> Result<(), Fault> {
             let has_loss =
                 partition.records.iter().any(|record| record.is_required() && partition.is_destroyed(record));
             if has_loss && !(output.code == 3 && output.stdout.contains(&format!("{name}-{number}"))) {
-                return Err(Fault::new("a damaged record is not reported", output));
+                return Err(Violation::new("a damaged record is not reported", output));
             }
         }
     }
     match output.code {
         0 => Ok(()),
         3 if may_find_damage => Ok(()),
-        _ => Err(Fault::new("a loss or failure is reported that did not happen", output)),
+        _ => Err(Violation::new("a loss or failure is reported that did not happen", output)),
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::ops::Range;
 
-use super::check::{Fault, names_offset};
+use super::check::{Violation, names_offset};
 use super::segments::Segment;
 use super::state::{Damage, Model, Partition};
 use super::steps::{Harm, Name};
@@ -112,17 +112,23 @@ impl World {
         fs::read(self.shell.path(&format!("{}/{topic}-{partition}/{stem}.log", self.directory))).ok()
     }
 
-    pub fn damage(&mut self, topic: Name, partition: usize, harm: Harm, place: usize) -> Result<(), Fault> {
+    pub fn damage(
+        &mut self,
+        topic: Name,
+        partition: usize,
+        harm: Harm,
+        location: usize,
+    ) -> Result<(), Violation> {
         let Some(known) = self.model.topics.get(topic).filter(|_| self.is_idle()) else { return Ok(()) };
         let partition = partition % known.partitions.len();
         let known = &known.partitions[partition];
-        let folder = format!("{}/{topic}-{partition}", self.directory);
+        let directory = format!("{}/{topic}-{partition}", self.directory);
         let segments = self.segments(topic, partition);
         let mut found = Vec::new();
         for segment in
             segments.iter().filter(|segment| !segment.batches.is_empty() && is_detectable(known, harm))
         {
-            let path = format!("{folder}/{}", segment.stem);
+            let path = format!("{directory}/{}", segment.stem);
             let is_saved = |saved: &SavedFiles| {
                 (saved.topic, saved.partition) == (topic, partition) && saved.stem == segment.stem
             };
@@ -138,7 +144,7 @@ impl World {
             }
         }
         found.retain(|target| target.lost.end <= known.synced_end);
-        let Some(index) = place.checked_rem(found.len()) else { return Ok(()) };
+        let Some(index) = location.checked_rem(found.len()) else { return Ok(()) };
         let Target { segment, command, lost } = found.swap_remove(index);
         let stem = segment.stem.clone();
         if let Harm::RemoveIndex { suffix } | Harm::OverwriteIndex { suffix } = harm {
@@ -146,7 +152,7 @@ impl World {
             return self.must(&command).map(drop);
         }
         let number = self.take_numbers(1);
-        self.must(&format!("mkdir saved{number}; cp -a {folder}/{stem}.* saved{number}; {command}"))?;
+        self.must(&format!("mkdir saved{number}; cp -a {directory}/{stem}.* saved{number}; {command}"))?;
         let is_torn_tail = matches!(harm, Harm::ChangeByte { .. } | Harm::Truncate { into_batch: 1.. })
             && segments.last().is_some_and(|last| last.offsets().end == lost.end);
         self.model.partition(topic, partition).damages.push(Damage { number, offsets: lost, is_torn_tail });
@@ -164,7 +170,7 @@ impl World {
     }
 
     /// Puts back the files of the latest damage, unless that would overwrite or overlap what was written since.
-    pub fn put_back(&mut self) -> Result<(), Fault> {
+    pub fn put_back(&mut self) -> Result<(), Violation> {
         let Some(saved) = self.saved.last().filter(|_| self.is_idle()) else { return Ok(()) };
         let SavedFiles { number, topic, partition, .. } = *saved;
         let overlaps = |other: &Segment| {
@@ -185,7 +191,7 @@ impl World {
         Ok(())
     }
 
-    pub fn repair(&mut self) -> Result<(), Fault> {
+    pub fn repair(&mut self) -> Result<(), Violation> {
         if !self.has_directory() || !self.is_idle() {
             return Ok(());
         }
@@ -205,7 +211,7 @@ impl World {
         match output.code {
             0 => Ok(()),
             3 if has_reason => Ok(()),
-            _ => Err(Fault::new("a repair fails without a reason", &output)),
+            _ => Err(Violation::new("a repair fails without a reason", &output)),
         }
     }
 }

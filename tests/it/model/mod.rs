@@ -22,7 +22,7 @@ use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use proptest_state_machine::ReferenceStateMachine;
 
-use check::Fault;
+use check::Violation;
 use steps::{Plan, Step};
 use world::World;
 
@@ -33,7 +33,7 @@ const LONG_RUN_MINUTES: u64 = 10;
 const SHRINKING_SECONDS: u64 = 180;
 
 struct Failure {
-    fault: Fault,
+    violation: Violation,
     script: String,
     steps_run: usize,
     /// Failures with the same title count as one.
@@ -56,12 +56,12 @@ fn variant(value: &impl Debug) -> String {
 
 fn run(steps: &[Step], readers: Option<&str>) -> Option<Failure> {
     let mut world = World::new(&binary(), readers);
-    let (index, fault) =
+    let (index, violation) =
         steps.iter().enumerate().find_map(|(index, step)| Some((index, world.step(step).err()?)))?;
     let harm = world.saved.last().map_or(String::new(), |saved| format!(" with {}", variant(&saved.harm)));
     let served = if world.model.is_served { " while served" } else { "" };
-    let title = format!("after {}{harm}{served}: {}", variant(&steps[index]), fault.summary());
-    Some(Failure { fault, script: world.shell.script(), steps_run: index + 1, title })
+    let title = format!("after {}{harm}{served}: {}", variant(&steps[index]), violation.summary());
+    Some(Failure { violation, script: world.shell.script(), steps_run: index + 1, title })
 }
 
 /// Runs the history of a seed. A failure is shrunk, unless one with its title is among those `known`.
@@ -79,7 +79,7 @@ fn run_case(seed: u64, known: &BTreeMap<String, Vec<u64>>) -> Option<Failure> {
     let deadline = Instant::now() + Duration::from_secs(seconds);
     let mut has_candidate = tree.simplify();
     while has_candidate && Instant::now() < deadline {
-        let readers = Some(failure.fault.reader.unwrap_or_default());
+        let readers = Some(failure.violation.reader.unwrap_or_default());
         has_candidate = match run(&tree.current().1, readers).filter(|smaller| smaller.title == failure.title)
         {
             Some(smaller) => {
@@ -99,14 +99,14 @@ fn run_cases(first_seed: u64, cases: u64, duration: Duration) {
     let mut failed = BTreeMap::<String, Vec<u64>>::new();
 
     for seed in (first_seed..).take(cases as usize).take_while(|_| started.elapsed() < duration) {
-        let Some(Failure { fault, script, title, .. }) = run_case(seed, &failed) else {
+        let Some(Failure { violation, script, title, .. }) = run_case(seed, &failed) else {
             eprintln!("seed {seed} passed; {} s so far", started.elapsed().as_secs());
             continue;
         };
         eprintln!("FAILED with KLAMM_SEED={seed} KLAMM_MODEL_CASES=1, {title}");
         let seeds = failed.entry(title).or_default();
         if seeds.is_empty() {
-            let details: String = fault.details.lines().map(|line| format!("# {line}\n")).collect();
+            let details: String = violation.details.lines().map(|line| format!("# {line}\n")).collect();
             eprintln!("{script}{details}");
         }
         seeds.push(seed);

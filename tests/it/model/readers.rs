@@ -1,6 +1,6 @@
 //! The readers that run after each step.
 
-use super::check::{FORMAT, Fault, Reading, check_verify};
+use super::check::{FORMAT, Reading, Violation, check_verify};
 use super::damage::accept_torn_tails;
 use super::shell::Output;
 use super::state::{Model, Outcome, Record, Topic};
@@ -24,7 +24,7 @@ fn is_from(record: &Record, first: i64) -> bool {
 }
 
 impl World {
-    pub fn check(&mut self) -> Result<(), Fault> {
+    pub fn check(&mut self) -> Result<(), Violation> {
         if !self.has_directory() {
             return Ok(());
         }
@@ -51,24 +51,28 @@ impl World {
     }
 
     /// Runs a reader. Its commands stay in the script only if it fails.
-    fn reader(&mut self, name: Name, read: impl FnOnce(&mut Self) -> Result<(), Fault>) -> Result<(), Fault> {
+    fn reader(
+        &mut self,
+        name: Name,
+        read: impl FnOnce(&mut Self) -> Result<(), Violation>,
+    ) -> Result<(), Violation> {
         if name != WHOLE_TOPIC[0].0
             && self.readers.as_ref().is_some_and(|names| names.split(',').all(|it| it != name))
         {
             return Ok(());
         }
         let length = self.shell.script_length();
-        read(self).map_err(|fault| Fault { reader: Some(name), ..fault })?;
+        read(self).map_err(|violation| Violation { reader: Some(name), ..violation })?;
         self.shell.truncate_script(length);
         Ok(())
     }
 
-    fn read(&mut self, topic: Name, command: &str) -> Result<Reading, Fault> {
+    fn read(&mut self, topic: Name, command: &str) -> Result<Reading, Violation> {
         Reading::parse(topic, self.shell.run(&format!("klamm {command} {FORMAT}"))?)
     }
 
     /// Runs the readers that need no other process and change nothing.
-    pub fn read_files(&mut self, model: &mut Model) -> Result<(), Fault> {
+    pub fn read_files(&mut self, model: &mut Model) -> Result<(), Violation> {
         for topic in TOPICS {
             if !model.topics.contains_key(topic) {
                 continue;
@@ -101,7 +105,7 @@ impl World {
         self.reader("the directory with the old name", Self::read_successors)
     }
 
-    fn verify(&mut self, model: &Model) -> Result<(), Fault> {
+    fn verify(&mut self, model: &Model) -> Result<(), Violation> {
         let mut command = format!("klamm verify -d {}", self.directory);
         // The preallocated indexes of a hundred internal partitions in use take a debug build seconds.
         if !self.is_shut_down_cleanly() {
@@ -110,14 +114,14 @@ impl World {
         check_verify(model, &self.shell.run(&command)?)
     }
 
-    fn read_tail(&mut self, model: &Model, topic: Name, partition: usize) -> Result<(), Fault> {
+    fn read_tail(&mut self, model: &Model, topic: Name, partition: usize) -> Result<(), Violation> {
         let reading =
             self.read(topic, &format!("tail {topic}:{partition} -n {TAIL_COUNT} -e -d {}", self.directory))?;
         let first = reading.first(partition).filter(|_| reading.count() == TAIL_COUNT).unwrap_or(0);
         reading.check(&model.topics[topic], |number, record| number == partition && is_from(record, first))
     }
 
-    fn get(&mut self, model: &Model, topic: Name, partition: usize, key: Name) -> Result<(), Fault> {
+    fn get(&mut self, model: &Model, topic: Name, partition: usize, key: Name) -> Result<(), Violation> {
         let known = &model.topics[topic];
         let command = format!("get {topic}:{partition} {key} -d {}", self.directory);
         let mut read = |command: &str| {
@@ -143,21 +147,21 @@ impl World {
         newest.check(known, |number, record| has_key(number, record) && is_from(record, first))
     }
 
-    fn list_topics(&mut self, model: &Model) -> Result<(), Fault> {
+    fn list_topics(&mut self, model: &Model) -> Result<(), Violation> {
         let output = self.must(&format!("klamm topics list -d {}", self.directory))?;
         if output.stdout.lines().eq(model.topics.keys().copied()) {
             return Ok(());
         }
-        Err(Fault::new("a topic is missing, or a deleted one appears", &output))
+        Err(Violation::new("a topic is missing, or a deleted one appears", &output))
     }
 
-    fn read_successors(&mut self) -> Result<(), Fault> {
+    fn read_successors(&mut self) -> Result<(), Violation> {
         for directory in self.successors.clone() {
             let output = self
                 .shell
                 .run(&format!("klamm verify -q {directory} >&2 && klamm consume a -e -d {directory}"))?;
             if output.code != 0 || output.stdout != "successor\n" {
-                return Err(Fault::new("a writer of the renamed directory has changed it", &output));
+                return Err(Violation::new("a writer of the renamed directory has changed it", &output));
             }
         }
         Ok(())
@@ -165,7 +169,7 @@ impl World {
 
     /// The directory for a reader that writes: a copy, so that the next step finds the damage and the leftovers of a kill as
     /// they are. A directory that is in use cannot be copied, and has been recovered anyway.
-    fn expendable_directory(&mut self) -> Result<String, Fault> {
+    fn expendable_directory(&mut self) -> Result<String, Violation> {
         if !self.is_idle() {
             return Ok(self.directory.clone());
         }
@@ -173,7 +177,7 @@ impl World {
         Ok("copy".to_owned())
     }
 
-    fn read_in_new_group(&mut self) -> Result<(), Fault> {
+    fn read_in_new_group(&mut self) -> Result<(), Violation> {
         let mut model = self.model.clone();
         let directory = self.expendable_directory()?;
         for name in self.model.topics.keys().copied().collect::<Vec<_>>() {
@@ -190,7 +194,7 @@ impl World {
     }
 
     /// Reads from the running broker, or else from one that serves a copy.
-    fn fetch(&mut self) -> Result<(), Fault> {
+    fn fetch(&mut self) -> Result<(), Violation> {
         if self.model.is_served {
             return self.fetch_from("broker", &self.model.clone());
         }
@@ -208,7 +212,7 @@ impl World {
         self.shell.run("kill -9 $second; wait $second").map(drop)
     }
 
-    fn fetch_from(&mut self, broker: &str, model: &Model) -> Result<(), Fault> {
+    fn fetch_from(&mut self, broker: &str, model: &Model) -> Result<(), Violation> {
         for (name, topic) in &model.topics {
             let mut reading =
                 self.read(name, &format!("consume {name} -e -b ${broker}_address {TIMEOUT}"))?;
@@ -231,7 +235,12 @@ impl World {
     }
 
     /// The step in which a group continues where it has stopped.
-    pub fn consume_in_group(&mut self, topic: Name, count: Option<usize>, route: Route) -> Result<(), Fault> {
+    pub fn consume_in_group(
+        &mut self,
+        topic: Name,
+        count: Option<usize>,
+        route: Route,
+    ) -> Result<(), Violation> {
         if !self.model.topics.contains_key(topic) {
             return Ok(());
         }
@@ -254,7 +263,7 @@ impl World {
         reading.check(known, |number, record| record.is_in(&(starts[number]..end(number))))?;
         for (number, partition) in known.partitions.iter_mut().enumerate() {
             if reading.first(number).is_some_and(|first| first < starts[number]) {
-                return Err(reading.fault("a group gets a record again"));
+                return Err(reading.violation("a group gets a record again"));
             }
             partition
                 .groups

@@ -10,7 +10,7 @@ use std::thread;
 
 use tempfile::TempDir;
 
-use super::check::Fault;
+use super::check::Violation;
 use crate::support::PATIENCE;
 
 /// Starts a background command: bash would have it ignore SIGINT, and it must not hold the input of a writer open.
@@ -85,7 +85,7 @@ impl Shell {
     }
 
     /// Runs a line, and adds it to the script.
-    pub fn run(&mut self, line: &str) -> Result<Output, Fault> {
+    pub fn run(&mut self, line: &str) -> Result<Output, Violation> {
         self.script.push(line.to_owned());
         writeln!(self.bash.stdin.as_ref().unwrap(), "{{ {line}\n}} < /dev/null > stdout 2> stderr; echo $?")
             .unwrap();
@@ -95,12 +95,12 @@ impl Shell {
         self.messages += &output.stderr;
         match code {
             Some(_) => Ok(output),
-            None => Err(Fault::new("a command does not end", &output)),
+            None => Err(Violation::new("a command does not end", &output)),
         }
     }
 
     /// Runs a line that changes nothing, and keeps it in the script only if it hangs.
-    pub fn query(&mut self, line: &str) -> Result<Output, Fault> {
+    pub fn query(&mut self, line: &str) -> Result<Output, Violation> {
         let output = self.run(line)?;
         self.script.pop();
         Ok(output)

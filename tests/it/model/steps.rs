@@ -96,12 +96,12 @@ pub enum Step {
     StopServing {
         signal: Name,
     },
-    /// `place` selects the segment or the batch, among those to which the harm can be done.
+    /// `location` selects the segment or the batch, among those to which the harm can be done.
     Damage {
         topic: Name,
         partition: usize,
         harm: Harm,
-        place: usize,
+        location: usize,
     },
     PutBack,
     Repair,
@@ -395,7 +395,7 @@ fn damage() -> BoxedStrategy<Step> {
         1 => suffix().prop_map(|suffix| Harm::OverwriteIndex { suffix }),
     ];
     (topic(), select(&[0, 0, 1][..]), harm, 0..12_usize)
-        .prop_map(|(topic, partition, harm, place)| Step::Damage { topic, partition, harm, place })
+        .prop_map(|(topic, partition, harm, location)| Step::Damage { topic, partition, harm, location })
         .boxed()
 }
 

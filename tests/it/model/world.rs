@@ -4,7 +4,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::check::Fault;
+use super::check::Violation;
 use super::damage::SavedFiles;
 use super::segments::{Segment, lacks_marker, segments};
 use super::shell::{BACKGROUND, Output, Shell};
@@ -54,7 +54,7 @@ impl World {
     }
 
     /// Runs a step, and then every reader.
-    pub fn step(&mut self, step: &Step) -> Result<(), Fault> {
+    pub fn step(&mut self, step: &Step) -> Result<(), Violation> {
         let length = self.shell.script_length();
         self.shell.take_messages();
         self.apply(step)?;
@@ -73,7 +73,7 @@ impl World {
         self.check()
     }
 
-    fn apply(&mut self, step: &Step) -> Result<(), Fault> {
+    fn apply(&mut self, step: &Step) -> Result<(), Violation> {
         match step {
             Step::Produce(produce) => self.produce(produce),
             Step::Feed { writer, lines } => self.feed(*writer, *lines),
@@ -91,7 +91,9 @@ impl World {
             Step::DeleteTopic { topic, route } => self.delete_topic(topic, *route),
             Step::Serve { settings, has_file, is_durable } => self.serve(settings, *has_file, *is_durable),
             Step::StopServing { signal } => self.stop_serving(signal),
-            Step::Damage { topic, partition, harm, place } => self.damage(topic, *partition, *harm, *place),
+            Step::Damage { topic, partition, harm, location } => {
+                self.damage(topic, *partition, *harm, *location)
+            }
             Step::PutBack => self.put_back(),
             Step::Repair => self.repair(),
             Step::Move { has_successor } => self.rename(*has_successor),
@@ -131,17 +133,22 @@ impl World {
     }
 
     /// Runs a command that has to succeed.
-    pub fn must(&mut self, line: &str) -> Result<Output, Fault> {
+    pub fn must(&mut self, line: &str) -> Result<Output, Violation> {
         let output = self.shell.run(line)?;
         if output.code == 0 {
             Ok(output)
         } else {
-            Err(Fault::new("a command fails without a reason", &output))
+            Err(Violation::new("a command fails without a reason", &output))
         }
     }
 
     /// Runs a command that writes, and lets `change` tell the model.
-    fn write(&mut self, command: &str, route: Route, change: impl FnOnce(&mut Model)) -> Result<(), Fault> {
+    fn write(
+        &mut self,
+        command: &str,
+        route: Route,
+        change: impl FnOnce(&mut Model),
+    ) -> Result<(), Violation> {
         self.must(&format!("klamm {command} {}", self.target(route)))?;
         change(&mut self.model);
         self.model.allow_housekeeping();
@@ -149,13 +156,13 @@ impl World {
     }
 
     /// A broker answers the end of a transaction before it has written the markers.
-    fn await_markers(&mut self) -> Result<(), Fault> {
+    fn await_markers(&mut self) -> Result<(), Violation> {
         let deadline = Instant::now() + PATIENCE;
         while self.is_marker_due() {
             if Instant::now() > deadline {
                 let output =
                     self.shell.run(&format!("klamm dump-segment --batches {}/?-?", self.directory))?;
-                return Err(Fault::new("a transaction that has ended gets no marker", &output));
+                return Err(Violation::new("a transaction that has ended gets no marker", &output));
             }
             thread::sleep(Duration::from_millis(10));
         }
@@ -180,7 +187,7 @@ impl World {
         })
     }
 
-    fn terminate(&mut self, id: Name) -> Result<(), Fault> {
+    fn terminate(&mut self, id: Name) -> Result<(), Violation> {
         let mut records = self.model.partitions().flat_map(|partition| &partition.records);
         if !records.any(|record| record.transactional_id == Some(id) && record.outcome == Outcome::Open) {
             return Ok(());
@@ -191,7 +198,7 @@ impl World {
         Ok(())
     }
 
-    fn reset_group(&mut self, topic: Name, route: Route) -> Result<(), Fault> {
+    fn reset_group(&mut self, topic: Name, route: Route) -> Result<(), Violation> {
         let group = self.group.clone();
         if self.model.topics.get(topic).is_none_or(|it| !it.partitions[0].groups.contains_key(&group)) {
             return Ok(());
@@ -213,7 +220,7 @@ impl World {
         partitions: usize,
         settings: &Settings,
         route: Route,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), Violation> {
         if self.model.topics.contains_key(topic) {
             return Ok(());
         }
@@ -223,7 +230,7 @@ impl World {
         })
     }
 
-    fn alter_topic(&mut self, topic: Name, settings: &Settings, route: Route) -> Result<(), Fault> {
+    fn alter_topic(&mut self, topic: Name, settings: &Settings, route: Route) -> Result<(), Violation> {
         if settings.is_empty() || !self.model.topics.contains_key(topic) {
             return Ok(());
         }
@@ -233,7 +240,7 @@ impl World {
         })
     }
 
-    fn alter_defaults(&mut self, settings: &Settings, route: Route) -> Result<(), Fault> {
+    fn alter_defaults(&mut self, settings: &Settings, route: Route) -> Result<(), Violation> {
         if settings.is_empty() || !self.has_directory() {
             return Ok(());
         }
@@ -249,7 +256,7 @@ impl World {
         partition: usize,
         record: Option<usize>,
         route: Route,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), Violation> {
         // Kafka refuses to trim a topic that is only compacted.
         let Some(known) = self.model.topics.get(topic).filter(|_| self.model.has_policy(topic, "delete"))
         else {
@@ -265,7 +272,7 @@ impl World {
         })
     }
 
-    fn delete_topic(&mut self, topic: Name, route: Route) -> Result<(), Fault> {
+    fn delete_topic(&mut self, topic: Name, route: Route) -> Result<(), Violation> {
         if !self.model.topics.contains_key(topic) {
             return Ok(());
         }
@@ -277,19 +284,19 @@ impl World {
     }
 
     /// Starts a broker with the shell variables `NAME` and `NAME_address`, and the log `NAME.log`.
-    pub fn start_broker(&mut self, name: &str, directory: &str, flags: &str) -> Result<(), Fault> {
+    pub fn start_broker(&mut self, name: &str, directory: &str, flags: &str) -> Result<(), Violation> {
         let command = format!("klamm serve -d {directory} --listen 127.0.0.1:0 {flags}");
         self.shell.run(&format!("rm -f ready; {BACKGROUND} {command} > ready 2> {name}.log & {name}=$!"))?;
         let ready = format!("await ${name} '[ -s ready ]' && {name}_address=$(sed 's/.*listener=//' ready)");
         let output = self.shell.run(&ready)?;
         if output.code != 0 {
             let stderr = self.shell.read(&format!("{name}.log"));
-            return Err(Fault::new("a broker does not start", &Output { stderr, ..output }));
+            return Err(Violation::new("a broker does not start", &Output { stderr, ..output }));
         }
         Ok(())
     }
 
-    fn serve(&mut self, settings: &Settings, has_file: bool, is_durable: bool) -> Result<(), Fault> {
+    fn serve(&mut self, settings: &Settings, has_file: bool, is_durable: bool) -> Result<(), Violation> {
         if self.model.is_served {
             return Ok(());
         }
@@ -310,7 +317,7 @@ impl World {
         self.start_broker("broker", &self.directory.clone(), &flags)
     }
 
-    fn stop_serving(&mut self, signal: Name) -> Result<(), Fault> {
+    fn stop_serving(&mut self, signal: Name) -> Result<(), Violation> {
         if !self.model.is_served {
             return Ok(());
         }
@@ -320,12 +327,12 @@ impl World {
         self.model.is_served = false;
         if output.code != 0 && output.code < 128 {
             let stderr = self.shell.read("broker.log");
-            return Err(Fault::new("a broker fails without a reason", &Output { stderr, ..output }));
+            return Err(Violation::new("a broker fails without a reason", &Output { stderr, ..output }));
         }
         Ok(())
     }
 
-    fn rename(&mut self, has_successor: bool) -> Result<(), Fault> {
+    fn rename(&mut self, has_successor: bool) -> Result<(), Violation> {
         if !self.has_directory() {
             return Ok(());
         }
@@ -339,7 +346,7 @@ impl World {
         Ok(())
     }
 
-    fn copy(&mut self, command: Name) -> Result<(), Fault> {
+    fn copy(&mut self, command: Name) -> Result<(), Violation> {
         if !self.has_directory() || !self.is_idle() {
             return Ok(());
         }

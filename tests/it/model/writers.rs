@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::check::Fault;
+use super::check::Violation;
 use super::damage::accept_torn_tails;
 use super::shell::{BACKGROUND, Output};
 use super::state::{Deletion, Outcome, Record, Settings};
@@ -23,7 +23,7 @@ pub struct Writer {
     partitions: Vec<usize>,
     /// Whether its lines have a key delimiter.
     has_keys: bool,
-    lines_fed: usize,
+    lines_written: usize,
     reports_taken: usize,
     /// The partitions and the indexes in the model of the records that are not acknowledged yet.
     pending: Vec<(usize, usize)>,
@@ -73,7 +73,7 @@ impl Writer {
 }
 
 impl World {
-    pub fn produce(&mut self, options: &Produce) -> Result<(), Fault> {
+    pub fn produce(&mut self, options: &Produce) -> Result<(), Violation> {
         if options.ending.is_none() && self.writers.len() == DESCRIPTORS.len() - 1 {
             return Ok(());
         }
@@ -123,7 +123,7 @@ impl World {
             partitions: options.partition.map_or((0..count).collect(), |partition| vec![partition % count]),
             // The topic of a writer that stays may become compacted, and then needs keys.
             has_keys: options.ending.is_none(),
-            lines_fed: 0,
+            lines_written: 0,
             reports_taken: 0,
             pending: Vec::new(),
             may_fail: false,
@@ -167,7 +167,7 @@ impl World {
                     deletion: Deletion::Forbidden,
                 });
             }
-            writer.lines_fed += count;
+            writer.lines_written += count;
             command += &match writer.partitions.len() {
                 1 if !writer.has_keys => " ".to_owned(),
                 1 => format!(" {key}:"),
@@ -183,11 +183,11 @@ impl World {
     }
 
     /// Gives a running writer input, and waits until it is acknowledged, or in the log if it is part of a transaction.
-    fn send(&mut self, writer: &mut Writer, input: &str) -> Result<(), Fault> {
-        let Writer { name, descriptor, lines_fed, .. } = &*writer;
+    fn send(&mut self, writer: &mut Writer, input: &str) -> Result<(), Violation> {
+        let Writer { name, descriptor, lines_written, .. } = &*writer;
         let topic = writer.options.topic;
         let uncommitted = format!("klamm consume {topic} --uncommitted --skip-damaged -d {}", self.directory);
-        let mut condition = format!("[ $(wc -l < {name}.out) = {lines_fed} ]");
+        let mut condition = format!("[ $(wc -l < {name}.out) = {lines_written} ]");
         if writer.options.transactional_id.is_some() {
             let last_value = |partition: &usize| {
                 &self.model.topics[topic].partitions[*partition].records.last().unwrap().value
@@ -199,7 +199,7 @@ impl World {
         let output =
             self.run_writer(writer, &format!("{input} >&{descriptor}; await ${name} '{condition}'"))?;
         if output.code != 0 {
-            return Err(Fault::new("a writer fails without a reason", &output));
+            return Err(Violation::new("a writer fails without a reason", &output));
         }
         if writer.options.transactional_id.is_none() {
             return self.acknowledge(writer, &output);
@@ -214,15 +214,15 @@ impl World {
     }
 
     /// Runs a line that waits for a writer. The output is the writer's.
-    fn run_writer(&mut self, writer: &Writer, line: &str) -> Result<Output, Fault> {
+    fn run_writer(&mut self, writer: &Writer, line: &str) -> Result<Output, Violation> {
         let output = self.shell.run(line);
         let read = |suffix| self.shell.read(&format!("{}.{suffix}", writer.name));
-        let output = output.map_err(|fault| fault.with(&read("err")))?;
+        let output = output.map_err(|violation| violation.with(&read("err")))?;
         Ok(Output { stdout: read("out"), stderr: read("err"), ..output })
     }
 
     /// Takes the new lines of `--report`. Those of a partition are in the order of the input.
-    fn acknowledge(&mut self, writer: &mut Writer, output: &Output) -> Result<(), Fault> {
+    fn acknowledge(&mut self, writer: &mut Writer, output: &Output) -> Result<(), Violation> {
         // A killed writer may have printed part of a line.
         let lines = output.stdout.split_inclusive('\n').filter(|line| line.ends_with('\n'));
         for line in lines.skip(writer.reports_taken) {
@@ -231,7 +231,7 @@ impl World {
                 line.split_whitespace().skip(1).filter_map(|word| word.parse().ok()).collect();
             let is_for = |pending: &(usize, usize)| numbers.len() == 2 && numbers[0] == pending.0 as i64;
             let Some(position) = writer.pending.iter().position(is_for) else {
-                return Err(Fault::new("a writer acknowledges a record that it was not given", output));
+                return Err(Violation::new("a writer acknowledges a record that it was not given", output));
             };
             let (partition, index) = writer.pending.remove(position);
             let partition = self.model.partition(writer.options.topic, partition);
@@ -240,7 +240,7 @@ impl World {
                 None => partition.last_offset() < Some(numbers[1]),
             };
             if !is_right {
-                return Err(Fault::new("an offset is reported wrongly, or used again", output));
+                return Err(Violation::new("an offset is reported wrongly, or used again", output));
             }
             let record = &mut partition.records[index];
             record.offset = Some(numbers[1]);
@@ -251,7 +251,7 @@ impl World {
         Ok(())
     }
 
-    pub fn feed(&mut self, writer: usize, lines: Lines) -> Result<(), Fault> {
+    pub fn feed(&mut self, writer: usize, lines: Lines) -> Result<(), Violation> {
         let Some(index) = writer.checked_rem(self.writers.len()) else { return Ok(()) };
         if self.writers[index].may_fail || !self.can_observe(&self.writers[index].options) {
             return Ok(());
@@ -263,13 +263,13 @@ impl World {
         Ok(())
     }
 
-    pub fn end_writer(&mut self, writer: usize, ending: Ending) -> Result<(), Fault> {
+    pub fn end_writer(&mut self, writer: usize, ending: Ending) -> Result<(), Violation> {
         let Some(index) = writer.checked_rem(self.writers.len()) else { return Ok(()) };
         let writer = self.writers.remove(index);
         self.end(writer, ending)
     }
 
-    fn end(&mut self, mut writer: Writer, ending: Ending) -> Result<(), Fault> {
+    fn end(&mut self, mut writer: Writer, ending: Ending) -> Result<(), Violation> {
         let name = writer.name.clone();
         let descriptor = writer.descriptor;
         let line = match ending {
@@ -290,7 +290,7 @@ impl World {
     }
 
     /// Tells the model how a writer has ended.
-    fn conclude(&mut self, mut writer: Writer, ending: Ending, output: &Output) -> Result<(), Fault> {
+    fn conclude(&mut self, mut writer: Writer, ending: Ending, output: &Output) -> Result<(), Violation> {
         accept_torn_tails(&mut self.model, &output.stderr);
         let own: Vec<(usize, usize)> = writer.pending.clone();
         if !writer.is_orphaned {
@@ -304,14 +304,14 @@ impl World {
             }
         };
         if !is_as_expected && !writer.may_fail {
-            return Err(Fault::new("a writer fails without a reason", output));
+            return Err(Violation::new("a writer fails without a reason", output));
         }
         let outcome = writer.transaction_outcome(ending, output.code);
         let is_handled = matches!(ending, Ending::Signal { name, .. } if HANDLED_SIGNALS.contains(&name));
         let must_send =
             is_handled && (writer.options.transactional_id.is_none() || outcome == Outcome::Committed);
         if must_send && !is_complete && !writer.may_fail {
-            return Err(Fault::new("a writer does not send what it has read", output));
+            return Err(Violation::new("a writer does not send what it has read", output));
         }
         if let Some(id) = writer.options.transactional_id.filter(|_| outcome != Outcome::Open) {
             self.model.end_transaction(id, outcome);
@@ -329,7 +329,7 @@ impl World {
     }
 
     /// Each writer of a topic that was just deleted gets one more line. It creates the topic again, or fails.
-    pub fn end_writers_of_deleted(&mut self, topic: Name) -> Result<(), Fault> {
+    pub fn end_writers_of_deleted(&mut self, topic: Name) -> Result<(), Violation> {
         while let Some(index) = self.writers.iter().position(|writer| writer.options.topic == topic) {
             let mut writer = self.writers.remove(index);
             writer.is_orphaned = !writer.pending.is_empty();
@@ -350,7 +350,7 @@ impl World {
     }
 
     /// Readers of files need no other process. A command that Ctrl-Z suspends does not stop writers either.
-    pub fn suspend(&mut self, writer: usize, signal: Name) -> Result<(), Fault> {
+    pub fn suspend(&mut self, writer: usize, signal: Name) -> Result<(), Violation> {
         let writer = self.writers.get(writer).filter(|writer| !writer.may_fail);
         let topic = writer.map(|writer| writer.options.topic);
         let broker = self.model.is_served.then(|| "broker".to_owned());

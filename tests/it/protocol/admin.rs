@@ -241,11 +241,11 @@ async fn list_offsets_finds_times_and_special_times() {
                 ListOffsetsTopic { name: Str::from("t"), partitions: vec![partition], ..Default::default() };
             let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
             let response = client.call(version, &request).await;
-            let answer = &response.topics[0].partitions[0];
+            let reply = &response.topics[0].partitions[0];
             if version < since {
-                assert_eq!(name_of(answer.error_code), "UNSUPPORTED_VERSION", "{version} {timestamp}");
+                assert_eq!(name_of(reply.error_code), "UNSUPPORTED_VERSION", "{version} {timestamp}");
             } else {
-                assert_eq!((answer.timestamp, answer.offset), (found_at, offset), "{version} {timestamp}");
+                assert_eq!((reply.timestamp, reply.offset), (found_at, offset), "{version} {timestamp}");
             }
         }
     }
@@ -264,8 +264,8 @@ async fn deleted_records_stay_deleted_over_a_restart() {
         DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1_000, ..DeleteRecordsRequest::default() }
     };
     for version in versions::<DeleteRecordsRequest>() {
-        let answer = client.call(version, &request(4)).await;
-        assert_eq!(answer.topics[0].partitions[0].low_watermark, 4);
+        let response = client.call(version, &request(4)).await;
+        assert_eq!(response.topics[0].partitions[0].low_watermark, 4);
         let beyond = client.call(version, &request(11)).await;
         assert_eq!(name_of(beyond.topics[0].partitions[0].error_code), "OFFSET_OUT_OF_RANGE");
     }
@@ -295,8 +295,8 @@ async fn leader_epochs_have_their_ends() {
             };
             let request = OffsetForLeaderEpochRequest { topics: vec![topic], ..Default::default() };
             let response = client.call(version, &request).await;
-            let answer = &response.topics[0].partitions[0];
-            assert_eq!((answer.end_offset, name_of(answer.error_code)), (end, code), "{version}");
+            let reply = &response.topics[0].partitions[0];
+            assert_eq!((reply.end_offset, name_of(reply.error_code)), (end, code), "{version}");
         }
     }
 }
@@ -430,9 +430,9 @@ async fn topic_partitions_come_a_page_at_a_time() {
         topics.iter().map(|(name, n)| ((*name).to_owned(), *n)).collect::<Vec<_>>()
     };
     assert_eq!(pages, [page(&[("a", 2)]), page(&[("a", 1), ("b", 1)]), page(&[("b", 1), ("c", 1)])]);
-    let asked = TopicRequest { name: Str::from("nope"), ..TopicRequest::default() };
+    let client_request = TopicRequest { name: Str::from("nope"), ..TopicRequest::default() };
     let response = client
-        .call_latest(&DescribeTopicPartitionsRequest { topics: vec![asked], ..Default::default() })
+        .call_latest(&DescribeTopicPartitionsRequest { topics: vec![client_request], ..Default::default() })
         .await;
     assert_eq!(name_of(response.topics[0].error_code), "UNKNOWN_TOPIC_OR_PARTITION");
 }

@@ -13,16 +13,16 @@ use klamm_types::{LeaderEpoch, Offset};
 const SOUND: [&str; 4] = ["clean", "static-voters", "killed", "cluster-node"];
 
 fn logs() -> Vec<PathBuf> {
-    let mut folders: Vec<PathBuf> = SOUND
+    let mut directories: Vec<PathBuf> = SOUND
         .iter()
         .map(|name| Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka").join(name))
         .collect();
     let mut found = Vec::new();
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).unwrap() {
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else if path.extension().is_some_and(|suffix| suffix == "log" || suffix == "checkpoint") {
                 found.push(path);
             }

@@ -48,13 +48,13 @@ impl Service for Echo {
 
     fn call(self: &Arc<Self>, (): &mut (), frame: Bytes) -> Reply {
         self.seen.lock().push(frame.clone());
-        let answer = Answer::Send(vec![Piece::Bytes(framed(&frame).into())]);
+        let response = Answer::Send(vec![Piece::Bytes(framed(&frame).into())]);
         match frame[0] {
             b'w' => {
                 let notice = Arc::clone(&self.notice);
                 Reply::Later(Box::pin(async move {
                     notice.notified().await;
-                    answer
+                    response
                 }))
             }
             b'c' => Reply::Now(Answer::Close { reason: "asked to".to_owned() }),
@@ -63,7 +63,7 @@ impl Service for Echo {
                 let pieces = vec![Piece::Bytes(framed(&frame).into())];
                 Reply::Now(Answer::Hold { pieces, pause: PAUSE })
             }
-            _ => Reply::Now(answer),
+            _ => Reply::Now(response),
         }
     }
 }
@@ -307,7 +307,7 @@ async fn short_answers_that_nobody_reads_hold_requests_back_and_none_is_lost() {
     let fixture = fixture(Limits { answer_bytes_max: usize::MAX, ..Limits::default() });
     let (mut reading, mut writing) = fixture.connect().into_split();
     let requests = framed(b"a short one").repeat(REQUESTS);
-    let mut answers = vec![0; requests.len()];
+    let mut responses = vec![0; requests.len()];
     let read_late = async {
         // The broker shares this thread: it has stopped when many turns bring nothing.
         let mut served = None;
@@ -318,8 +318,8 @@ async fn short_answers_that_nobody_reads_hold_requests_back_and_none_is_lost() {
             }
         }
         assert!(served.is_some_and(|served| (1..REQUESTS).contains(&served)), "{served:?}");
-        reading.read_exact(&mut answers).await
+        reading.read_exact(&mut responses).await
     };
     tokio::try_join!(writing.write_all(&requests), read_late).unwrap();
-    assert!(answers == requests);
+    assert!(responses == requests);
 }

@@ -50,9 +50,9 @@ async fn every_version_of_produce_and_fetch_carries_the_same_records() {
         let mut request = produce_request("t", 0, 1, batch([&b"one"[..], b"two"]));
         request.topic_data[0].topic_id = id;
         let response = client.call(version, &request).await;
-        let answer = &response.responses[0].partition_responses[0];
-        assert_eq!((answer.error_code, answer.base_offset), (0, expected.len() as i64 * 2), "{version}");
-        expected.push((answer.base_offset, answer.base_offset + 1));
+        let reply = &response.responses[0].partition_responses[0];
+        assert_eq!((reply.error_code, reply.base_offset), (0, expected.len() as i64 * 2), "{version}");
+        expected.push((reply.base_offset, reply.base_offset + 1));
     }
     for version in FetchRequest::VERSIONS {
         let response = client.call(version, &fetch("t", id, &[(0, 0)])).await;

@@ -44,16 +44,16 @@ fn unhex(text: &str) -> Bytes {
 fn every_message_decodes_prints_and_encodes_as_kafka_does() {
     let mut findings = Vec::new();
     for vector in vectors() {
-        let place = format!("{} version {}", vector.entry.schema.name, vector.version);
+        let context = format!("{} version {}", vector.entry.schema.name, vector.version);
         match (vector.entry.recode)(&vector.body, vector.version) {
-            Err(error) => findings.push(format!("{place}: {error:?}")),
+            Err(error) => findings.push(format!("{context}: {error:?}")),
             Ok(bytes) => {
                 if bytes != vector.body {
-                    findings.push(format!("{place}: bytes\n  {:?}\n  {bytes:?}", vector.body));
+                    findings.push(format!("{context}: bytes\n  {:?}\n  {bytes:?}", vector.body));
                 }
                 let json = vector.entry.schema.json(&mut Decoder::new(bytes), vector.version).unwrap();
                 if json != vector.json {
-                    findings.push(format!("{place}: JSON\n  {}\n  {json}", vector.json));
+                    findings.push(format!("{context}: JSON\n  {}\n  {json}", vector.json));
                 }
             }
         }

@@ -329,20 +329,20 @@ fn mutated_messages_neither_panic_nor_take_more_memory_than_their_frame_allows()
                 mutate(&mut bytes, &mut random);
             }
             let bytes = Bytes::from(bytes);
-            let place =
+            let context =
                 format!("seed {}: {} version {}", random.seed, vector.entry.schema.name, vector.version);
             let (result, peak) = peak_of(|| (vector.entry.recode)(&bytes, vector.version));
             let max = memory_max(bytes.len());
             let json = vector.entry.schema.json(&mut Decoder::new(bytes.clone()), vector.version);
-            assert!(json.is_ok() || result.is_err(), "{place}: read but not printed");
-            assert!(peak <= max, "{place}: {peak} bytes for a frame of {}, at most {max}", bytes.len());
+            assert!(json.is_ok() || result.is_err(), "{context}: read but not printed");
+            assert!(peak <= max, "{context}: {peak} bytes for a frame of {}, at most {max}", bytes.len());
             match result {
                 Err(RecodeError::Decode(_)) => {}
-                Err(RecodeError::Encode(error)) => panic!("{place}: read but not written: {error}"),
+                Err(RecodeError::Encode(error)) => panic!("{context}: read but not written: {error}"),
                 Ok(once) => {
                     read += 1;
                     // What could be read is written in its one proper form.
-                    assert_eq!((vector.entry.recode)(&once, vector.version).unwrap(), once, "{place}");
+                    assert_eq!((vector.entry.recode)(&once, vector.version).unwrap(), once, "{context}");
                 }
             }
         }

@@ -15,8 +15,8 @@ async fn acks_other_than_all_one_and_none_are_refused() {
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
     for acks in [5, 2, -2, i16::MAX] {
-        let answer = client.call(12, &produce_request("t", 0, acks, batch([&b"x"[..]]))).await;
-        let code = answer.responses[0].partition_responses[0].error_code;
+        let response = client.call(12, &produce_request("t", 0, acks, batch([&b"x"[..]]))).await;
+        let code = response.responses[0].partition_responses[0].error_code;
         assert_eq!(name_of(code), "INVALID_REQUIRED_ACKS", "acks={acks}");
     }
 }
@@ -34,8 +34,8 @@ async fn names_that_collide_in_metrics_are_refused() {
             ..CreatableTopic::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-        let answer = client.call_latest(&request).await;
-        assert_eq!(name_of(answer.topics[0].error_code), "INVALID_TOPIC_EXCEPTION", "{name}");
+        let response = client.call_latest(&request).await;
+        assert_eq!(name_of(response.topics[0].error_code), "INVALID_TOPIC_EXCEPTION", "{name}");
     }
 }
 
@@ -54,11 +54,11 @@ async fn a_topic_named_like_a_deleted_one_lives_on() {
     broker.restart().await;
     let mut client = broker.connect();
     for (name, id) in names.iter().zip(ids) {
-        let wanted = FetchPartition { partition_max_bytes: 1_000, ..FetchPartition::default() };
-        let wanted = FetchTopic { topic_id: id, partitions: vec![wanted], ..FetchTopic::default() };
-        let answer =
-            client.call_latest(&FetchRequest { topics: vec![wanted], ..FetchRequest::default() }).await;
-        let found = &answer.responses[0].partitions[0];
+        let requested = FetchPartition { partition_max_bytes: 1_000, ..FetchPartition::default() };
+        let requested = FetchTopic { topic_id: id, partitions: vec![requested], ..FetchTopic::default() };
+        let response =
+            client.call_latest(&FetchRequest { topics: vec![requested], ..FetchRequest::default() }).await;
+        let found = &response.responses[0].partitions[0];
         assert_eq!((name_of(found.error_code), found.high_watermark), ("NONE", 1), "{name}");
     }
 }

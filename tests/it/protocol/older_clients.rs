@@ -33,7 +33,7 @@ fn supported(response: &ApiVersionsResponse) -> Vec<(&str, i16)> {
 }
 
 /// A controller without others, and a connection to its door.
-async fn with_a_door(folder: &TempDir) -> (RunningNode, Connection) {
+async fn with_controller_listener(root: &TempDir) -> (RunningNode, Connection) {
     let flags = [
         ("process.roles", "controller"),
         ("node.id", "1"),
@@ -44,7 +44,7 @@ async fn with_a_door(folder: &TempDir) -> (RunningNode, Connection) {
     ];
     let layers = Layers {
         flags: flags.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
-        dirs: vec![folder.path().to_owned()],
+        dirs: vec![root.path().to_owned()],
         ..Layers::default()
     };
     let (config, _) = BrokerConfig::load(layers).unwrap();
@@ -53,12 +53,12 @@ async fn with_a_door(folder: &TempDir) -> (RunningNode, Connection) {
         panic!("one door: {:?}", broker.ready());
     };
     let address = Address::Tcp { host: host.clone(), port: *port };
-    let door = Connection::connect(&address, &ConnectionOptions::default()).await.unwrap();
-    (broker, door)
+    let sasl_broker = Connection::connect(&address, &ConnectionOptions::default()).await.unwrap();
+    (broker, sasl_broker)
 }
 
 /// Asks in a version of the test's choice.
-async fn ask<R: Request>(connection: &Connection, version: i16, request: &R) -> R::Response {
+async fn call<R: Request>(connection: &Connection, version: i16, request: &R) -> R::Response {
     let pending = connection.start(request, version, Duration::from_secs(10)).unwrap();
     pending.answer().await.unwrap()
 }
@@ -77,10 +77,10 @@ async fn java_clients_3_3_to_3_7_are_told_no_feature_whose_lowest_level_is_0() {
 
 #[tokio::test]
 async fn java_clients_3_3_to_3_7_read_the_features_at_the_controllers_door_too() {
-    let folder = tempfile::tempdir().unwrap();
-    let (controller, door) = with_a_door(&folder).await;
-    assert_eq!(supported(&ask(&door, 3, &greeting()).await), [("metadata.version", 7)]);
-    assert!(supported(&ask(&door, 4, &greeting()).await).contains(&("kraft.version", 0)));
+    let dir = tempfile::tempdir().unwrap();
+    let (controller, broker) = with_controller_listener(&dir).await;
+    assert_eq!(supported(&call(&broker, 3, &greeting()).await), [("metadata.version", 7)]);
+    assert!(supported(&call(&broker, 4, &greeting()).await).contains(&("kraft.version", 0)));
     controller.shutdown().await.unwrap();
 }
 
@@ -117,10 +117,10 @@ async fn java_clients_up_to_3_8_are_told_how_the_quorum_is_though_voters_have_di
 
 #[tokio::test]
 async fn a_controllers_door_describes_the_quorum_in_versions_that_do_not_say_where_voters_are() {
-    let folder = tempfile::tempdir().unwrap();
-    let (controller, door) = with_a_door(&folder).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (controller, broker) = with_controller_listener(&dir).await;
     for version in 0..=2 {
-        let response = ask(&door, version, &quorum_of("__cluster_metadata", 0)).await;
+        let response = call(&broker, version, &quorum_of("__cluster_metadata", 0)).await;
         assert_eq!(
             (response.topics.len(), response.nodes.len()),
             (1, usize::from(version == 2)),
@@ -154,18 +154,18 @@ async fn fetches_of_every_version_read_topics_that_pack_with_zstd() {
 async fn an_election_that_is_refused_names_each_partition_in_every_version() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
-    let asked = TopicPartitions { topic: "t".into(), partitions: vec![0, 1], ..Default::default() };
+    let requested = TopicPartitions { topic: "t".into(), partitions: vec![0, 1], ..Default::default() };
     for version in 1..=2 {
         let request = ElectLeadersRequest {
             election_type: 7,
-            topic_partitions: Some(vec![asked.clone()]),
+            topic_partitions: Some(vec![requested.clone()]),
             ..Default::default()
         };
         let response = client.call(version, &request).await;
         assert_eq!(name_of(response.error_code), "INVALID_REQUEST", "{version}");
-        let told = response.replica_election_results[0].partition_result.iter();
-        let told: Vec<_> = told.map(|it| (it.partition_id, name_of(it.error_code))).collect();
-        assert_eq!(told, [(0, "INVALID_REQUEST"), (1, "INVALID_REQUEST")], "{version}");
+        let reported = response.replica_election_results[0].partition_result.iter();
+        let reported: Vec<_> = reported.map(|it| (it.partition_id, name_of(it.error_code))).collect();
+        assert_eq!(reported, [(0, "INVALID_REQUEST"), (1, "INVALID_REQUEST")], "{version}");
     }
 }
 

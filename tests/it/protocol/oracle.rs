@@ -12,7 +12,7 @@ use crate::support::random_message::random_message;
 const MESSAGES_PER_VERSION: usize = 6;
 
 /// Versions that the oracle announces and cannot read.
-const ORACLE_FAULTS: &[(&str, i16)] = &[
+const ORACLE_BUGS: &[(&str, i16)] = &[
     ("InitProducerIdRequest", 6),
     ("InitProducerIdResponse", 6),
     ("OffsetCommitRequest", 10),
@@ -38,18 +38,18 @@ fn check(entry: &Entry, version: i16, random: &mut Random) -> Option<String> {
     let schema = entry.schema;
     let key = TheirKey::try_from(schema.type_key).ok()?;
     let range = key.valid_versions();
-    if !(range.min..=range.max).contains(&version) || ORACLE_FAULTS.contains(&(schema.name, version)) {
+    if !(range.min..=range.max).contains(&version) || ORACLE_BUGS.contains(&(schema.name, version)) {
         return None;
     }
     let bytes = Bytes::from(random_message(schema, version, random));
-    let place = format!("{} version {version}: {bytes:?}", schema.name);
+    let context = format!("{} version {version}: {bytes:?}", schema.name);
     let ours = match (entry.recode)(&bytes, version) {
         Ok(ours) => ours,
-        Err(error) => return Some(format!("{place}: ours: {error:?}")),
+        Err(error) => return Some(format!("{context}: ours: {error:?}")),
     };
     match their_bytes(schema.kind, key, version, &bytes) {
-        Err(error) => Some(format!("{place}: theirs: {error}")),
-        Ok(theirs) if theirs != ours => Some(format!("{place}\n  ours   {ours:?}\n  theirs {theirs:?}")),
+        Err(error) => Some(format!("{context}: theirs: {error}")),
+        Ok(theirs) if theirs != ours => Some(format!("{context}\n  ours   {ours:?}\n  theirs {theirs:?}")),
         Ok(_) => None,
     }
 }
@@ -84,11 +84,11 @@ fn random_messages_are_read_and_written_without_loss() {
     for entry in ALL.iter() {
         for version in entry.schema.versions() {
             let bytes = Bytes::from(random_message(entry.schema, version, &mut random));
-            let place = format!("seed {}: {} version {version}: {bytes:?}", random.seed, entry.schema.name);
-            let once = (entry.recode)(&bytes, version).unwrap_or_else(|error| panic!("{place}: {error:?}"));
+            let context = format!("seed {}: {} version {version}: {bytes:?}", random.seed, entry.schema.name);
+            let once = (entry.recode)(&bytes, version).unwrap_or_else(|error| panic!("{context}: {error:?}"));
             // A tagged field that holds its default is left out; nothing else changes.
-            assert!(once.len() <= bytes.len(), "{place}");
-            assert_eq!((entry.recode)(&once, version).unwrap(), once, "{place}");
+            assert!(once.len() <= bytes.len(), "{context}");
+            assert_eq!((entry.recode)(&once, version).unwrap(), once, "{context}");
         }
     }
 }

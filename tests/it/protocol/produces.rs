@@ -18,8 +18,8 @@ fn syncs(broker: &TestBroker) -> u64 {
     broker.disk.stats().of(FileKind::Log).syncs.load(Ordering::Relaxed)
 }
 
-fn code(answer: &PartitionProduceResponse) -> &'static str {
-    name_of(answer.error_code)
+fn code(response: &PartitionProduceResponse) -> &'static str {
+    name_of(response.error_code)
 }
 
 /// Changes bytes of a batch and seals it again where the change is below the CRC.
@@ -101,11 +101,11 @@ async fn a_bad_batch_among_those_read_together_costs_the_others_nothing() {
             }
             for batch in sent {
                 let response = client.receive::<ProduceRequest>().await;
-                let answer = &response.responses[0].partition_responses[0];
+                let reply = &response.responses[0].partition_responses[0];
                 let expected =
                     if *batch == good { ("NONE", offsets.next().unwrap()) } else { ("INVALID_RECORD", -1) };
-                assert_eq!((code(answer), answer.base_offset), expected, "{topic}, version {version}");
-                assert_eq!(answer.log_append_time_ms > 0, *batch == good && value == "LogAppendTime");
+                assert_eq!((code(reply), reply.base_offset), expected, "{topic}, version {version}");
+                assert_eq!(reply.log_append_time_ms > 0, *batch == good && value == "LogAppendTime");
             }
         }
         assert_eq!(client.read_from(topic, 0, 0).await.len(), 40, "{topic}");
@@ -143,8 +143,13 @@ async fn each_kind_of_bad_batch_gets_the_error_that_kafka_gives() {
         ("too large", batch([&vec![0; 1_100_000][..]]), "MESSAGE_TOO_LARGE"),
     ];
     for (what, bad, expected) in cases {
-        let answer = client.produce("t", 0, bad).await;
-        assert_eq!((code(&answer), answer.base_offset), (expected, -1), "{what}: {:?}", answer.error_message);
+        let response = client.produce("t", 0, bad).await;
+        assert_eq!(
+            (code(&response), response.base_offset),
+            (expected, -1),
+            "{what}: {:?}",
+            response.error_message
+        );
     }
     let cut = client.produce("t", 0, cut).await;
     assert!(matches!(code(&cut), "INVALID_RECORD" | "CORRUPT_MESSAGE"), "{}", code(&cut));
@@ -198,8 +203,8 @@ async fn one_refused_partition_costs_the_others_nothing() {
     let request =
         ProduceRequest { acks: -1, timeout_ms: 1_000, topic_data: vec![topic], ..ProduceRequest::default() };
     let response = client.call(12, &request).await;
-    let answers = &response.responses[0].partition_responses;
-    let codes: Vec<&str> = answers.iter().map(code).collect();
+    let responses = &response.responses[0].partition_responses;
+    let codes: Vec<&str> = responses.iter().map(code).collect();
     assert!(matches!(codes[0], "INVALID_RECORD" | "CORRUPT_MESSAGE"));
     assert_eq!(codes[1..], ["NONE", "UNKNOWN_TOPIC_OR_PARTITION"]);
 }

@@ -32,7 +32,7 @@ type Parts<'a> = &'a [(&'a str, Option<&'a str>)];
 struct Fixture {
     node: RunningNode,
     clock: Arc<ManualClock>,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Fixture {
@@ -40,16 +40,16 @@ impl Fixture {
         Self::on(tempfile::tempdir().unwrap()).await
     }
 
-    async fn on(folder: TempDir) -> Self {
+    async fn on(dir: TempDir) -> Self {
         let layers = Layers {
-            dirs: vec![folder.path().to_owned()],
+            dirs: vec![dir.path().to_owned()],
             listen: vec!["127.0.0.1:0".to_owned()],
             ..Layers::default()
         };
         let (config, _) = BrokerConfig::load(layers).unwrap();
         let clock = ManualClock::new(now_ms());
         let options = NodeOptions { clock: Arc::<ManualClock>::clone(&clock), ..NodeOptions::new(config) };
-        Self { node: RunningNode::start(options).await.unwrap(), clock, folder }
+        Self { node: RunningNode::start(options).await.unwrap(), clock, dir }
     }
 
     fn connect(&self) -> Client {
@@ -226,7 +226,7 @@ async fn quotas_are_described_by_what_they_are_for_and_are_there_after_a_restart
     }
     let (exact, default, any) = (0, 1, 2);
     type Filter<'a> = &'a [(&'a str, i8, Option<&'a str>)];
-    let asked: [(Filter<'_>, bool, &[usize]); 9] = [
+    let requested: [(Filter<'_>, bool, &[usize]); 9] = [
         (&[], false, &[0, 1, 2, 3, 4]),
         (&[], true, &[]),
         (&[("client-id", exact, Some("test"))], true, &[0]),
@@ -238,19 +238,19 @@ async fn quotas_are_described_by_what_they_are_for_and_are_there_after_a_restart
         (&[("ip", any, None)], true, &[4]),
     ];
     for version in 0..=1 {
-        for (filter, strict, expected) in &asked {
+        for (filter, strict, expected) in &requested {
             let response = client.call(version, &describe(filter, *strict)).await;
             let found = response.entries.unwrap();
             let mut found: Vec<Vec<(String, Option<String>)>> = found.iter().map(parts_of).collect();
-            let mut wanted: Vec<Vec<(String, Option<String>)>> = expected
+            let mut expected_entities: Vec<Vec<(String, Option<String>)>> = expected
                 .iter()
                 .map(|at| {
                     entities[*at].iter().map(|(kind, name)| ((*kind).into(), name.map(Into::into))).collect()
                 })
                 .collect();
             found.sort();
-            wanted.sort();
-            assert_eq!(found, wanted, "{filter:?}");
+            expected_entities.sort();
+            assert_eq!(found, expected_entities, "{filter:?}");
         }
     }
     let wrong: [(Filter<'_>, &str); 6] = [
@@ -269,7 +269,7 @@ async fn quotas_are_described_by_what_they_are_for_and_are_there_after_a_restart
     client.create_topic("t", 1, &[]).await;
     drop(client);
     fixture.node.shutdown().await.unwrap();
-    let again = Fixture::on(fixture.folder).await;
+    let again = Fixture::on(fixture.dir).await;
     let value = vec![b'x'; 10_000];
     let request: ProduceRequest = produce_request("t", 0, -1, batch([&value[..]]));
     let first = again.connect().call(12, &request).await;
@@ -312,18 +312,18 @@ async fn topics_beyond_the_quota_are_put_off_or_their_client_is_held_back() {
     let fixture = Fixture::start().await;
     let mut client = fixture.connect();
     set(&mut client, SELF, &[("controller_mutation_rate", 1.0)]).await;
-    let answer = client.call(7, &topics(&["a", "b"], 12)).await;
-    let codes: Vec<_> = answer.topics.iter().map(|topic| name_of(topic.error_code)).collect();
+    let response = client.call(7, &topics(&["a", "b"], 12)).await;
+    let codes: Vec<_> = response.topics.iter().map(|topic| name_of(topic.error_code)).collect();
     assert_eq!(codes, ["NONE", "THROTTLING_QUOTA_EXCEEDED"], "eleven at once, and what began within them");
-    assert_eq!(answer.throttle_time_ms, 1_000);
+    assert_eq!(response.throttle_time_ms, 1_000);
     fixture.is_held_for(&mut client, 1_000).await;
-    let answer = client.call(5, &topics(&["b"], 3)).await;
-    assert_eq!((name_of(answer.topics[0].error_code), answer.throttle_time_ms), ("NONE", 3_000));
+    let response = client.call(5, &topics(&["b"], 3)).await;
+    assert_eq!((name_of(response.topics[0].error_code), response.throttle_time_ms), ("NONE", 3_000));
     fixture.is_held_for(&mut client, 3_000).await;
 }
 
 /// Whether the broker answers, or closes the connection.
-async fn is_answered(stream: &mut TcpStream) -> bool {
+async fn gets_response(stream: &mut TcpStream) -> bool {
     stream.read_i32().await.is_ok()
 }
 
@@ -333,16 +333,16 @@ async fn an_address_that_connects_too_fast_is_refused_after_a_while_and_nobody_e
     let mut admin = fixture.connect();
     set(&mut admin, &[("ip", Some("127.0.0.1"))], &[("connection_creation_rate", 1.0)]).await;
     for _ in 0..10 {
-        assert!(is_answered(&mut fixture.connect_from("127.0.0.1").await).await);
+        assert!(gets_response(&mut fixture.connect_from("127.0.0.1").await).await);
     }
     let mut eleventh = fixture.connect_from("127.0.0.1").await;
-    assert!(is_answered(&mut fixture.connect_from("127.0.0.2").await).await);
+    assert!(gets_response(&mut fixture.connect_from("127.0.0.2").await).await);
     let silence = eleventh.try_read(&mut [0]).map_err(|error| error.kind());
     assert_eq!(silence, Err(std::io::ErrorKind::WouldBlock), "it is neither served nor closed");
-    let (answered, after) = fixture.passes_until(is_answered(&mut eleventh)).await;
-    assert!(!answered && after >= Duration::from_secs(1), "{after:?}");
+    let (responded, after) = fixture.passes_until(gets_response(&mut eleventh)).await;
+    assert!(!responded && after >= Duration::from_secs(1), "{after:?}");
     set(&mut admin, &[("ip", Some("127.0.0.1"))], &[("connection_creation_rate", 100.0)]).await;
-    assert!(is_answered(&mut fixture.connect_from("127.0.0.1").await).await);
+    assert!(gets_response(&mut fixture.connect_from("127.0.0.1").await).await);
 }
 
 async fn configure(client: &mut Client, name: &str, value: &str) {
@@ -354,8 +354,8 @@ async fn configure(client: &mut Client, name: &str, value: &str) {
         ..Default::default()
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = client.call_latest(&request).await.responses.remove(0);
-    assert_eq!(name_of(answer.error_code), "NONE", "{:?}", answer.error_message);
+    let response = client.call_latest(&request).await.responses.remove(0);
+    assert_eq!(name_of(response.error_code), "NONE", "{:?}", response.error_message);
 }
 
 #[tokio::test]
@@ -364,24 +364,24 @@ async fn a_listener_takes_connections_no_faster_than_it_may_and_no_more() {
         let fixture = Fixture::start().await;
         configure(&mut fixture.connect(), rate, "1").await;
         for _ in 0..10 {
-            assert!(is_answered(&mut fixture.connect_from("127.0.0.1").await).await);
+            assert!(gets_response(&mut fixture.connect_from("127.0.0.1").await).await);
         }
         let mut eleventh = fixture.connect_from("127.0.0.2").await;
-        let (answered, after) = fixture.passes_until(is_answered(&mut eleventh)).await;
-        assert!(answered && after >= Duration::from_secs(1), "{rate}: {after:?}");
+        let (responded, after) = fixture.passes_until(gets_response(&mut eleventh)).await;
+        assert!(responded && after >= Duration::from_secs(1), "{rate}: {after:?}");
     }
     for max in ["max.connections", "listener.name.plaintext.max.connections"] {
         let fixture = Fixture::start().await;
         configure(&mut fixture.connect(), max, "1").await;
         let mut first = fixture.connect_from("127.0.0.1").await;
-        assert!(is_answered(&mut first).await);
+        assert!(gets_response(&mut first).await);
         let mut second = fixture.connect_from("127.0.0.1").await;
         for _ in 0..1_000 {
             tokio::task::yield_now().await;
         }
         assert!(second.try_read(&mut [0]).is_err(), "{max}: it waits");
         drop(first);
-        assert!(is_answered(&mut second).await);
+        assert!(gets_response(&mut second).await);
     }
 }
 

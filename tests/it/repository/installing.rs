@@ -4,21 +4,21 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The folders with a manifest, at `folder` and below it.
-fn packages(folder: &Path) -> Vec<PathBuf> {
+/// The folders with a manifest, at `directory` and below it.
+fn packages(directory: &Path) -> Vec<PathBuf> {
     let is_source = |path: &PathBuf| {
         let name = path.file_name().unwrap().to_string_lossy();
         path.is_dir() && !name.starts_with('.') && name != "target" && name != "node_modules"
     };
-    let below = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).filter(is_source);
-    let own = folder.join("Cargo.toml").is_file().then(|| folder.to_owned());
+    let below = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).filter(is_source);
+    let own = directory.join("Cargo.toml").is_file().then(|| directory.to_owned());
     own.into_iter().chain(below.flat_map(|inner| packages(&inner))).collect()
 }
 
 fn has_binary(package: &Path) -> bool {
     let manifest = fs::read_to_string(package.join("Cargo.toml")).unwrap();
     manifest.contains("[[bin]]")
-        || ["src/main.rs", "src/bin"].iter().any(|place| package.join(place).exists())
+        || ["src/main.rs", "src/bin"].iter().any(|location| package.join(location).exists())
 }
 
 #[test]

@@ -16,8 +16,8 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn read(folder: &Path) -> Files {
-    let Ok(entries) = fs::read_dir(folder) else { return Files::new() };
+fn read(directory: &Path) -> Files {
+    let Ok(entries) = fs::read_dir(directory) else { return Files::new() };
     entries
         .map(|entry| {
             let entry = entry.unwrap();
@@ -27,8 +27,8 @@ fn read(folder: &Path) -> Files {
 }
 
 /// Compares a folder with what it should hold, or makes it so.
-fn settle(folder: &str, expected: &Files) {
-    let path = root().join(folder);
+fn settle(directory: &str, expected: &Files) {
+    let path = root().join(directory);
     if std::env::var_os("UPDATE").is_some() {
         let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).unwrap();
@@ -41,7 +41,10 @@ fn settle(folder: &str, expected: &Files) {
     let mut stale: Vec<&String> =
         expected.iter().filter(|(k, v)| found.get(*k) != Some(v)).map(|(k, _)| k).collect();
     stale.extend(found.keys().filter(|name| !expected.contains_key(*name)));
-    assert!(stale.is_empty(), "{folder}/ is stale ({stale:?}): run `UPDATE=1 cargo test --test it manual`");
+    assert!(
+        stale.is_empty(),
+        "{directory}/ is stale ({stale:?}): run `UPDATE=1 cargo test --test it manual`"
+    );
 }
 
 #[test]

@@ -101,17 +101,17 @@ fn sources() -> Vec<Source> {
     sources_below("src")
 }
 
-fn sources_below(folder: &str) -> Vec<Source> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
+fn sources_below(directory: &str) -> Vec<Source> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
     let mut found = Vec::new();
-    let mut folders = vec![root.clone()];
-    while let Some(folder) = folders.pop() {
+    let mut directories = vec![root.clone()];
+    while let Some(directory) = directories.pop() {
         let mut entries: Vec<PathBuf> =
-            fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+            fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path()).collect();
         entries.sort();
         for path in entries {
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else if path.extension().is_some_and(|e| e == "rs") {
                 let relative = path.strip_prefix(&root).unwrap().to_str().unwrap().replace('\\', "/");
                 found.push(Source { path: relative, text: fs::read_to_string(&path).unwrap() });
@@ -256,13 +256,13 @@ fn crates_go_by_their_real_names_and_share_no_files() {
 
 #[test]
 fn crate_roots_are_lib_rs_and_a_module_with_a_directory_is_its_mod_rs() {
-    for folder in ["src", "tests/it"] {
-        let paths: Vec<String> = sources_below(folder).into_iter().map(|source| source.path).collect();
+    for subdirectory in ["src", "tests/it"] {
+        let paths: Vec<String> = sources_below(subdirectory).into_iter().map(|source| source.path).collect();
         for path in &paths {
             let directory = path.replace(".rs", "/");
             assert!(
                 !paths.iter().any(|other| other.starts_with(&directory)),
-                "move {folder}/{path} to {directory}mod.rs"
+                "move {subdirectory}/{path} to {directory}mod.rs"
             );
         }
     }
@@ -294,15 +294,15 @@ fn functions_fit_on_a_screen() {
 #[test]
 fn every_file_says_what_it_is_and_stays_readable() {
     let mut findings = Vec::new();
-    for folder in ["src", "tests/it", "benches"] {
-        for source in sources_below(folder) {
+    for directory in ["src", "tests/it", "benches"] {
+        for source in sources_below(directory) {
             if !source.text.starts_with("//!") {
-                findings.push(format!("{folder}/{}: begins with no `//!` doc", source.path));
+                findings.push(format!("{directory}/{}: begins with no `//!` doc", source.path));
             }
             let lines = source.text.lines().count();
-            let is_table = folder == "src" && TABLES.contains(&&*source.path);
+            let is_table = directory == "src" && TABLES.contains(&&*source.path);
             if lines > LINES_MAX && !is_table {
-                findings.push(format!("{folder}/{}: {lines} lines; {LINES_MAX} is the most", source.path));
+                findings.push(format!("{directory}/{}: {lines} lines; {LINES_MAX} is the most", source.path));
             }
         }
     }

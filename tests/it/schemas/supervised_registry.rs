@@ -236,11 +236,14 @@ async fn the_child_is_restarted_after_the_binary_was_replaced() {
 fn a_failed_start_of_the_registry_ends_the_broker_cleanly() {
     let (dir, taken) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let serve = |address: &str| {
-        let said = run(klamm()
+        let output = run(klamm()
             .args(["serve", "--listen", "127.0.0.1:0", "--registry", address, "-d"])
             .arg(dir.path()));
-        assert!(dir.path().join(CLEAN_SHUTDOWN_FILE).exists() && !said.out.contains("registry="), "{said:?}");
-        said.failed(1)
+        assert!(
+            dir.path().join(CLEAN_SHUTDOWN_FILE).exists() && !output.out.contains("registry="),
+            "{output:?}"
+        );
+        output.failed(1)
     };
     assert!(
         serve(&taken.local_addr().unwrap().to_string()).contains("choose another address with '--registry'")

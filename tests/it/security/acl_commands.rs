@@ -9,8 +9,8 @@ use crate::support::{CommandOutput, Server, klamm, run};
 
 /// A broker where only nobody in particular may do everything, and a listener where anna logs in.
 pub fn start() -> (Server, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let socket = folder.path().join("guarded");
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("guarded");
     let settings = [
         format!("listeners=PLAINTEXT://127.0.0.1:0,GUARDED://unix:{}", socket.display()),
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,GUARDED:SASL_PLAINTEXT".to_owned(),
@@ -19,7 +19,7 @@ pub fn start() -> (Server, String) {
         "super.users=User:ANONYMOUS".to_owned(),
     ];
     let flags: Vec<&str> = settings.iter().flat_map(|setting| ["--set", setting]).collect();
-    let broker = Server::configured(folder, &flags);
+    let broker = Server::configured(dir, &flags);
     let mut password = tempfile::NamedTempFile::new().unwrap();
     writeln!(password, "sesame").unwrap();
     broker.run(&["users", "add", "anna", "--password-file", password.path().to_str().unwrap()]).succeeded();
@@ -86,8 +86,8 @@ fn the_broker_does_what_can_says() {
     broker.run(&["acls", "deny", "anna", "describe", "topic:secret"]).succeeded();
     let hidden = as_anna(&guarded, &["topics", "describe", "secret"]).failed(1);
     assert!(hidden.contains("cannot access topic secret"), "{hidden}");
-    let said = as_anna(&guarded, &["acls", "list"]).failed(1);
-    assert!(said.contains("'describe' permission on the cluster"), "{said}");
+    let message = as_anna(&guarded, &["acls", "list"]).failed(1);
+    assert!(message.contains("'describe' permission on the cluster"), "{message}");
 }
 
 #[test]
@@ -116,11 +116,14 @@ fn what_is_there_is_not_added_twice_and_all_of_somebody_is_shown_first() {
 fn a_directory_takes_acls_and_a_broker_without_an_authorizer_says_what_it_lacks() {
     let broker = Server::start(&[]);
     for arguments in [&["acls", "list"][..], &["acls", "allow", "anna", "read", "topic:t"]] {
-        let said = broker.run(arguments).failed(1);
-        assert!(said.contains("SECURITY_DISABLED") && said.contains("super.users=User:NAME"), "{said}");
+        let message = broker.run(arguments).failed(1);
+        assert!(
+            message.contains("SECURITY_DISABLED") && message.contains("super.users=User:NAME"),
+            "{message}"
+        );
     }
-    let folder = tempfile::tempdir().unwrap();
-    let on_directory = |arguments: &[&str]| run(klamm().args(arguments).arg("-d").arg(folder.path()));
+    let dir = tempfile::tempdir().unwrap();
+    let on_directory = |arguments: &[&str]| run(klamm().args(arguments).arg("-d").arg(dir.path()));
     on_directory(&["topics", "create", "t"]).succeeded();
     on_directory(&["acls", "allow", "anna", "read", "topic:t"]).succeeded();
     assert!(on_directory(&["acls", "can", "anna", "describe", "topic:t"]).succeeded().contains("implies"));

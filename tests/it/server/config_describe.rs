@@ -24,7 +24,7 @@ const OURS: &[&str] = &[
 /// One line of `kafka-configs --describe --all`.
 fn line(config: &DescribedConfig) -> String {
     let text = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
-    let places: Vec<String> = config
+    let sources: Vec<String> = config
         .synonyms
         .iter()
         .map(|synonym| format!("{}:{}={}", synonym.source.name(), synonym.name, text(&synonym.value)))
@@ -34,7 +34,7 @@ fn line(config: &DescribedConfig) -> String {
         config.name,
         text(&config.value),
         config.is_sensitive,
-        places.join(", ")
+        sources.join(", ")
     )
 }
 

@@ -55,7 +55,7 @@ fn random() -> u64 {
 #[derive(Default)]
 struct Sent {
     next: u32,
-    unanswered: VecDeque<u32>,
+    pending: VecDeque<u32>,
     acknowledged: Vec<(u32, i64)>,
 }
 
@@ -72,29 +72,29 @@ impl Sent {
     /// Produces until the broker dies, with as many requests under way as it knows duplicates of an idempotent
     /// producer: five.
     async fn produce(&mut self, mut client: Client, topic: &str, producer: Option<i64>) {
-        for number in self.unanswered.clone() {
+        for number in self.pending.clone() {
             self.send(&mut client, topic, producer, number).await;
         }
         loop {
-            while self.unanswered.len() < 5 {
+            while self.pending.len() < 5 {
                 let number = self.next;
                 self.next += 1;
-                self.unanswered.push_back(number);
+                self.pending.push_back(number);
                 self.send(&mut client, topic, producer, number).await;
             }
             let Some(response) = client.try_receive::<ProduceRequest>().await else { return };
-            let answer = &response.responses[0].partition_responses[0];
-            assert_eq!(answer.error_code, 0, "{}: {:?}", name_of(answer.error_code), answer.error_message);
-            self.acknowledged.push((self.unanswered.pop_front().unwrap(), answer.base_offset));
+            let reply = &response.responses[0].partition_responses[0];
+            assert_eq!(reply.error_code, 0, "{}: {:?}", name_of(reply.error_code), reply.error_message);
+            self.acknowledged.push((self.pending.pop_front().unwrap(), reply.base_offset));
         }
     }
 }
 
 #[tokio::test]
 async fn what_was_acknowledged_is_there_after_kill_9_in_order_and_once() {
-    let (seed, folder) = (random(), tempfile::tempdir().unwrap());
+    let (seed, root) = (random(), tempfile::tempdir().unwrap());
     eprintln!("seed {seed}");
-    let dir = folder.path().join("data");
+    let dir = root.path().join("data");
     let mut server = serve(&dir);
     let mut client = connect(&dir).await;
     client.create_topic("plain", 1, &[("segment.bytes", "1048576")]).await;
@@ -110,7 +110,7 @@ async fn what_was_acknowledged_is_there_after_kill_9_in_order_and_once() {
             server.signal(Signal::SIGKILL);
         };
         // A request that is not answered may or may not be in the log: the plain producer forgets it.
-        plain.unanswered.clear();
+        plain.pending.clear();
         tokio::join!(
             plain.produce(to_plain, "plain", None),
             once.produce(to_once, "once", Some(producer)),
@@ -121,7 +121,7 @@ async fn what_was_acknowledged_is_there_after_kill_9_in_order_and_once() {
     }
     let mut client = connect(&dir).await;
     let mut last = connect(&dir).await;
-    for number in once.unanswered.clone() {
+    for number in once.pending.clone() {
         once.send(&mut last, "once", Some(producer), number).await;
         assert_eq!(last.receive::<ProduceRequest>().await.responses[0].partition_responses[0].error_code, 0);
     }
@@ -156,8 +156,8 @@ async fn a_clean_restart_reads_only_the_ends_of_the_logs() {
 
 #[test]
 fn sigterm_leaves_a_clean_directory_and_exit_0() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("data");
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("data");
     let mut server = serve(&dir);
     assert!(server.ready_line().starts_with("ready node=1 listener=unix:"), "{}", server.ready_line());
     server.signal(Signal::SIGTERM);
@@ -173,28 +173,28 @@ fn sigterm_leaves_a_clean_directory_and_exit_0() {
 
 #[test]
 fn systemd_hears_when_the_broker_is_ready_and_when_it_stops() {
-    let folder = tempfile::tempdir().unwrap();
-    let place = folder.path().join("notify");
-    let systemd = UnixDatagram::bind(&place).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let location = dir.path().join("notify");
+    let systemd = UnixDatagram::bind(&location).unwrap();
     systemd.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-    let hears = |said: &str| {
-        let mut heard = [0; 64];
-        let length = systemd.recv(&mut heard).unwrap();
-        assert_eq!(&heard[..length], said.as_bytes());
+    let expect_notification = |message: &str| {
+        let mut notification = [0; 64];
+        let length = systemd.recv(&mut notification).unwrap();
+        assert_eq!(&notification[..length], message.as_bytes());
     };
     let mut program = klamm();
-    program.env("NOTIFY_SOCKET", &place);
-    let mut server = serve_by(program, &folder.path().join("data"));
-    hears("READY=1");
+    program.env("NOTIFY_SOCKET", &location);
+    let mut server = serve_by(program, &dir.path().join("data"));
+    expect_notification("READY=1");
     server.signal(Signal::SIGTERM);
-    hears("STOPPING=1");
+    expect_notification("STOPPING=1");
     assert_eq!(server.wait().code, Some(0));
 }
 
 #[tokio::test]
 async fn a_terminal_that_closes_stops_the_broker_in_order_unless_it_was_started_to_ignore_that() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("data");
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("data");
     let mut server = serve_with_hangup(&dir, "--default-signal=HUP");
     server.signal(Signal::SIGHUP);
     assert_eq!(server.wait().code, Some(0));
@@ -208,8 +208,8 @@ async fn a_terminal_that_closes_stops_the_broker_in_order_unless_it_was_started_
 
 #[tokio::test]
 async fn signals_repeated_while_it_stops_change_nothing_and_a_kill_is_recovered_in_one_line() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("data");
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("data");
     let mut server = serve(&dir);
     let mut client = connect(&dir).await;
     client.create_topic("t", 2, &[]).await;
@@ -223,16 +223,16 @@ async fn signals_repeated_while_it_stops_change_nothing_and_a_kill_is_recovered_
     assert_eq!(server.wait().code, Some(0));
     assert!(dir.join(".kafka_cleanshutdown").exists());
 
-    let recovered = |said: &str| said.lines().filter(|line| line.contains("recovered after")).count();
+    let recovered = |log: &str| log.lines().filter(|line| line.contains("recovered after")).count();
     let log_until = |end: Signal| {
         Server::at(&dir, &["--listen", &format!("unix:{}", socket_of(&dir).display())]).stop_with(end).err
     };
-    let said = log_until(Signal::SIGKILL);
-    assert_eq!(recovered(&said), 0, "{said}");
-    let said = log_until(Signal::SIGTERM);
-    assert_eq!(recovered(&said), 1, "{said}");
-    assert!(said.contains("142B in 2 segments of 2 logs checked, nothing truncated in "), "{said}");
-    assert!(!said.contains("conflicting leader epochs"), "{said}");
+    let log = log_until(Signal::SIGKILL);
+    assert_eq!(recovered(&log), 0, "{log}");
+    let log = log_until(Signal::SIGTERM);
+    assert_eq!(recovered(&log), 1, "{log}");
+    assert!(log.contains("142B in 2 segments of 2 logs checked, nothing truncated in "), "{log}");
+    assert!(!log.contains("conflicting leader epochs"), "{log}");
 }
 
 fn failed_start(dir: &Path, extra: &[&str]) -> (Option<i32>, String) {
@@ -242,43 +242,43 @@ fn failed_start(dir: &Path, extra: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 fn a_start_that_cannot_be_says_what_is_in_the_way() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("data");
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("data");
     let server = serve(&dir);
-    let (code, said) = failed_start(&dir, &["--listen", "127.0.0.1:0"]);
+    let (code, message) = failed_start(&dir, &["--listen", "127.0.0.1:0"]);
     assert_eq!(code, Some(1));
-    assert!(said.contains("data is in use by another broker"), "{said}");
+    assert!(message.contains("data is in use by another broker"), "{message}");
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let (code, said) = failed_start(&folder.path().join("other"), &["--listen", &address]);
+    let (code, message) = failed_start(&root.path().join("other"), &["--listen", &address]);
     assert_eq!(code, Some(1));
-    assert!(said.contains(&address) && said.contains("in use"), "{said}");
+    assert!(message.contains(&address) && message.contains("in use"), "{message}");
     drop(server);
-    let (code, said) = failed_start(&dir, &["--node", "7"]);
+    let (code, message) = failed_start(&dir, &["--node", "7"]);
     assert_eq!(code, Some(1));
-    assert!(said.contains("node 1") && said.contains('7'), "{said}");
+    assert!(message.contains("node 1") && message.contains('7'), "{message}");
     for wrong in [&["--set", "no.such.key=1"][..], &["--listen", "nonsense"], &["--set", "num.partitions=x"]]
     {
-        let (code, said) = failed_start(&dir, wrong);
-        assert_eq!(code, Some(2), "{wrong:?}: {said}");
+        let (code, message) = failed_start(&dir, wrong);
+        assert_eq!(code, Some(2), "{wrong:?}: {message}");
     }
     let meta = dir.join("meta.properties");
     let newer = std::fs::read_to_string(&meta).unwrap().replace("version=1", "version=9");
     std::fs::write(&meta, newer).unwrap();
-    let (code, said) = failed_start(&dir, &[]);
+    let (code, message) = failed_start(&dir, &[]);
     assert_eq!(code, Some(1));
-    assert!(said.contains("meta.properties") && said.contains('9'), "{said}");
+    assert!(message.contains("meta.properties") && message.contains('9'), "{message}");
 }
 
 #[test]
 fn a_tls_hello_on_a_plain_port_costs_one_log_line() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let server =
-        Server::of(&mut serve_command(klamm(), &folder.path().join("data"), &["--listen", "127.0.0.1:0"]));
+        Server::of(&mut serve_command(klamm(), &dir.path().join("data"), &["--listen", "127.0.0.1:0"]));
     let mut stream = TcpStream::connect(server.address()).unwrap();
     stream.write_all(&[0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]).unwrap();
     assert!(!matches!(stream.read(&mut [0]), Ok(1..)));
-    let said = server.stop();
-    assert_eq!(said.lines().count(), 1, "{said}");
-    assert!(said.contains("TLS") && said.contains("127.0.0.1"), "{said}");
+    let log = server.stop();
+    assert_eq!(log.lines().count(), 1, "{log}");
+    assert!(log.contains("TLS") && log.contains("127.0.0.1"), "{log}");
 }

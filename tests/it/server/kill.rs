@@ -100,25 +100,25 @@ impl Sending {
 /// Everything in a partition, a poll for each answer.
 async fn read_all(cluster: &Cluster, process: u32, partition: i32) -> Vec<Op> {
     let topic = cluster.topic(TOPIC, false).await.unwrap();
-    let place = TopicPartition { topic: TopicName::new(TOPIC).unwrap(), partition };
+    let topic_partition = TopicPartition { topic: TopicName::new(TOPIC).unwrap(), partition };
     let mut polls = Vec::new();
     let mut next = 0;
     loop {
-        let wanted = FetchPartition {
+        let requested = FetchPartition {
             partition,
             fetch_offset: next,
             partition_max_bytes: 1 << 20,
             ..FetchPartition::default()
         };
-        let wanted = FetchTopic {
+        let requested = FetchTopic {
             topic: Str::from(TOPIC),
             topic_id: topic.id,
-            partitions: vec![wanted],
+            partitions: vec![requested],
             ..FetchTopic::default()
         };
-        let request = FetchRequest { max_bytes: 1 << 20, topics: vec![wanted], ..FetchRequest::default() };
-        let answer = cluster.to_leader(&place, &request).await.unwrap();
-        let found = &answer.responses[0].partitions[0];
+        let request = FetchRequest { max_bytes: 1 << 20, topics: vec![requested], ..FetchRequest::default() };
+        let response = cluster.to_leader(&topic_partition, &request).await.unwrap();
+        let found = &response.responses[0].partitions[0];
         assert_eq!(found.error_code, 0);
         let records = values(found.records.as_ref());
         let Some((last, _)) = records.last() else { return polls };

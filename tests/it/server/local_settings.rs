@@ -12,15 +12,15 @@ const PROVIDERS: &str = "org.apache.kafka.common.config.provider";
 /// `serve --environment` with a SASL listener `OUT_SIDE`. In variables and files, `@` stands for its folder.
 struct Container {
     server: Server,
-    folder: TempDir,
+    root: TempDir,
 }
 
 impl Container {
     fn start(files: &[(&str, &str)], variables: &[(&str, &str)]) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let placed = |text: &str| text.replace('@', folder.path().to_str().unwrap());
+        let root = tempfile::tempdir().unwrap();
+        let expanded = |text: &str| text.replace('@', root.path().to_str().unwrap());
         for (name, text) in files {
-            std::fs::write(folder.path().join(name), placed(text)).unwrap();
+            std::fs::write(root.path().join(name), expanded(text)).unwrap();
         }
         let usual = [
             ("KAFKA_LOG_DIRS", "@/data"),
@@ -28,10 +28,10 @@ impl Container {
             ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "OUT_SIDE:SASL_PLAINTEXT"),
             ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN"),
         ];
-        let variables = usual.iter().chain(variables).map(|(name, value)| (name, placed(value)));
+        let variables = usual.iter().chain(variables).map(|(name, value)| (name, expanded(value)));
         let server = Server::launch(klamm().args(["serve", "--environment"]).envs(variables));
         server.becomes_ready();
-        Self { server, folder }
+        Self { server, root }
     }
 
     fn log(&self) -> String {
@@ -40,7 +40,7 @@ impl Container {
 
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = klamm();
-        command.current_dir(self.folder.path()).args(arguments).args(["-b", self.server.address()]);
+        command.current_dir(self.root.path()).args(arguments).args(["-b", self.server.address()]);
         command.args(["-Xsecurity.protocol=SASL_PLAINTEXT", "-Xsasl.mechanism=PLAIN"]);
         command
     }
@@ -82,11 +82,8 @@ fn a_jaas_file_serves_brokers_and_commands_unless_a_setting_overrides_it() {
     assert!(broker.admits("set") && !broker.admits("own"));
     let broken =
         Container::start(&[("jaas.conf", "KafkaServer { x required user_ida=hunter2 };")], &[JAAS_FILE]);
-    let said = broken.log();
-    assert!(
-        !broken.server.becomes_ready() && said.contains("semicolon") && !said.contains("hunter2"),
-        "{said}"
-    );
+    let log = broken.log();
+    assert!(!broken.server.becomes_ready() && log.contains("semicolon") && !log.contains("hunter2"), "{log}");
 }
 
 #[test]
@@ -103,7 +100,7 @@ fn cve_2024_31141_providers_resolve_local_settings_but_no_value_of_a_request() {
         Container::start(&[("word", "sesame"), ("words", "ida=sesame"), ("client", &client)], &variables);
     run(&mut broker.command(&["topics", "list", "-F", "client"])).succeeded();
 
-    let reference = format!("${{dir:{}:word}}", broker.folder.path().display());
+    let reference = format!("${{dir:{}:word}}", broker.root.path().display());
     let set = |setting: &str| broker.as_ida("sesame", &["configs", "set", "broker:1", setting]);
     set(&format!("sasl.kerberos.service.name={reference}")).succeeded();
     let shown = broker.as_ida("sesame", &["configs", "get", "broker:1"]).succeeded();
@@ -142,8 +139,8 @@ fn a_reference_without_its_provider_does_not_become_a_password() {
         "{}",
         broker.log()
     );
-    let said = broker.as_ida("${env:PW}", &["topics", "list"]).failed(1);
-    assert!(said.contains("sasl.password: no provider resolves"), "{said}");
+    let message = broker.as_ida("${env:PW}", &["topics", "list"]).failed(1);
+    assert!(message.contains("sasl.password: no provider resolves"), "{message}");
 }
 
 #[test]

@@ -23,19 +23,21 @@ fn watched(arguments: &[&str]) -> (Server, String) {
     (broker, address)
 }
 
-fn ask(address: &str, request: &str) -> String {
+fn send_request(address: &str, request: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 pub fn get(address: &str, path: &str) -> (String, String) {
-    let answer =
-        ask(address, &format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n"));
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    let response = send_request(
+        address,
+        &format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n"),
+    );
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
     (head.split_whitespace().nth(1).unwrap().to_owned(), body.to_owned())
 }
 
@@ -52,7 +54,7 @@ fn value(page: &str, series: &str) -> Option<f64> {
 }
 
 /// The names and labels of a query that the page itself has to bring.
-fn wanted(query: &str) -> (&str, BTreeSet<&str>) {
+fn parse_query(query: &str) -> (&str, BTreeSet<&str>) {
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let (before, after) = query.split_once('{').unwrap();
     let name = &before[before.rfind(|c| !is_name(c)).map_or(0, |at| at + 1)..];
@@ -75,18 +77,18 @@ fn every_series_that_dashboards_ask_for_is_on_the_page() {
     let page = page(&address);
     let table = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/dashboards.tsv");
     let table = fs::read_to_string(table).unwrap();
-    let mut asked = 0;
+    let mut requested = 0;
     for row in table.lines().filter(|line| !line.starts_with('#')) {
         let [dashboard, query] = row.split('\t').collect::<Vec<_>>()[..] else { continue };
-        let (name, labels) = wanted(query);
+        let (name, labels) = parse_query(query);
         let has = |line: &str| {
             let Some(rest) = line.strip_prefix(name) else { return false };
             rest.starts_with(['{', ' ']) && labels.iter().all(|label| rest.contains(&format!("{label}=\"")))
         };
         assert!(page.lines().any(has), "{dashboard}: nothing for {name} by {labels:?}\n{page}");
-        asked += 1;
+        requested += 1;
     }
-    assert!(asked > 40, "{asked}");
+    assert!(requested > 40, "{requested}");
     for (series, expected) in [
         ("kafka_topic_partition_current_offset{topic=\"orders\",partition=\"0\"}", 3.0),
         ("kafka_server_brokertopicmetrics_messagesin_total{topic=\"orders\"}", 3.0),
@@ -146,7 +148,7 @@ fn sums_never_shrink_while_topics_are_deleted() {
         let delete = |topic: &String| broker.run(&["topics", "delete", topic, "--execute"]);
         let deleted: Vec<CommandOutput> = topics.iter().map(delete).collect();
         is_over.store(true, Ordering::Relaxed);
-        deleted.into_iter().for_each(|said| drop(said.succeeded()));
+        deleted.into_iter().for_each(|output| drop(output.succeeded()));
         let sums = watching.join().unwrap();
         assert!(sums.len() > 1 && sums.iter().all(|sum| *sum == sums[0]), "{sums:?}");
     });
@@ -184,8 +186,8 @@ fn a_port_in_use_leads_to_the_flag_that_names_it() {
         (["--listen", "127.0.0.1:0", "--metrics", &address], "(--metrics HOST:PORT)"),
         (["--listen", broker.address(), "--metrics", "127.0.0.1:0"], "(--listen HOST:PORT)"),
     ] {
-        let said = run(klamm().args(["serve", "-d"]).arg(dir.path()).args(arguments)).failed(1);
-        assert!(said.contains("already in use") && said.contains(flag), "{said}");
+        let message = run(klamm().args(["serve", "-d"]).arg(dir.path()).args(arguments)).failed(1);
+        assert!(message.contains("already in use") && message.contains(flag), "{message}");
     }
 }
 
@@ -195,9 +197,9 @@ fn supervisors_learn_whether_the_broker_serves() {
     assert_eq!(get(&address, "/health"), ("200".to_owned(), "healthy\n".to_owned()));
     assert_eq!(get(&address, "/ready"), ("200".to_owned(), "ready\n".to_owned()));
     assert_eq!(get(&address, "/").0, "404");
-    let head = ask(&address, "HEAD /metrics HTTP/1.1\r\n\r\n");
+    let head = send_request(&address, "HEAD /metrics HTTP/1.1\r\n\r\n");
     assert!(head.starts_with("HTTP/1.1 200 ") && head.ends_with("\r\n\r\n"), "{head}");
-    assert!(ask(&address, "DELETE /metrics HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 405 "));
+    assert!(send_request(&address, "DELETE /metrics HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 405 "));
 }
 
 #[test]

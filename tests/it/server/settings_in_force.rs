@@ -85,7 +85,7 @@ async fn what_kafka_kept_by_the_settings_of_all_brokers_is_kept() {
 }
 
 /// Serves with these arguments while `act` runs with the broker's address; returns the log lines.
-fn said_while(arguments: &[&str], act: impl FnOnce(&str)) -> String {
+fn log_while(arguments: &[&str], act: impl FnOnce(&str)) -> String {
     let mut server = Server::of(klamm().args(["serve", "--listen", "127.0.0.1:0"]).args(arguments));
     act(server.address());
     server.stop_with(Signal::SIGKILL).err
@@ -98,7 +98,7 @@ fn a_setting_that_cannot_be_read_is_named_once_and_can_be_set_anew() {
         (TOPIC, "codec-zstd", "compression.type", "brotli"),
         (BROKERS, "", "log.cleaner.backoff.ms", "soon"),
     ]);
-    let said = said_while(&["-d", copy.path().to_str().unwrap()], |address| {
+    let log = log_while(&["-d", copy.path().to_str().unwrap()], |address| {
         let configs = |action: &str, rest: &[&str]| {
             run(klamm().args(["configs", action]).args(rest).args(["-b", address]))
         };
@@ -111,24 +111,24 @@ fn a_setting_that_cannot_be_read_is_named_once_and_can_be_set_anew() {
         assert!(shown.contains("P1000D"), "{shown}");
         configs("set", &["topic:codec-zstd", "retention.ms=5000000"]).succeeded();
     });
-    let about = |word: &str| said.lines().filter(|line| line.contains(word)).collect::<Vec<_>>();
-    let [line] = about("P1000D")[..] else { panic!("not one line: {said}") };
+    let about = |word: &str| log.lines().filter(|line| line.contains(word)).collect::<Vec<_>>();
+    let [line] = about("P1000D")[..] else { panic!("not one line: {log}") };
     assert!(line.contains("retention.ms") && line.contains("topic=codec-zstd"), "{line}");
     assert!(line.contains("klamm deletes no records of the topic"), "{line}");
-    assert_eq!(about("soon").len(), 1, "{said}");
-    assert!(about("soon")[0].contains("log.cleaner.backoff.ms"), "{said}");
+    assert_eq!(about("soon").len(), 1, "{log}");
+    assert!(about("soon")[0].contains("log.cleaner.backoff.ms"), "{log}");
 }
 
 #[test]
 fn a_file_in_the_code_page_of_its_writer_is_served() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("server.properties");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("server.properties");
     let text =
         b"# f\xfcr den Laden\r\nnum.partitions=6\r\nlog.retention.hours=0\r\nlog.retention.minutes=10\r\n";
     fs::write(&file, text).unwrap();
-    let data = folder.path().join("data");
+    let data = dir.path().join("data");
     let arguments = ["--config", file.to_str().unwrap(), "-d", data.to_str().unwrap()];
-    said_while(&arguments, |address| {
+    log_while(&arguments, |address| {
         let get =
             |key: &str| run(klamm().args(["configs", "get", "broker:1", key, "-b", address])).succeeded();
         assert!(get("num.partitions").contains(" 6 "), "{}", get("num.partitions"));
@@ -142,9 +142,9 @@ fn a_file_in_the_code_page_of_its_writer_is_served() {
 
 /// Starts a node whose quorum cannot come together, and returns the first line that says for whom it waits.
 fn waits_for(arguments: &[&str]) -> String {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut command = klamm();
-    command.args(["serve", "--listen", "127.0.0.1:0", "-d"]).arg(folder.path()).args(arguments);
+    command.args(["serve", "--listen", "127.0.0.1:0", "-d"]).arg(dir.path()).args(arguments);
     Server::launch(&mut command).wait_for_log("waiting for the quorum")
 }
 
@@ -176,8 +176,8 @@ async fn changes_of_brokers_are_judged_as_kafka_judges_them() {
     client.create_topic("t", 1, &[]).await;
     let mut codes = async |resources: Vec<AlterConfigsResource>| -> Vec<&'static str> {
         let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
-        let answer = client.call_latest(&request).await;
-        answer.responses.iter().map(|response| name_of(response.error_code)).collect()
+        let reply = client.call_latest(&request).await;
+        reply.responses.iter().map(|response| name_of(response.error_code)).collect()
     };
     for rate in ["leader.replication.throttled.rate", "follower.replication.throttled.rate"] {
         assert_eq!(codes(vec![set(BROKERS, "", rate, "1000")]).await, ["NONE"], "{rate}, for all brokers");

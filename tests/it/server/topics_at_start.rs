@@ -12,15 +12,15 @@ fn refused(arguments: &[&str], code: i32) -> String {
 }
 
 fn partitions(serving: &Server, topic: &str) -> u64 {
-    let told = serving.run(&["topics", "describe", topic, "--json"]).json();
-    told[0]["partitions"].as_array().map_or(0, |all| all.len() as u64)
+    let reported = serving.run(&["topics", "describe", topic, "--json"]).json();
+    reported[0]["partitions"].as_array().map_or(0, |all| all.len() as u64)
 }
 
 #[test]
 fn topics_of_the_start_are_there_at_the_ready_line_with_their_settings() {
-    let asked =
+    let requested =
         ["--topic", "orders:3:1,cleanup.policy=compact,delete,retention.ms=60000", "--topic", "returns"];
-    let serving = Server::start(&asked);
+    let serving = Server::start(&requested);
     assert_eq!(partitions(&serving, "orders"), 3);
     assert_eq!(partitions(&serving, "returns"), 1);
     let settings = serving.run(&["configs", "get", "topic:orders"]).succeeded();
@@ -48,8 +48,8 @@ fn a_topic_that_cannot_be_ends_the_start_with_its_reason() {
         (&["--topic", "a_b", "--topic", "a.b"], 1, "collides"),
         (&["--durable", "--set", "log.flush.interval.messages=7"], 2, "contradict"),
     ] {
-        let said = refused(arguments, code);
-        assert!(said.contains(why), "{arguments:?}: {said}");
+        let message = refused(arguments, code);
+        assert!(message.contains(why), "{arguments:?}: {message}");
     }
 }
 

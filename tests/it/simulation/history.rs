@@ -91,16 +91,16 @@ pub enum Interleaving {
 /// All anomalies of a history that has ended with polls up to the end of each partition.
 pub fn anomalies(history: &[Op]) -> Vec<Anomaly> {
     let events = events(history);
-    let places = Places::of(&events);
+    let positions = Positions::of(&events);
     let mut found = Vec::new();
-    found.extend(inconsistent_offsets(&places));
-    found.extend(duplicates(&places));
-    found.extend(lost_and_unseen(&events, &places));
-    found.extend(polls(&events, &places));
-    found.extend(sends(&events, &places));
-    found.extend(aborted_reads(&events, &places));
+    found.extend(inconsistent_offsets(&positions));
+    found.extend(duplicates(&positions));
+    found.extend(lost_and_unseen(&events, &positions));
+    found.extend(polls(&events, &positions));
+    found.extend(sends(&events, &positions));
+    found.extend(aborted_reads(&events, &positions));
     found.extend(precommitted_reads(history));
-    found.extend(consume_counts(history, &places));
+    found.extend(consume_counts(history, &positions));
     found
 }
 
@@ -109,7 +109,7 @@ type Event = (Option<usize>, Op);
 
 fn events(history: &[Op]) -> Vec<Event> {
     let mut events = Vec::new();
-    for (place, op) in history.iter().enumerate() {
+    for (index, op) in history.iter().enumerate() {
         let Op::Transaction { process, steps, end } = op else {
             events.push((None, op.clone()));
             continue;
@@ -127,7 +127,7 @@ fn events(history: &[Op]) -> Vec<Event> {
                 Step::Poll { partition, records } => Op::Poll { process: *process, partition, records },
                 Step::Consume { .. } => continue,
             };
-            events.push((Some(place), op));
+            events.push((Some(index), op));
         }
     }
     events
@@ -135,33 +135,33 @@ fn events(history: &[Op]) -> Vec<Event> {
 
 /// Where every value was seen, by an acknowledgement or a poll.
 #[derive(Default)]
-struct Places {
+struct Positions {
     by_offset: BTreeMap<(i32, i64), BTreeSet<u64>>,
     by_value: BTreeMap<(i32, u64), BTreeSet<i64>>,
     polled: BTreeSet<(i32, u64)>,
     highest_polled: BTreeMap<i32, i64>,
 }
 
-impl Places {
-    fn of(events: &[Event]) -> Places {
-        let mut places = Places::default();
+impl Positions {
+    fn of(events: &[Event]) -> Positions {
+        let mut positions = Positions::default();
         for (_, op) in events {
             match op {
                 Op::Send { partition, value, outcome: Outcome::Acknowledged(Some(offset)), .. } => {
-                    places.note(*partition, *offset, *value);
+                    positions.note(*partition, *offset, *value);
                 }
                 Op::Send { .. } | Op::Transaction { .. } => {}
                 Op::Poll { partition, records, .. } => {
                     for (offset, value) in records {
-                        places.note(*partition, *offset, *value);
-                        places.polled.insert((*partition, *value));
-                        let highest = places.highest_polled.entry(*partition).or_insert(*offset);
+                        positions.note(*partition, *offset, *value);
+                        positions.polled.insert((*partition, *value));
+                        let highest = positions.highest_polled.entry(*partition).or_insert(*offset);
                         *highest = (*highest).max(*offset);
                     }
                 }
             }
         }
-        places
+        positions
     }
 
     fn note(&mut self, partition: i32, offset: i64, value: u64) {
@@ -179,16 +179,16 @@ impl Places {
     }
 }
 
-fn inconsistent_offsets(places: &Places) -> impl Iterator<Item = Anomaly> {
-    places
+fn inconsistent_offsets(positions: &Positions) -> impl Iterator<Item = Anomaly> {
+    positions
         .by_offset
         .iter()
         .filter(|(_, values)| values.len() > 1)
         .map(|(&(partition, offset), values)| Anomaly::InconsistentOffsets(partition, offset, values.clone()))
 }
 
-fn duplicates(places: &Places) -> impl Iterator<Item = Anomaly> {
-    places
+fn duplicates(positions: &Positions) -> impl Iterator<Item = Anomaly> {
+    positions
         .by_value
         .iter()
         .filter(|(_, offsets)| offsets.len() > 1)
@@ -196,16 +196,16 @@ fn duplicates(places: &Places) -> impl Iterator<Item = Anomaly> {
 }
 
 /// An acknowledged value that nobody read is lost if others were read behind it, else it is unseen.
-fn lost_and_unseen(events: &[Event], places: &Places) -> Vec<Anomaly> {
+fn lost_and_unseen(events: &[Event], positions: &Positions) -> Vec<Anomaly> {
     let mut found = Vec::new();
     for (_, op) in events {
         let Op::Send { partition, value, outcome: Outcome::Acknowledged(_), .. } = op else { continue };
-        if places.polled.contains(&(*partition, *value)) {
+        if positions.polled.contains(&(*partition, *value)) {
             continue;
         }
-        let place = places.first_offset(*partition, *value);
+        let location = positions.first_offset(*partition, *value);
         let read_beyond =
-            place.zip(places.highest_polled.get(partition)).is_some_and(|(at, highest)| at <= *highest);
+            location.zip(positions.highest_polled.get(partition)).is_some_and(|(at, highest)| at <= *highest);
         found.push(match read_beyond {
             true => Anomaly::LostWrite(*partition, *value),
             false => Anomaly::Unseen(*partition, *value),
@@ -214,7 +214,7 @@ fn lost_and_unseen(events: &[Event], places: &Places) -> Vec<Anomaly> {
     found
 }
 
-fn polls(events: &[Event], places: &Places) -> Vec<Anomaly> {
+fn polls(events: &[Event], positions: &Positions) -> Vec<Anomaly> {
     let mut last: BTreeMap<(u32, i32), (Option<usize>, i64)> = BTreeMap::new();
     let mut found = Vec::new();
     for (transaction, op) in events {
@@ -229,7 +229,7 @@ fn polls(events: &[Event], places: &Places) -> Vec<Anomaly> {
                     true => Anomaly::IntNonmonotonicPoll(*partition, before, offset),
                     false => Anomaly::NonmonotonicPoll(*partition, before, offset),
                 });
-            } else if places.has_between(*partition, before, offset) {
+            } else if positions.has_between(*partition, before, offset) {
                 found.push(match is_within {
                     true => Anomaly::IntPollSkip(*partition, before, offset),
                     false => Anomaly::PollSkip(*partition, before, offset),
@@ -248,12 +248,12 @@ struct Pair {
     is_within_transaction: bool,
 }
 
-fn pairs(events: &[Event], places: &Places) -> Vec<Pair> {
+fn pairs(events: &[Event], positions: &Positions) -> Vec<Pair> {
     let mut last: BTreeMap<(u32, i32), (Option<usize>, u64, i64)> = BTreeMap::new();
     let mut pairs = Vec::new();
     for (transaction, op) in events {
         let Op::Send { process, partition, value, .. } = op else { continue };
-        let Some(offset) = places.first_offset(*partition, *value) else { continue };
+        let Some(offset) = positions.first_offset(*partition, *value) else { continue };
         if let Some((earlier, before, at)) =
             last.insert((*process, *partition), (*transaction, *value, offset))
         {
@@ -268,8 +268,8 @@ fn pairs(events: &[Event], places: &Places) -> Vec<Pair> {
     pairs
 }
 
-fn sends(events: &[Event], places: &Places) -> Vec<Anomaly> {
-    let pairs = pairs(events, places).into_iter().filter(|pair| pair.offsets.1 <= pair.offsets.0);
+fn sends(events: &[Event], positions: &Positions) -> Vec<Anomaly> {
+    let pairs = pairs(events, positions).into_iter().filter(|pair| pair.offsets.1 <= pair.offsets.0);
     let anomaly =
         |Pair { partition, values: (earlier, later), is_within_transaction, .. }| match is_within_transaction
         {
@@ -279,12 +279,12 @@ fn sends(events: &[Event], places: &Places) -> Vec<Anomaly> {
     pairs.map(anomaly).collect()
 }
 
-fn aborted_reads(events: &[Event], places: &Places) -> Vec<Anomaly> {
+fn aborted_reads(events: &[Event], positions: &Positions) -> Vec<Anomaly> {
     let aborted = events.iter().filter_map(|(_, op)| match op {
         Op::Send { partition, value, outcome: Outcome::Aborted, .. } => Some((*partition, *value)),
         _ => None,
     });
-    let read = aborted.filter(|value| places.polled.contains(value));
+    let read = aborted.filter(|value| positions.polled.contains(value));
     read.map(|(partition, value)| Anomaly::AbortedRead(partition, value)).collect()
 }
 
@@ -311,12 +311,12 @@ fn precommitted_reads(history: &[Op]) -> Vec<Anomaly> {
 
 /// Who copies consumes each offset once: with a transaction that was committed, or that nobody knows of and whose values
 /// are there.
-fn consume_counts(history: &[Op], places: &Places) -> Vec<Anomaly> {
+fn consume_counts(history: &[Op], positions: &Positions) -> Vec<Anomaly> {
     let mut counts: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
     for op in history {
         let Op::Transaction { steps, end, .. } = op else { continue };
         let is_seen = |step: &Step| match step {
-            Step::Send { partition, value, .. } => places.polled.contains(&(*partition, *value)),
+            Step::Send { partition, value, .. } => positions.polled.contains(&(*partition, *value)),
             _ => false,
         };
         if *end == End::Aborted || *end == End::Unknown && !steps.iter().any(is_seen) {
@@ -339,13 +339,13 @@ fn consume_counts(history: &[Op], places: &Places) -> Vec<Anomaly> {
 /// Where transactions have written across each other.
 pub fn interleavings(history: &[Op]) -> Vec<Interleaving> {
     let events = events(history);
-    let places = Places::of(&events);
-    let pairs = pairs(&events, &places).into_iter().filter(|pair| {
-        pair.is_within_transaction && places.has_between(pair.partition, pair.offsets.0, pair.offsets.1)
+    let positions = Positions::of(&events);
+    let pairs = pairs(&events, &positions).into_iter().filter(|pair| {
+        pair.is_within_transaction && positions.has_between(pair.partition, pair.offsets.0, pair.offsets.1)
     });
     let skip = |pair: Pair| Interleaving::IntSendSkip(pair.partition, pair.values.0, pair.values.1);
     let mut found: Vec<Interleaving> = pairs.map(skip).collect();
-    let cycle = write_cycle(&events, &places);
+    let cycle = write_cycle(&events, &positions);
     if !cycle.is_empty() {
         found.push(Interleaving::WriteCycle(cycle));
     }
@@ -354,11 +354,11 @@ pub fn interleavings(history: &[Op]) -> Vec<Interleaving> {
 
 /// The transactions that stand before and behind another one of them: what is left when first and last ones are taken
 /// away, again and again.
-fn write_cycle(events: &[Event], places: &Places) -> BTreeSet<usize> {
+fn write_cycle(events: &[Event], positions: &Positions) -> BTreeSet<usize> {
     let mut writers: BTreeMap<(i32, i64), usize> = BTreeMap::new();
     for (transaction, op) in events {
         let (Some(transaction), Op::Send { partition, value, .. }) = (transaction, op) else { continue };
-        if let Some(offset) = places.first_offset(*partition, *value) {
+        if let Some(offset) = positions.first_offset(*partition, *value) {
             writers.insert((*partition, offset), *transaction);
         }
     }
@@ -528,8 +528,8 @@ fn jepsen_int_send_skip_is_told_and_no_anomaly() {
     let read = poll(3, &[(0, 10), (1, 11), (2, 12)]);
     let history = [transaction(End::Committed, [sent(10, 0), sent(12, 2)]), other, read];
     assert_eq!(anomalies(&history), []);
-    let told = interleavings(&history);
-    assert!(told.contains(&Interleaving::IntSendSkip(0, 10, 12)), "{told:?}");
+    let reported = interleavings(&history);
+    assert!(reported.contains(&Interleaving::IntSendSkip(0, 10, 12)), "{reported:?}");
 }
 
 #[test]

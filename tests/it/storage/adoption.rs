@@ -33,18 +33,18 @@ pub const LOG: &str = "__cluster_metadata-0/00000000000000000000.log";
 pub fn copy_of(name: &str) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
     let from = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka").join(name);
-    copy_folder(&from, copy.path());
+    copy_directory(&from, copy.path());
     fs::write(copy.path().join(".lock"), "").unwrap();
     copy
 }
 
-pub fn copy_folder(from: &Path, to: &Path) {
+pub fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let path = entry.unwrap().path();
         let target = to.join(path.file_name().unwrap());
         if path.is_dir() {
-            copy_folder(&path, &target);
+            copy_directory(&path, &target);
         } else {
             fs::copy(&path, &target).unwrap();
         }
@@ -54,14 +54,14 @@ pub fn copy_folder(from: &Path, to: &Path) {
 /// Every file and folder below `directory`: bytes, and when it was changed.
 pub fn state_of(directory: &Path) -> BTreeMap<PathBuf, (Option<Vec<u8>>, SystemTime)> {
     let mut found = BTreeMap::new();
-    let mut folders = vec![directory.to_owned()];
-    while let Some(folder) = folders.pop() {
+    let mut directories = vec![directory.to_owned()];
+    while let Some(subdirectory) = directories.pop() {
         let changed = |path: &Path| fs::metadata(path).unwrap().modified().unwrap();
-        found.insert(folder.clone(), (None, changed(&folder)));
-        for entry in fs::read_dir(folder).unwrap() {
+        found.insert(subdirectory.clone(), (None, changed(&subdirectory)));
+        for entry in fs::read_dir(subdirectory).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else {
                 found.insert(path.clone(), (Some(fs::read(&path).unwrap()), changed(&path)));
             }
@@ -87,13 +87,13 @@ async fn start_with(directories: &[&Path], layers: Layers) -> Result<RunningNode
 /// Starts a broker that must not start and must not leave a trace; returns what it says.
 pub async fn refused(directory: &Path) -> String {
     let before = state_of(directory);
-    let said = match start(&[directory]).await {
+    let message = match start(&[directory]).await {
         Ok(_) => panic!("{} was taken over", directory.display()),
-        Err(said) => said,
+        Err(message) => message,
     };
-    assert!(state_of(directory) == before, "something was touched: {said}");
-    assert!(said.starts_with(&directory.display().to_string()), "the file is named: {said}");
-    said
+    assert!(state_of(directory) == before, "something was touched: {message}");
+    assert!(message.starts_with(&directory.display().to_string()), "the file is named: {message}");
+    message
 }
 
 pub fn records(records: &[MetadataRecord]) -> BatchBuilder {
@@ -106,9 +106,9 @@ pub fn records(records: &[MetadataRecord]) -> BatchBuilder {
 
 #[tokio::test]
 async fn a_node_of_a_cluster_is_refused_before_a_byte_is_touched() {
-    let said = refused(copy_of("cluster-node").path()).await;
-    assert!(said.contains("voters [1, 2, 3]") && said.contains("--node 2 --quorum"), "{said}");
-    assert!(said.contains("klamm cluster remove-voter"), "{said}");
+    let message = refused(copy_of("cluster-node").path()).await;
+    assert!(message.contains("voters [1, 2, 3]") && message.contains("--node 2 --quorum"), "{message}");
+    assert!(message.contains("klamm cluster remove-voter"), "{message}");
     let copy = copy_of("clean");
     remove_guards(&copy.path().join(LOG));
     let voter = |voter_id| Voter { voter_id, ..Default::default() };
@@ -187,8 +187,8 @@ async fn what_a_newer_kafka_wrote_is_refused_before_a_byte_is_touched() {
         let mut batch = BatchBuilder::new(Compression::NONE);
         batch.append(1, None, Some(value), []);
         append_batch(&log, batch);
-        let said = refused(copy.path()).await;
-        assert!(said.contains(word) && said.contains("newer klamm"), "{said}");
+        let message = refused(copy.path()).await;
+        assert!(message.contains(word) && message.contains("newer klamm"), "{message}");
         fs::write(&log, &good).unwrap();
     }
 }
@@ -198,9 +198,9 @@ async fn one_directory_of_two_that_is_not_ours_leaves_both_as_they_are() {
     let (first, second) = (copy_of("clean"), copy_of("static-voters"));
     remove_guards(&first.path().join(LOG));
     let before = (state_of(first.path()), state_of(second.path()));
-    let said = start(&[first.path(), second.path()]).await.err().unwrap();
-    assert!(said.contains("cluster.id"), "{said}");
-    assert!((state_of(first.path()), state_of(second.path())) == before, "{said}");
+    let message = start(&[first.path(), second.path()]).await.err().unwrap();
+    assert!(message.contains("cluster.id"), "{message}");
+    assert!((state_of(first.path()), state_of(second.path())) == before, "{message}");
 }
 
 /// `key=value` pairs that make retention run at once, and these besides.
@@ -224,14 +224,14 @@ pub async fn deleted_besides(directory: &Path, layers: Layers) -> Vec<String> {
 
 /// The first segment of each partition.
 fn first_segments(directory: &Path) -> BTreeMap<String, String> {
-    let folders = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    let folders = folders.filter(|path| path.is_dir() && !path.ends_with("__cluster_metadata-0"));
-    folders
-        .map(|folder| {
-            let names = fs::read_dir(&folder).unwrap();
+    let directories = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let directories = directories.filter(|path| path.is_dir() && !path.ends_with("__cluster_metadata-0"));
+    directories
+        .map(|subdirectory| {
+            let names = fs::read_dir(&subdirectory).unwrap();
             let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
             let first = names.filter(|name| name.ends_with(".log")).min().unwrap();
-            (folder.file_name().unwrap().to_str().unwrap().to_owned(), first)
+            (subdirectory.file_name().unwrap().to_str().unwrap().to_owned(), first)
         })
         .collect()
 }
@@ -256,12 +256,12 @@ async fn nothing_old_is_deleted_after_an_adoption_until_somebody_says_so() {
     // It is known over a restart, too, although klamm has registered by then. A roll has emptied the sentinel.
     let second = copy_of("clean");
     fs::remove_dir_all(second.path().join("__cluster_metadata-0")).unwrap();
-    copy_folder(&copy.path().join("__cluster_metadata-0"), &second.path().join("__cluster_metadata-0"));
+    copy_directory(&copy.path().join("__cluster_metadata-0"), &second.path().join("__cluster_metadata-0"));
     assert_eq!(deleted_besides(second.path(), by_default()).await, none);
     // Somebody says it.
     fs::remove_dir_all(second.path().join("codec-none-0")).unwrap();
-    copy_folder(&copy_of("clean").path().join("codec-none-0"), &second.path().join("codec-none-0"));
-    let told = Layers { flags: hasty(&[("log.retention.hours", "168")]), ..Layers::default() };
-    let deleted = deleted_besides(second.path(), told).await;
+    copy_directory(&copy_of("clean").path().join("codec-none-0"), &second.path().join("codec-none-0"));
+    let reported = Layers { flags: hasty(&[("log.retention.hours", "168")]), ..Layers::default() };
+    let deleted = deleted_besides(second.path(), reported).await;
     assert!(deleted.contains(&"codec-zstd-0".to_owned()), "{deleted:?}");
 }

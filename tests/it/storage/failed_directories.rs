@@ -33,8 +33,8 @@ fn lies_in_second(broker: &TestBroker) -> (i32, i32) {
 }
 
 async fn fetch_code(client: &mut Client, partition: i32) -> &'static str {
-    let asked = FetchPartition { partition, partition_max_bytes: 1_000, ..FetchPartition::default() };
-    let topic = FetchTopic { topic: Str::from("t"), partitions: vec![asked], ..FetchTopic::default() };
+    let requested = FetchPartition { partition, partition_max_bytes: 1_000, ..FetchPartition::default() };
+    let topic = FetchTopic { topic: Str::from("t"), partitions: vec![requested], ..FetchTopic::default() };
     let response = client.call(12, &FetchRequest { topics: vec![topic], ..FetchRequest::default() }).await;
     name_of(response.responses[0].partitions[0].error_code)
 }
@@ -60,21 +60,22 @@ async fn kafka_10778_a_failed_write_takes_the_directory_offline_and_the_other_se
     assert_eq!(fetch_code(&mut client, well).await, "NONE");
 
     let metadata = client.call_latest(&MetadataRequest { topics: None, ..MetadataRequest::default() }).await;
-    let asked = DescribeTopicPartitionsRequest {
+    let request = DescribeTopicPartitionsRequest {
         response_partition_limit: 10,
         ..DescribeTopicPartitionsRequest::default()
     };
-    let described = client.call_latest(&asked).await;
-    for (partition, told) in [(sick, ("LEADER_NOT_AVAILABLE", -1, vec![1])), (well, ("NONE", 1, vec![]))] {
+    let described = client.call_latest(&request).await;
+    for (partition, reported) in [(sick, ("LEADER_NOT_AVAILABLE", -1, vec![1])), (well, ("NONE", 1, vec![]))]
+    {
         let it = metadata.topics[0].partitions.iter().find(|it| it.partition_index == partition).unwrap();
-        assert_eq!((name_of(it.error_code), it.leader_id, it.offline_replicas.clone()), told);
+        assert_eq!((name_of(it.error_code), it.leader_id, it.offline_replicas.clone()), reported);
         let it = described.topics[0].partitions.iter().find(|it| it.partition_index == partition).unwrap();
-        assert_eq!((name_of(it.error_code), it.leader_id, it.offline_replicas.clone()), told);
+        assert_eq!((name_of(it.error_code), it.leader_id, it.offline_replicas.clone()), reported);
     }
 
-    let asked = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
+    let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
     let codes: Vec<&str> =
-        client.call_latest(&asked).await.results.iter().map(|dir| name_of(dir.error_code)).collect();
+        client.call_latest(&request).await.results.iter().map(|dir| name_of(dir.error_code)).collect();
     assert_eq!(codes, ["NONE", "KAFKA_STORAGE_ERROR"]);
     assert!(broker.try_stop().await.is_err(), "a directory that failed is not left clean");
     assert!(broker.dir_at(0).join(".kafka_cleanshutdown").exists());
@@ -91,8 +92,8 @@ async fn a_failed_sync_is_answered_and_never_tried_again() {
     faults.syncs.store(true, Ordering::Relaxed);
     client.send(9, &produce_request("t", sick, -1, batch([&b"x"[..]]))).await;
     let response = client.receive::<ProduceRequest>().await;
-    let answer = &response.responses[0].partition_responses[0];
-    assert_eq!(name_of(answer.error_code), "KAFKA_STORAGE_ERROR");
+    let reply = &response.responses[0].partition_responses[0];
+    assert_eq!(name_of(reply.error_code), "KAFKA_STORAGE_ERROR");
     faults.syncs.store(false, Ordering::Relaxed);
     let again = client.produce("t", sick, batch([&b"x"[..]])).await;
     assert_eq!(name_of(again.error_code), "KAFKA_STORAGE_ERROR");
@@ -101,11 +102,11 @@ async fn a_failed_sync_is_answered_and_never_tried_again() {
 
 /// Eligible leaders and in-sync replicas of each partition of `t`.
 async fn eligible(client: &mut Client) -> Vec<(i32, Vec<i32>, Vec<i32>)> {
-    let asked = DescribeTopicPartitionsRequest {
+    let request = DescribeTopicPartitionsRequest {
         response_partition_limit: 10,
         ..DescribeTopicPartitionsRequest::default()
     };
-    let described = client.call_latest(&asked).await;
+    let described = client.call_latest(&request).await;
     let partitions = described.topics[0].partitions.iter();
     partitions
         .map(|it| {

@@ -30,22 +30,22 @@ const NOW_MS: i64 = 1_800_000_000_000;
 struct Replica {
     partition: Arc<Partition>,
     surroundings: Arc<ReplicaContext>,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Replica {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let id = TopicPartition::from_dir_name("t-0").unwrap();
         let options = LogOptions { segment_bytes: 500, ..LogOptions::default() };
         let home = LogDirContext::new(RealDisk::new());
-        let log = Log::create(&home, &folder.path().join("t-0"), id.clone(), None, options, NOW_MS).unwrap();
+        let log = Log::create(&home, &dir.path().join("t-0"), id.clone(), None, options, NOW_MS).unwrap();
         let surroundings = Arc::new(ReplicaContext::new(BrokerId(1), ManualClock::new(NOW_MS)));
         // Nobody waits there: the test looks into it.
         surroundings.flushes().close();
         let config = Arc::new(TopicConfig::default());
         let partition = Partition::new(id, Uuid::ONE, Arc::clone(&surroundings), config, log);
-        Self { partition, surroundings, _folder: folder }
+        Self { partition, surroundings, _dir: dir }
     }
 
     fn assume(&self, leader: i32, leader_epoch: i32) {
@@ -65,11 +65,11 @@ impl Replica {
 
     /// Takes a batch from its leader.
     fn fetch(&self) {
-        let asked = self.position();
+        let position = self.position();
         let mut bytes = batch().to_vec();
-        assign_offsets(&mut bytes, asked.fetch_offset, asked.leader_epoch);
+        assign_offsets(&mut bytes, position.fetch_offset, position.leader_epoch);
         let sent = FetchedData { bytes: &bytes, high_watermark: Offset(0), log_start_offset: Offset(0) };
-        let taken = self.partition.append_fetched(&asked, &sent, NOW_MS).unwrap();
+        let taken = self.partition.append_fetched(&position, &sent, NOW_MS).unwrap();
         assert!(matches!(taken, FollowerAppend::Done { bytes: 1.., .. }));
     }
 
@@ -97,8 +97,8 @@ fn every_closed_segment_is_flushed_soon_whoever_appended() {
                 _ => replica.fetch(),
             }
         }
-        let asked = replica.surroundings.flushes().next().expect("it asks for a flush");
-        asked.flush().unwrap();
+        let requested = replica.surroundings.flushes().next().expect("it asks for a flush");
+        requested.flush().unwrap();
         let point = replica.partition.with_log_unchecked(|log| (log.recovery_point(), log.log_end_offset()));
         assert_eq!(point.0, point.1);
         assert!(replica.surroundings.flushes().next().is_none(), "it has asked once");
@@ -116,9 +116,9 @@ fn nothing_counts_as_committed_once_leadership_has_left_and_come_back() {
     let nothing = LogOffsets { start: Offset(0), end: Offset(0), held: Offset(0), high_watermark: Offset(0) };
     replica.partition.resume_within(&replica.position(), &nothing, NOW_MS).unwrap();
     replica.fetch();
-    let asked = replica.position();
+    let position = replica.position();
     let committed = FetchedData { bytes: &[], high_watermark: Offset(1), log_start_offset: Offset(0) };
-    replica.partition.append_fetched(&asked, &committed, NOW_MS).unwrap();
+    replica.partition.append_fetched(&position, &committed, NOW_MS).unwrap();
     replica.assume(1, 3);
     let now = Durability { leader_epoch: replica.partition.leader_epoch(), ..accepted.durability };
     assert!(replica.partition.is_durable(&now).unwrap(), "something else is committed there");
@@ -130,8 +130,9 @@ fn nothing_counts_as_committed_once_leadership_has_left_and_come_back() {
 
 /// Asks for the deletion of what is below `offset`.
 fn delete_records(topic: &str, partitions: Range<i32>, offset: i64) -> DeleteRecordsRequest {
-    let asked = |partition_index| DeleteRecordsPartition { partition_index, offset, ..Default::default() };
-    let partitions = partitions.map(asked).collect();
+    let requested =
+        |partition_index| DeleteRecordsPartition { partition_index, offset, ..Default::default() };
+    let partitions = partitions.map(requested).collect();
     let topic = DeleteRecordsTopic { name: topic.into(), partitions, ..Default::default() };
     DeleteRecordsRequest { topics: vec![topic], timeout_ms: 60_000, ..Default::default() }
 }
@@ -144,8 +145,9 @@ fn checkpointed(directory: &Path, kind: Checkpoint, partition: &str) -> Option<i
 }
 
 /// The base offset of the newest segment.
-fn active_segment(folder: &Path) -> i64 {
-    let names = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+fn active_segment(directory: &Path) -> i64 {
+    let names =
+        fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     names.filter_map(|name| name.strip_suffix(".log")?.parse().ok()).max().unwrap()
 }
 
@@ -194,7 +196,7 @@ async fn deleted_records_stay_deleted_on_every_replica_after_kill_9() {
     let lines: String = (0..100).map(|number| format!("{number}\n")).collect();
     nodes.output_of(&["produce", "t"], &lines);
     let partitions = nodes.all_in_sync("t", 3).await;
-    let leader = nodes.place(partitions[0].leader_id);
+    let leader = nodes.index_of(partitions[0].leader_id);
     let response = nodes.client(leader).await.call(&delete_records("t", 0..1, 40)).await.unwrap();
     let deleted = &response.topics[0].partitions[0];
     assert_eq!((name_of(deleted.error_code), deleted.low_watermark), ("NONE", 40));

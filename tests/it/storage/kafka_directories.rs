@@ -35,17 +35,17 @@ fn setting(topic: &str, name: &str, value: &str) -> MetadataRecord {
 #[tokio::test]
 async fn tiered_topics_are_refused_before_a_byte_is_touched_until_tiering_is_off() {
     let copy = copy_of("tiered");
-    let said = refused(copy.path()).await;
-    assert!(said.contains("topic tiered has records in remote storage"), "{said}");
-    assert!(said.contains("Serve the directory with Apache Kafka, or"), "{said}");
+    let message = refused(copy.path()).await;
+    assert!(message.contains("topic tiered has records in remote storage"), "{message}");
+    assert!(message.contains("Serve the directory with Apache Kafka, or"), "{message}");
     let before = state_of(copy.path());
     for writes in [
         &["produce", "plain", "/dev/null"][..],
         &["topics", "create", "new"],
         &["topics", "delete", "plain", "--execute"],
     ] {
-        let said = on(copy.path(), writes).failed(1);
-        assert!(said.contains("topic tiered has records in remote storage"), "{said}");
+        let message = on(copy.path(), writes).failed(1);
+        assert!(message.contains("topic tiered has records in remote storage"), "{message}");
         assert!(state_of(copy.path()) == before, "{writes:?} touched something");
     }
     // What the message says to do leaves this in the log.
@@ -62,10 +62,10 @@ async fn every_tiered_topic_is_named_as_far_as_a_line_holds_them() {
     let tiered: Vec<_> =
         (10..30).map(|n| setting(&format!("t{n}"), "remote.storage.enable", " TRUE ")).collect();
     append_batch(&copy.path().join(LOG), records(&tiered));
-    let said = refused(copy.path()).await;
+    let message = refused(copy.path()).await;
     assert!(
-        said.contains("the topics t10, t11, t12, t13, t14, t15, t16, t17, t18, t19 and 11 more have"),
-        "{said}"
+        message.contains("the topics t10, t11, t12, t13, t14, t15, t16, t17, t18, t19 and 11 more have"),
+        "{message}"
     );
 }
 
@@ -86,12 +86,12 @@ fn who_reads_a_tiered_topic_hears_that_records_are_in_remote_storage() {
         ("topics describe tiered", 0),
     ] {
         let reads: &[&str] = &line.split(' ').collect::<Vec<_>>();
-        let said = on(copy.path(), reads);
-        assert!(said.code == Some(code) && said.err.matches(WORD).count() == 1, "{line}: {said:?}");
+        let output = on(copy.path(), reads);
+        assert!(output.code == Some(code) && output.err.matches(WORD).count() == 1, "{line}: {output:?}");
     }
     assert_eq!(on(copy.path(), &["consume", "tiered", "-e", "-o", "30"]).err, "");
-    let said = on(copy.path(), &["consume", "plain", "-e"]);
-    assert_eq!((said.out.as_str(), said.err.as_str()), ("v0\nv1\nv2\n", ""));
+    let output = on(copy.path(), &["consume", "plain", "-e"]);
+    assert_eq!((output.out.as_str(), output.err.as_str()), ("v0\nv1\nv2\n", ""));
     assert!(state_of(copy.path()) == before);
 }
 
@@ -99,8 +99,11 @@ fn who_reads_a_tiered_topic_hears_that_records_are_in_remote_storage() {
 fn verify_finds_no_damage_in_tiered_partitions_and_repairs_none() {
     let copy = copy_of("tiered");
     let verify = |arguments: &[&str]| run(klamm().arg("verify").args(arguments).arg(copy.path()));
-    let said = verify(&[]).succeeded();
-    assert!(said.contains("the records before offset 30 are in remote storage; it was not read"), "{said}");
+    let stdout = verify(&[]).succeeded();
+    assert!(
+        stdout.contains("the records before offset 30 are in remote storage; it was not read"),
+        "{stdout}"
+    );
     // Kafka deletes remote segments whose epochs, or whose start, the directory has forgotten.
     let kept = ["log-start-offset-checkpoint", "tiered-0/leader-epoch-checkpoint"];
     let read = || kept.map(|file| fs::read_to_string(copy.path().join(file)).unwrap());
@@ -109,8 +112,8 @@ fn verify_finds_no_damage_in_tiered_partitions_and_repairs_none() {
         fs::write(copy.path().join(broken), "no snapshot").unwrap();
     }
     fs::write(copy.path().join("replication-offset-checkpoint"), "0\n0\n").unwrap();
-    let said = verify(&["--repair"]).failed(3);
-    assert_eq!(read(), before, "{said}");
+    let stdout = verify(&["--repair"]).failed(3);
+    assert_eq!(read(), before, "{stdout}");
     let left = verify(&["-q"]).out;
     assert!(left.contains("tiered-0/") && !left.contains("plain-0/"), "{left}");
 }

@@ -45,8 +45,8 @@ pub async fn move_to(client: &mut Client, topic: &str, partition: i32, path: &Pa
 
 /// Directory, lag and whether it is a future replica, of each log of `t-0`.
 async fn replicas(client: &mut Client) -> Vec<(PathBuf, i64, bool)> {
-    let asked = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
-    let described = client.call_latest(&asked).await;
+    let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
+    let described = client.call_latest(&request).await;
     let mut found = Vec::new();
     for dir in &described.results {
         for topic in &dir.topics {
@@ -68,7 +68,7 @@ pub async fn arrived(client: &mut Client, there: &Path) {
     .await;
 }
 
-fn folders(dir: &Path, ending: &str) -> Vec<String> {
+fn directories(dir: &Path, ending: &str) -> Vec<String> {
     let names = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     names.filter(|name| name.starts_with("t-0.") && name.ends_with(ending)).collect()
 }
@@ -80,8 +80,8 @@ fn numbered(range: std::ops::Range<u32>) -> Vec<(i64, Vec<u8>)> {
 async fn produce(client: &mut Client, range: std::ops::Range<u32>) {
     for number in range {
         let value = number.to_string();
-        let answer = client.produce("t", 0, batch([value.as_bytes()])).await;
-        assert_eq!((answer.error_code, answer.base_offset), (0, i64::from(number)));
+        let response = client.produce("t", 0, batch([value.as_bytes()])).await;
+        assert_eq!((response.error_code, response.base_offset), (0, i64::from(number)));
     }
 }
 
@@ -107,19 +107,19 @@ async fn a_partition_moves_while_it_is_written_and_keeps_all_that_is_known_of_it
     tokio::join!(produce(&mut writer, 2_500..2_700), arrived(&mut client, &there));
 
     assert!(!here.join("t-0").exists() && there.join("t-0").exists());
-    assert_eq!(folders(&here, "-delete").len(), 1, "the old folder goes after file.delete.delay.ms");
-    assert_eq!(folders(&there, "-future").len(), 0);
+    assert_eq!(directories(&here, "-delete").len(), 1, "the old folder goes after file.delete.delay.ms");
+    assert_eq!(directories(&there, "-future").len(), 0);
     let repeated = client.produce("t", 0, idempotent((7, 0), 0, &[b"0"])).await;
     assert_eq!((repeated.error_code, repeated.base_offset), (0, 0), "its producers are known");
-    let answer = client.produce("t", 0, idempotent((7, 0), 5, &[b"x"])).await;
-    assert_eq!(name_of(answer.error_code), "OUT_OF_ORDER_SEQUENCE_NUMBER");
+    let response = client.produce("t", 0, idempotent((7, 0), 5, &[b"x"])).await;
+    assert_eq!(name_of(response.error_code), "OUT_OF_ORDER_SEQUENCE_NUMBER");
     produce(&mut client, 2_700..2_701).await;
 
     broker.restart().await;
     let mut client = broker.connect();
     let described = client.call_latest(&DescribeTopicPartitionsRequest::default()).await;
     assert!(described.topics.is_empty() || described.topics[0].partitions[0].offline_replicas.is_empty());
-    assert!(folders(&here, "-delete").is_empty() || !here.join("t-0").exists());
+    assert!(directories(&here, "-delete").is_empty() || !here.join("t-0").exists());
     assert!(there.join("t-0").exists());
     assert_eq!(client.read_from("t", 0, 1_000).await, numbered(1_000..2_701));
     assert_eq!(client.fetch_code("t", 0, 999).await, "OFFSET_OUT_OF_RANGE", "the log start went along");
@@ -171,7 +171,7 @@ async fn a_move_that_a_stop_interrupts_goes_on_at_the_next_start() {
         future.1 < 1_104
     })
     .await;
-    assert_eq!(folders(&there, "-future").len(), 1);
+    assert_eq!(directories(&there, "-future").len(), 1);
     broker.stop().await;
     assert!(here.join(".kafka_cleanshutdown").exists() && there.join(".kafka_cleanshutdown").exists());
     broker.set(&[]);
@@ -207,8 +207,8 @@ async fn kafkas_tool_finds_no_reassignment_and_may_keep_the_replicas_it_finds() 
             topics: vec![topic],
             ..AlterPartitionReassignmentsRequest::default()
         };
-        let answer = client.call_latest(&request).await;
-        outcomes.push(name_of(answer.responses[0].partitions[0].error_code));
+        let response = client.call_latest(&request).await;
+        outcomes.push(name_of(response.responses[0].partitions[0].error_code));
     }
     assert_eq!(
         outcomes,
@@ -236,18 +236,18 @@ async fn a_move_is_given_up_redirected_or_refused_as_in_kafka() {
     assert_eq!(replicas(&mut client).await.len(), 1, "it is there already");
     assert_eq!(move_to(&mut client, "t", 0, others[0]).await, "NONE");
     assert_eq!(move_to(&mut client, "t", 0, others[0]).await, "NONE", "asked again, it goes on");
-    assert_eq!(folders(others[0], "-future").len(), 1);
+    assert_eq!(directories(others[0], "-future").len(), 1);
     assert_eq!(move_to(&mut client, "t", 0, others[1]).await, "NONE", "elsewhere, it begins anew");
-    assert_eq!((folders(others[0], "-future").len(), folders(others[1], "-future").len()), (0, 1));
-    assert_eq!(folders(others[0], "-delete").len(), 1);
+    assert_eq!((directories(others[0], "-future").len(), directories(others[1], "-future").len()), (0, 1));
+    assert_eq!(directories(others[0], "-delete").len(), 1);
     assert_eq!(move_to(&mut client, "t", 0, here).await, "NONE", "back, it ends");
-    assert_eq!(folders(others[1], "-future").len(), 0);
+    assert_eq!(directories(others[1], "-future").len(), 0);
     assert_eq!(replicas(&mut client).await, [(here.clone(), 0, false)]);
     assert_eq!(client.read_all("t", 0).await.len(), 1_104);
 }
 
 /// All of a directory, at another place.
-fn copy_folder(from: &Path, to: &Path) {
+fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
@@ -267,7 +267,7 @@ async fn a_kill_between_the_two_renames_leaves_the_partition_where_the_metadata_
     produce(&mut client, 10..20).await;
     broker.stop().await;
     // As a kill leaves it: the new folder has its name, the old one still has its own.
-    let old = folders(&here, "-delete");
+    let old = directories(&here, "-delete");
     fs::rename(here.join(&old[0]), here.join("t-0")).unwrap();
     broker.restart_stopped().await;
     let mut client = broker.connect();
@@ -275,7 +275,7 @@ async fn a_kill_between_the_two_renames_leaves_the_partition_where_the_metadata_
     assert!(!here.join("t-0").exists());
     broker.stop().await;
     // A copy that somebody has left in a directory where nobody expects it, and no other, is where it is now.
-    copy_folder(&there.join("t-0"), &here.join("t-0"));
+    copy_directory(&there.join("t-0"), &here.join("t-0"));
     fs::remove_dir_all(there.join("t-0")).unwrap();
     broker.restart_stopped().await;
     let mut client = broker.connect();
@@ -283,7 +283,7 @@ async fn a_kill_between_the_two_renames_leaves_the_partition_where_the_metadata_
     assert_eq!(replicas(&mut client).await, [(here.clone(), 0, false)]);
     broker.stop().await;
     // Two of them, after the metadata has followed: the one it names counts.
-    copy_folder(&here.join("t-0"), &there.join("t-0"));
+    copy_directory(&here.join("t-0"), &there.join("t-0"));
     broker.restart_stopped().await;
     let mut client = broker.connect();
     assert_eq!(replicas(&mut client).await, [(here.clone(), 0, false)]);
@@ -299,9 +299,9 @@ fn serve(dirs: &[PathBuf; 2], socket: &Path) -> Server {
 #[tokio::test]
 async fn what_was_acknowledged_outlives_kills_at_any_point_of_a_move() {
     let kills = std::env::var("KLAMM_MOVE_KILLS").ok().and_then(|kills| kills.parse().ok()).unwrap_or(12);
-    let folder = tempfile::tempdir().unwrap();
-    let dirs = [folder.path().join("a"), folder.path().join("b")];
-    let socket = folder.path().join("socket");
+    let root = tempfile::tempdir().unwrap();
+    let dirs = [root.path().join("a"), root.path().join("b")];
+    let socket = root.path().join("socket");
     let mut next = 0_u32;
     let mut moved = 0;
     for round in 0..kills {
@@ -339,7 +339,7 @@ async fn a_deleted_topics_move_leaves_nothing_behind() {
     }
     produce_small(&mut client, 1_100).await;
     assert_eq!(move_to(&mut client, "t", 0, &there).await, "NONE");
-    assert_eq!(folders(&there, "-future").len(), 1);
+    assert_eq!(directories(&there, "-future").len(), 1);
     let state = klamm_protocol::messages::delete_topics_request::DeleteTopicState {
         name: Some(Str::from("t")),
         ..Default::default()
@@ -349,8 +349,8 @@ async fn a_deleted_topics_move_leaves_nothing_behind() {
         ..Default::default()
     };
     assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
-    assert_eq!((folders(&there, "-future").len(), folders(&there, "-delete").len()), (0, 1));
+    assert_eq!((directories(&there, "-future").len(), directories(&there, "-delete").len()), (0, 1));
     broker.restart().await;
     assert!(broker.dir_at(0).join(".lock").exists());
-    assert_eq!(folders(&there, "-future").len(), 0);
+    assert_eq!(directories(&there, "-future").len(), 0);
 }

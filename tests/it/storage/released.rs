@@ -18,26 +18,26 @@ const KEEP_EVERYTHING: [&str; 4] =
 /// Unpacks these directories of an archive.
 fn released(archive: &str, names: &[&str]) -> TempDir {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/released").join(archive);
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut tar = Command::new("tar");
-    tar.args(["-x", "-C"]).arg(folder.path()).args(names).stdin(Stdio::piped());
+    tar.args(["-x", "-C"]).arg(dir.path()).args(names).stdin(Stdio::piped());
     let mut tar = tar.spawn().unwrap();
     zstd::stream::copy_decode(fs::File::open(archive).unwrap(), tar.stdin.take().unwrap()).unwrap();
     assert!(tar.wait().unwrap().success());
-    folder
+    dir
 }
 
-fn take(folder: &TempDir, name: &str) -> TempDir {
+fn take(root: &TempDir, name: &str) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
-    fs::rename(folder.path().join(name), dir.path()).unwrap();
+    fs::rename(root.path().join(name), dir.path()).unwrap();
     dir
 }
 
 /// Runs a command that only reads, and has nothing to say of the directory.
 fn read(dir: &Path, arguments: &[&str]) -> String {
-    let said = run(klamm().args(arguments).arg("-d").arg(dir));
-    assert_eq!(said.err, "", "{arguments:?}");
-    said.succeeded()
+    let output = run(klamm().args(arguments).arg("-d").arg(dir));
+    assert_eq!(output.err, "", "{arguments:?}");
+    output.succeeded()
 }
 
 /// Every record and setting that was acknowledged is there.
@@ -77,9 +77,9 @@ fn is_whole(name: &str, klamm: impl Fn(&[&str]) -> String) {
 #[test]
 fn what_an_earlier_version_left_stopped_or_killed_is_opened_whole() {
     for name in ["stopped", "killed"] {
-        let folder = released("2991e4f.tar.zst", &[name]);
+        let root = released("2991e4f.tar.zst", &[name]);
         let dir = tempfile::tempdir().unwrap();
-        fs::rename(folder.path().join(name), dir.path()).unwrap();
+        fs::rename(root.path().join(name), dir.path()).unwrap();
         let serving = Server::on(dir, &["--set", "log.retention.ms=-1"]);
         is_whole(name, |arguments| serving.run(arguments).succeeded());
     }
@@ -90,16 +90,16 @@ fn the_nodes_of_an_earlier_version_are_a_cluster_again() {
     serves_as_a_cluster(&released("2991e4f.tar.zst", &["n1", "n2", "n3"]));
 }
 
-/// The directories `n1` to `n3` in `folder`.
-fn serves_as_a_cluster(folder: &TempDir) {
+/// The directories `n1` to `n3` in `dir`.
+fn serves_as_a_cluster(dir: &TempDir) {
     static FIXED_PORTS: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
     let _alone = FIXED_PORTS.lock();
     let mut nodes = Nodes::none();
     // Where their log says that the voters are.
     nodes.controllers = vec![17_931, 17_932, 17_933];
     for id in 1..=3 {
-        let place = nodes.add(id, &["--set", "log.retention.ms=-1"]);
-        fs::rename(folder.path().join(format!("n{id}")), nodes.dir(place)).unwrap();
+        let index = nodes.add(id, &["--set", "log.retention.ms=-1"]);
+        fs::rename(dir.path().join(format!("n{id}")), nodes.dir(index)).unwrap();
     }
     nodes.start_all();
     is_whole("n1 to n3", |arguments| nodes.output_of(arguments, ""));
@@ -107,9 +107,9 @@ fn serves_as_a_cluster(folder: &TempDir) {
 
 #[test]
 fn a_node_of_the_first_release_opens_whole_stopped_or_killed() {
-    let folder = released("2991e4f.tar.zst", &["stopped", "killed"]);
+    let directory = released("2991e4f.tar.zst", &["stopped", "killed"]);
     for name in ["stopped", "killed"] {
-        let dir = take(&folder, name);
+        let dir = take(&directory, name);
         has_the_records(name, |arguments| read(dir.path(), arguments));
         let serving = Server::on(dir, &["--set", "log.retention.ms=-1"]);
         is_whole(name, |arguments| serving.run(arguments).succeeded());
@@ -127,18 +127,20 @@ fn lines(numbers: impl Iterator<Item = i64>) -> String {
 
 /// What both a reader of the directory and a broker know of the second release's node.
 fn has_the_parts(klamm: impl Fn(&[&str]) -> String) {
-    let ask = |line: &str| klamm(&line.split(' ').collect::<Vec<_>>());
+    let invoke = |line: &str| klamm(&line.split(' ').collect::<Vec<_>>());
     let ledger = || (1..=700).chain(901..=950);
-    assert_eq!(ask("consume ledger -e"), lines(ledger()));
-    assert_eq!(ask("consume ledger -e --uncommitted"), lines(1..=950));
-    assert_eq!(ask("consume doubled -e"), lines(ledger().map(|number| number * 2)));
-    assert_eq!(ask("consume jobs -e"), format!("never\n{}", lines(1..=30)));
-    assert_eq!(ask("topics list"), "_schemas\ndoubled\njobs\nledger\np\ns\n");
-    assert_eq!(ask("users list"), "ünal\n");
-    assert_eq!(ask("acls list --json").lines().count(), 4);
-    assert!(ask("quotas list").lines().any(|line| line.starts_with("user:ünal") && line.ends_with("3MiB/s")));
+    assert_eq!(invoke("consume ledger -e"), lines(ledger()));
+    assert_eq!(invoke("consume ledger -e --uncommitted"), lines(1..=950));
+    assert_eq!(invoke("consume doubled -e"), lines(ledger().map(|number| number * 2)));
+    assert_eq!(invoke("consume jobs -e"), format!("never\n{}", lines(1..=30)));
+    assert_eq!(invoke("topics list"), "_schemas\ndoubled\njobs\nledger\np\ns\n");
+    assert_eq!(invoke("users list"), "ünal\n");
+    assert_eq!(invoke("acls list --json").lines().count(), 4);
+    assert!(
+        invoke("quotas list").lines().any(|line| line.starts_with("user:ünal") && line.ends_with("3MiB/s"))
+    );
     let lag = |group: &str| {
-        serde_json::from_str::<Value>(&ask(&format!("groups lag {group} --json"))).unwrap()["lag"].clone()
+        serde_json::from_str::<Value>(&invoke(&format!("groups lag {group} --json"))).unwrap()["lag"].clone()
     };
     assert_eq!(lag("w"), 19, "13 to 30, and the one that is not due");
     assert_eq!(lag("doubler"), 0);
@@ -160,10 +162,10 @@ fn has_the_ids_and_guids(registry: &str) {
 
 #[test]
 fn the_schemas_of_the_second_release_keep_their_ids_versions_and_guids() {
-    let folder = released("22ff160.tar.zst", &["parts"]);
+    let directory = released("22ff160.tar.zst", &["parts"]);
     let registry = closed_port();
     let serving = Server::on(
-        take(&folder, "parts"),
+        take(&directory, "parts"),
         &["--set", "log.retention.ms=-1", "--set", "super.users=User:ANONYMOUS", "--registry", &registry],
     );
     has_the_ids_and_guids(&registry);
@@ -178,8 +180,8 @@ fn the_schemas_of_the_second_release_keep_their_ids_versions_and_guids() {
 
 #[test]
 fn the_node_of_the_second_release_opens_whole() {
-    let folder = released("22ff160.tar.zst", &["parts"]);
-    let dir = take(&folder, "parts");
+    let directory = released("22ff160.tar.zst", &["parts"]);
+    let dir = take(&directory, "parts");
     has_the_parts(|arguments| read(dir.path(), arguments));
     let login = closed_port();
     let settings = [
@@ -219,13 +221,13 @@ fn the_node_of_the_second_release_opens_whole() {
 }
 
 /// A node of the third release.
-fn serve_copy(folder: &TempDir, name: &str) -> Server {
-    Server::on(take(folder, &format!("copies/{name}")), &KEEP_EVERYTHING)
+fn serve_copy(dir: &TempDir, name: &str) -> Server {
+    Server::on(take(dir, &format!("copies/{name}")), &KEEP_EVERYTHING)
 }
 
 /// The third release's source, with one record that its copies lack.
-fn source_that_went_on(folder: &TempDir) -> Server {
-    let source = serve_copy(folder, "source");
+fn source_that_went_on(dir: &TempDir) -> Server {
+    let source = serve_copy(dir, "source");
     run_with_input(klamm().args(["produce", "ledger", "-b", source.address()]), "51\n").succeeded();
     source
 }
@@ -251,9 +253,9 @@ fn assert_is_copy(copy: &Server, source: &Server) {
 
 #[test]
 fn the_backup_of_the_third_release_continues_and_restores() {
-    let folder = released("1b70e7c9.tar.zst", &["copies"]);
-    let source = source_that_went_on(&folder);
-    let backup = folder.path().join("copies/backup");
+    let dir = released("1b70e7c9.tar.zst", &["copies"]);
+    let source = source_that_went_on(&dir);
+    let backup = dir.path().join("copies/backup");
     let continued = source.run(&["backup", backup.to_str().unwrap()]);
     assert!(continued.code == Some(0) && continued.err.contains("copied 1 record "), "{continued:?}");
     assert_eq!(read(&backup, &["consume", "old.1.notes", "-e"]), "first\n");
@@ -264,9 +266,9 @@ fn the_backup_of_the_third_release_continues_and_restores() {
 
 #[test]
 fn the_mirror_of_the_third_release_continues_and_is_promoted() {
-    let folder = released("1b70e7c9.tar.zst", &["copies"]);
-    let source = source_that_went_on(&folder);
-    let standby = serve_copy(&folder, "standby");
+    let directory = released("1b70e7c9.tar.zst", &["copies"]);
+    let source = source_that_went_on(&directory);
+    let standby = serve_copy(&directory, "standby");
     let continued = standby.run(&["mirror", "run", "--once", "--from", source.address()]);
     assert!(continued.code == Some(0) && continued.err.contains("copied 1 record "), "{continued:?}");
     standby.run(&["mirror", "promote", "--execute", "--from", source.address()]).succeeded();

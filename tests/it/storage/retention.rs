@@ -26,8 +26,8 @@ async fn twelve(client: &mut Client, configs: &[(&str, &str)]) {
     let configs: Vec<_> = [("segment.bytes", "1048576")].into_iter().chain(configs.iter().copied()).collect();
     client.create_topic("t", 1, &configs).await;
     for offset in 0..12 {
-        let answer = client.produce("t", 0, batch_at(now_ms() - 3_600_000, [&[0; 100_000][..]])).await;
-        assert_eq!((answer.error_code, answer.base_offset), (0, offset));
+        let response = client.produce("t", 0, batch_at(now_ms() - 3_600_000, [&[0; 100_000][..]])).await;
+        assert_eq!((response.error_code, response.base_offset), (0, offset));
     }
 }
 
@@ -50,8 +50,8 @@ async fn delete_before(client: &mut Client, topic: &str, offset: i64) -> (&'stat
     };
     let request =
         DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1_000, ..DeleteRecordsRequest::default() };
-    let answer = client.call_latest(&request).await;
-    let partition = &answer.topics[0].partitions[0];
+    let response = client.call_latest(&request).await;
+    let partition = &response.topics[0].partitions[0];
     (name_of(partition.error_code), partition.low_watermark)
 }
 
@@ -98,8 +98,8 @@ async fn time_takes_even_the_active_segment_and_its_files_wait_under_another_nam
     broker.restart().await;
     assert_eq!(files(&broker, ".log.deleted"), BTreeSet::new(), "a start removes what a stop left waiting");
     let mut client = broker.connect();
-    let answer = client.produce("t", 0, batch_at(now_ms(), [&b"x"[..]])).await;
-    assert_eq!((answer.error_code, answer.base_offset, answer.log_start_offset), (0, 12, 12));
+    let response = client.produce("t", 0, batch_at(now_ms(), [&b"x"[..]])).await;
+    assert_eq!((response.error_code, response.base_offset, response.log_start_offset), (0, 12, 12));
 }
 
 #[tokio::test]

@@ -31,7 +31,7 @@ type Wrap = dyn Fn(Arc<dyn Disk>) -> Arc<dyn Disk>;
 pub struct TestBroker {
     broker: Option<RunningNode>,
     settings: Vec<(String, String)>,
-    folders: Vec<TempDir>,
+    directories: Vec<TempDir>,
     /// Counts what was read and written.
     pub disk: Arc<RealDisk>,
     wrap: Box<Wrap>,
@@ -55,9 +55,9 @@ impl TestBroker {
         wrap: impl Fn(Arc<dyn Disk>) -> Arc<dyn Disk> + 'static,
     ) -> Self {
         let settings = settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        let folders = (0..dirs).map(|_| tempfile::tempdir().unwrap()).collect();
+        let directories = (0..dirs).map(|_| tempfile::tempdir().unwrap()).collect();
         let mut broker =
-            Self { broker: None, settings, folders, disk: RealDisk::new(), wrap: Box::new(wrap) };
+            Self { broker: None, settings, directories, disk: RealDisk::new(), wrap: Box::new(wrap) };
         broker.open().await;
         broker
     }
@@ -66,7 +66,7 @@ impl TestBroker {
         self.disk = RealDisk::new();
         let layers = Layers {
             flags: self.settings.clone(),
-            dirs: self.folders.iter().map(|folder| folder.path().to_owned()).collect(),
+            dirs: self.directories.iter().map(|root| root.path().to_owned()).collect(),
             listen: vec!["127.0.0.1:0".to_owned()],
             ..Layers::default()
         };
@@ -78,12 +78,12 @@ impl TestBroker {
 
     /// The first log directory.
     pub fn dir(&self) -> &Path {
-        self.folders[0].path()
+        self.directories[0].path()
     }
 
     /// One of the log directories.
     pub fn dir_at(&self, index: usize) -> &Path {
-        self.folders[index].path()
+        self.directories[index].path()
     }
 
     /// The broker itself.
@@ -151,9 +151,10 @@ impl Client {
 
     /// The error code of a fetch at an offset.
     pub async fn fetch_code(&mut self, topic: &str, partition: i32, fetch_offset: i64) -> &'static str {
-        let asked =
+        let requested =
             FetchPartition { partition, fetch_offset, partition_max_bytes: 1, ..FetchPartition::default() };
-        let topic = FetchTopic { topic: Str::from(topic), partitions: vec![asked], ..FetchTopic::default() };
+        let topic =
+            FetchTopic { topic: Str::from(topic), partitions: vec![requested], ..FetchTopic::default() };
         let request = FetchRequest { topics: vec![topic], ..FetchRequest::default() };
         name_of(self.call(12, &request).await.responses[0].partitions[0].error_code)
     }
@@ -163,14 +164,14 @@ impl Client {
         let mut values: Vec<(i64, Vec<u8>)> = Vec::new();
         loop {
             let fetch_offset = values.last().map_or(start, |(offset, _)| offset + 1);
-            let asked = FetchPartition {
+            let requested = FetchPartition {
                 partition,
                 fetch_offset,
                 partition_max_bytes: 1 << 20,
                 ..FetchPartition::default()
             };
             let topic =
-                FetchTopic { topic: Str::from(topic), partitions: vec![asked], ..FetchTopic::default() };
+                FetchTopic { topic: Str::from(topic), partitions: vec![requested], ..FetchTopic::default() };
             let request = FetchRequest { min_bytes: 0, topics: vec![topic], ..FetchRequest::default() };
             let response = self.call(12, &request).await;
             let data = &response.responses[0].partitions[0];
@@ -337,8 +338,8 @@ pub fn name_of(code: i16) -> &'static str {
 }
 
 /// Has the system forget what is synced of the files in a folder.
-pub fn drop_from_page_cache(folder: &Path) {
-    for entry in folder.read_dir().unwrap() {
+pub fn drop_from_page_cache(directory: &Path) {
+    for entry in directory.read_dir().unwrap() {
         let file = std::fs::File::open(entry.unwrap().path()).unwrap();
         posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).unwrap();
     }

@@ -8,7 +8,7 @@ use klamm_metadata::{MetadataRecord, records_of_file};
 use klamm_net::outgoing::{Address, Connection, ConnectionOptions};
 use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use klamm_protocol::messages::describe_quorum_request::{
-    DescribeQuorumRequest, PartitionData as Asked, TopicData,
+    DescribeQuorumRequest, PartitionData as RequestedPartition, TopicData,
 };
 use klamm_protocol::messages::describe_quorum_response::PartitionData;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
@@ -38,7 +38,7 @@ pub struct Nodes {
     pub controllers: Vec<u16>,
     pub nodes: Vec<Node>,
     // After `nodes`, so that they are killed before it is removed.
-    folder: TempDir,
+    root: TempDir,
 }
 
 impl Nodes {
@@ -57,10 +57,10 @@ impl Nodes {
         nodes
     }
 
-    /// The places of three controllers, and no node yet.
+    /// The ports of three controllers, and no node yet.
     pub fn none() -> Self {
         let controllers = (0..3).map(|_| free_port()).collect();
-        Self { folder: tempfile::tempdir().unwrap(), controllers, nodes: Vec::new() }
+        Self { root: tempfile::tempdir().unwrap(), controllers, nodes: Vec::new() }
     }
 
     /// Starts those that do not run, and waits until all of them serve.
@@ -89,7 +89,7 @@ impl Nodes {
         self.nodes[index].await_ready();
     }
 
-    /// Another node of this cluster; not started yet. Its place.
+    /// Another node of this cluster; not started yet. Returns its index.
     pub fn add(&mut self, id: i32, arguments: &[&str]) -> usize {
         let arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
         self.nodes.push(Node {
@@ -102,14 +102,14 @@ impl Nodes {
         self.nodes.len() - 1
     }
 
-    /// A node that is told everything by a server.properties of this role. Its place.
+    /// A node that is told everything by a server.properties of this role. Returns its index.
     pub fn add_by_file(&mut self, id: i32, role: &str) -> usize {
-        let place = self.add(id, &[]);
+        let index = self.add(id, &[]);
         let listeners = match role {
-            "controller" => format!("CONTROLLER://127.0.0.1:{}", self.controllers[place]),
-            "broker" => format!("PLAINTEXT://127.0.0.1:{}", self.nodes[place].client),
+            "controller" => format!("CONTROLLER://127.0.0.1:{}", self.controllers[index]),
+            "broker" => format!("PLAINTEXT://127.0.0.1:{}", self.nodes[index].client),
             _ => {
-                let (client, controller) = (self.nodes[place].client, self.controllers[place]);
+                let (client, controller) = (self.nodes[index].client, self.controllers[index]);
                 format!("PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}")
             }
         };
@@ -117,17 +117,17 @@ impl Nodes {
             "process.roles={role}\nnode.id={id}\ncontroller.quorum.voters={}\n\
              controller.listener.names=CONTROLLER\nlisteners={listeners}\nlog.dirs={}\n",
             self.quorum(),
-            self.dir(place).display(),
+            self.dir(index).display(),
         );
-        let file = self.folder.path().join(format!("n{place}.properties"));
+        let file = self.root.path().join(format!("n{index}.properties"));
         fs::write(&file, text).unwrap();
-        self.nodes[place].arguments = vec!["--config".to_owned(), file.display().to_string()];
-        place
+        self.nodes[index].arguments = vec!["--config".to_owned(), file.display().to_string()];
+        index
     }
 
     /// Gives a node that was added another setting.
-    pub fn set(&mut self, place: usize, name: &str, value: &str) {
-        self.nodes[place].arguments.extend(["--set".to_owned(), format!("{name}={value}")]);
+    pub fn set(&mut self, index: usize, name: &str, value: &str) {
+        self.nodes[index].arguments.extend(["--set".to_owned(), format!("{name}={value}")]);
     }
 
     /// The list of voters.
@@ -150,7 +150,7 @@ impl Nodes {
     }
 
     pub fn dir(&self, index: usize) -> PathBuf {
-        self.folder.path().join(format!("n{index}"))
+        self.root.path().join(format!("n{index}"))
     }
 
     /// The records in the first segment of a node's metadata log, as far as they are written.
@@ -232,11 +232,11 @@ impl Nodes {
     /// What the quorum says of itself, asked of this broker, once it has a leader.
     pub async fn describe(&self, index: usize) -> PartitionData {
         eventually("the quorum has a leader", || async {
-            let partitions = vec![Asked::default()];
+            let partitions = vec![RequestedPartition::default()];
             let topic = TopicData { topic_name: METADATA_TOPIC.into(), partitions, ..Default::default() };
             let request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
-            let answer = self.client(index).await.call(&request).await.unwrap();
-            let partition = answer.topics[0].partitions[0].clone();
+            let response = self.client(index).await.call(&request).await.unwrap();
+            let partition = response.topics[0].partitions[0].clone();
             (partition.error_code == 0).then_some(partition)
         })
         .await
@@ -273,8 +273,8 @@ impl Nodes {
         is_so: impl Fn(&MetadataResponsePartition) -> bool,
     ) -> Vec<MetadataResponsePartition> {
         let partitions = eventually(what, || async {
-            let mut answer = self.metadata(index, topic).await;
-            let mut partitions = answer.topics.remove(0).partitions;
+            let mut response = self.metadata(index, topic).await;
+            let mut partitions = response.topics.remove(0).partitions;
             partitions.sort_by_key(|partition| partition.partition_index);
             (!partitions.is_empty() && partitions.iter().all(&is_so)).then_some(partitions)
         })
@@ -294,8 +294,8 @@ impl Nodes {
         partitions
     }
 
-    /// The place of the node with this id.
-    pub fn place(&self, id: i32) -> usize {
+    /// The index of the node with this id.
+    pub fn index_of(&self, id: i32) -> usize {
         self.nodes.iter().position(|node| node.id == id).unwrap()
     }
 }

@@ -96,7 +96,7 @@ async fn topics_are_deleted_by_name_and_by_id() {
         topic_id,
         ..Default::default()
     };
-    let asked = vec![
+    let requested = vec![
         state(Some("a"), Uuid::ZERO),
         state(Some("c"), Uuid::ZERO),
         state(Some("c"), Uuid::ZERO),
@@ -106,7 +106,7 @@ async fn topics_are_deleted_by_name_and_by_id() {
         state(None, Uuid::ZERO),
         state(Some("a"), id),
     ];
-    let request = DeleteTopicsRequest { topics: asked, ..Default::default() };
+    let request = DeleteTopicsRequest { topics: requested, ..Default::default() };
     let response = controller.delete_topics(request).await;
     let codes: Vec<ErrorCode> =
         response.responses.iter().map(|response| ErrorCode::from_wire(response.error_code)).collect();

@@ -4,12 +4,12 @@ use super::*;
 
 fn contents(directory: &Path) -> BTreeMap<String, Vec<u8>> {
     let mut found = BTreeMap::new();
-    let mut folders = vec![directory.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).unwrap() {
+    let mut directories = vec![directory.to_owned()];
+    while let Some(subdirectory) = directories.pop() {
+        for entry in fs::read_dir(subdirectory).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else {
                 found.insert(path.display().to_string(), fs::read(&path).unwrap());
             }
@@ -55,21 +55,21 @@ async fn a_directory_of_another_quorum_is_refused_untouched() {
 #[tokio::test]
 async fn static_voters_are_read_from_quorum_state() {
     let directory = tempfile::tempdir().unwrap();
-    let folder = directory.path().join(METADATA);
-    fs::create_dir(&folder).unwrap();
+    let subdirectory = directory.path().join(METADATA);
+    fs::create_dir(&subdirectory).unwrap();
     let state = |voters: &str| {
         format!(
             r#"{{"clusterId":"","leaderId":1,"leaderEpoch":4,"votedId":-1,"appliedOffset":0,"currentVoters":[{voters}],"data_version":0}}"#
         )
     };
-    fs::write(folder.join("quorum-state"), state(r#"{"voterId":1},{"voterId":2}"#)).unwrap();
+    fs::write(subdirectory.join("quorum-state"), state(r#"{"voterId":1},{"voterId":2}"#)).unwrap();
     let error = refused(options(directory.path()));
     assert!(error.contains("voters [1, 2]") && error.contains("quorum-state"), "{error}");
-    fs::write(folder.join("quorum-state"), state(r#"{"voterId":1}"#)).unwrap();
+    fs::write(subdirectory.join("quorum-state"), state(r#"{"voterId":1}"#)).unwrap();
     let controller = start(directory.path());
     assert_eq!(controller.image().epoch(), LeaderEpoch(5));
     controller.shutdown().await.unwrap();
-    let written = fs::read_to_string(folder.join("quorum-state")).unwrap();
+    let written = fs::read_to_string(subdirectory.join("quorum-state")).unwrap();
     assert_eq!(written, state(r#"{"voterId":1}"#).replace("\"leaderEpoch\":4", "\"leaderEpoch\":5"));
     assert_eq!(dump(&directory.path().join(FIRST_LOG))[1], "0 LeaderChange 19 bytes");
 }

@@ -27,8 +27,8 @@ pub fn stopped_cluster_of_kafkas() -> Nodes {
     let mut nodes = Nodes::none();
     let kafkas = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/cluster-node");
     for (id, directory) in (1..=3).zip(DIRECTORIES) {
-        let place = nodes.add(id, &[]);
-        let dir = nodes.dir(place);
+        let index = nodes.add(id, &[]);
+        let dir = nodes.dir(index);
         copy(&kafkas, &dir);
         let meta = fs::read_to_string(dir.join("meta.properties")).unwrap();
         let meta = meta.replace("node.id=2", &format!("node.id={id}")).replace(DIRECTORIES[1], directory);

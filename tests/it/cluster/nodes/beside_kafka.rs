@@ -111,8 +111,8 @@ fn nodes_with_unreachable_first_listeners() -> (Nodes, u16) {
     let mut nodes = Nodes::none();
     let others = [free_port(), free_port(), free_port()];
     for (id, other) in (1..=3).zip(others) {
-        let place = nodes.add_by_file(id, "broker,controller");
-        let (client, controller) = (nodes.nodes[place].client, nodes.controllers[place]);
+        let index = nodes.add_by_file(id, "broker,controller");
+        let (client, controller) = (nodes.nodes[index].client, nodes.controllers[index]);
         let listeners = |outside: u16, other: u16| {
             format!(
                 "OUTSIDE://127.0.0.1:{outside},INSIDE://127.0.0.1:{client},OTHER://127.0.0.1:{other},\
@@ -120,11 +120,11 @@ fn nodes_with_unreachable_first_listeners() -> (Nodes, u16) {
             )
         };
         let protocols = "OUTSIDE:PLAINTEXT,INSIDE:PLAINTEXT,OTHER:PLAINTEXT,CONTROLLER:PLAINTEXT";
-        nodes.set(place, "listeners", &listeners(free_port(), other));
-        nodes.set(place, "advertised.listeners", &listeners(free_port(), free_port()));
-        nodes.set(place, "listener.security.protocol.map", protocols);
-        nodes.set(place, "inter.broker.listener.name", "INSIDE");
-        nodes.set(place, "controller.listener.names", "CONTROLLER,OTHER");
+        nodes.set(index, "listeners", &listeners(free_port(), other));
+        nodes.set(index, "advertised.listeners", &listeners(free_port(), free_port()));
+        nodes.set(index, "listener.security.protocol.map", protocols);
+        nodes.set(index, "inter.broker.listener.name", "INSIDE");
+        nodes.set(index, "controller.listener.names", "CONTROLLER,OTHER");
     }
     nodes.start_all();
     (nodes, others[0])
@@ -134,8 +134,8 @@ fn nodes_with_unreachable_first_listeners() -> (Nodes, u16) {
 async fn a_new_controller_fences_no_broker_whose_listener_for_clients_it_cannot_reach() {
     let (mut nodes, _) = nodes_with_unreachable_first_listeners();
     let lost = nodes.describe(0).await.leader_id;
-    let other = (nodes.place(lost) + 1) % 3;
-    nodes.kill(nodes.place(lost));
+    let other = (nodes.index_of(lost) + 1) % 3;
+    nodes.kill(nodes.index_of(lost));
     let fences = |record: &MetadataRecord| match record {
         MetadataRecord::BrokerRegistrationChange(change) if change.fenced == 1 => Some(change.broker_id),
         _ => None,

@@ -52,9 +52,9 @@ async fn copies_are_compared_over_the_wire_and_one_that_a_disk_has_changed_is_na
     nodes.output_of(&["produce", "kept"], "last\n");
     nodes.stop(1).succeeded();
     let output = nodes.klamm(&["verify", "kept"], "");
-    let said = output.out;
-    assert_eq!(output.code, Some(1), "{said}");
-    assert!(said.contains("not compared: broker 2: "), "{said}");
+    let stdout = output.out;
+    assert_eq!(output.code, Some(1), "{stdout}");
+    assert!(stdout.contains("not compared: broker 2: "), "{stdout}");
 
     flip_bit_in(&nodes, b"line 4999");
     nodes.start_all();

@@ -49,8 +49,8 @@ async fn a_cordoned_broker_gets_no_replicas_and_is_left_out_of_plans() {
     assert_eq!(nodes.create(0, "late", 6, 2).await, 0);
     assert!(nodes.all_in_sync("late", 2).await.iter().all(|it| !it.replica_nodes.contains(&3)));
     assert!(nodes.all_in_sync("early", 1).await.iter().any(|it| it.leader_id == 3));
-    let said = stderr_of_failure(&nodes, &["reassign", "run", "late:0=1,3"]);
-    assert!(said.contains("broker 3") && said.contains("cordoned"), "{said}");
+    let message = stderr_of_failure(&nodes, &["reassign", "run", "late:0=1,3"]);
+    assert!(message.contains("broker 3") && message.contains("cordoned"), "{message}");
     let plan = nodes.klamm(&["reassign", "plan", "--replication-factor", "2"], "");
     assert!(plan.err.contains("broker 3 gets no replicas"));
     nodes.output_of(&["reassign", "run", "-"], &plan.out);
@@ -61,7 +61,7 @@ async fn a_cordoned_broker_gets_no_replicas_and_is_left_out_of_plans() {
         .await;
 
     // A controller cannot check paths, so it only lifts cordons.
-    let controller = connect(nodes.controllers[nodes.place(nodes.describe(0).await.leader_id)]).await;
+    let controller = connect(nodes.controllers[nodes.index_of(nodes.describe(0).await.leader_id)]).await;
     assert_eq!(set_broker_config(&controller, "2", KEY, "*").await, "INVALID_CONFIG");
     assert_eq!(set_broker_config(&controller, "3", KEY, "").await, "NONE");
     eventually("the cordon is lifted", || async { (nodes.create(0, "wide", 1, 3).await == 0).then_some(()) })

@@ -34,9 +34,9 @@ async fn elect(nodes: &Nodes, index: usize, topic: &str, election_type: i8) -> &
     let partitions = TopicPartitions { topic: topic.into(), partitions: vec![0], ..Default::default() };
     let request =
         ElectLeadersRequest { election_type, topic_partitions: Some(vec![partitions]), ..Default::default() };
-    let answer = nodes.client(index).await.call(&request).await.unwrap();
-    let results = answer.replica_election_results.first();
-    name_of(results.map_or(answer.error_code, |result| result.partition_result[0].error_code))
+    let response = nodes.client(index).await.call(&request).await.unwrap();
+    let results = response.replica_election_results.first();
+    name_of(results.map_or(response.error_code, |result| result.partition_result[0].error_code))
 }
 
 /// What is acknowledged of one record, or why not.
@@ -44,8 +44,8 @@ async fn produced(nodes: &Nodes, index: usize, topic: &str, acks: i16, timeout_m
     let mut request = produce_request(topic, 0, acks, batch([b"guarded".as_slice()]));
     request.timeout_ms = timeout_ms;
     request.topic_data[0].topic_id = nodes.metadata(index, topic).await.topics[0].topic_id;
-    let answer: ProduceResponse = nodes.client(index).await.call(&request).await.unwrap();
-    name_of(answer.responses[0].partition_responses[0].error_code)
+    let response: ProduceResponse = nodes.client(index).await.call(&request).await.unwrap();
+    name_of(response.responses[0].partition_responses[0].error_code)
 }
 
 #[tokio::test]
@@ -138,8 +138,8 @@ async fn who_asks_for_a_quorum_without_a_majority_hears_that_it_has_no_leader() 
     };
     let request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
     eventually("it is said", || async {
-        let answer = nodes.client(0).await.call(&request).await.unwrap();
-        let partition = &answer.topics[0].partitions[0];
+        let response = nodes.client(0).await.call(&request).await.unwrap();
+        let partition = &response.topics[0].partitions[0];
         let words = partition.error_message.as_deref().unwrap_or_default();
         (name_of(partition.error_code) == "NOT_LEADER_OR_FOLLOWER"
             && (words.contains("no leader") || words.contains("is unreachable")))

@@ -30,8 +30,8 @@ async fn upgrade_eventually(nodes: &Nodes, feature: &str, level: i16) {
 
 /// Adds a node whose directory is formatted like Apache Kafka's for static voters and this `metadata.version`.
 fn add_formatted(nodes: &mut Nodes, id: i32, level: i16) {
-    let place = nodes.add(id, &[]);
-    let dir = nodes.dir(place);
+    let index = nodes.add(id, &[]);
+    let dir = nodes.dir(index);
     fs::create_dir(&dir).unwrap();
     let properties = format!("version=1\ncluster.id=zKQVbZl1R1WKNf1Hfbv4VQ\nnode.id={id}\n");
     fs::write(dir.join("meta.properties"), properties).unwrap();

@@ -160,10 +160,10 @@ async fn adding_a_voter_that_does_not_listen_fails_with_its_address_and_blocks_n
     for _ in 0..2 {
         let output =
             nodes.klamm(&["cluster", "add-voter", "4", "--listener", &format!("CONTROLLER={address}")], "");
-        let said = output.err;
+        let message = output.err;
         assert!(
-            said.contains(&format!("nothing listens at {address}")) && said.contains("--quorum"),
-            "{said}"
+            message.contains(&format!("nothing listens at {address}")) && message.contains("--quorum"),
+            "{message}"
         );
     }
 }

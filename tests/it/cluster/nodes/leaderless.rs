@@ -10,7 +10,7 @@ async fn commands_end_in_time_and_name_a_partition_that_nobody_leads() {
     nodes.output_of(&["produce", "t", "--partitioner", "round-robin"], "a\nb\nc\n");
     nodes.output_of(&["groups", "reset", "g", "t", "--to", "earliest", "--execute"], "");
     let lost = nodes.partitions(0, "t", "all are led", |it| it.leader_id >= 0).await[1].leader_id;
-    let gone = nodes.place(lost);
+    let gone = nodes.index_of(lost);
     nodes.kill(gone);
     let rest = (gone + 1) % 3;
     nodes

@@ -8,15 +8,15 @@ mod copies;
 mod cordons;
 mod elections;
 mod features;
+mod foreign_nodes;
 mod joining;
 mod leaderless;
-mod places;
+mod placement;
 mod replicas;
 mod roles;
 mod share_groups;
 mod share_states;
 mod sole_voter;
-mod strangers;
 mod transactions;
 
 use crate::support::eventually;
@@ -33,7 +33,7 @@ async fn three_nodes_decide_and_go_on_when_the_active_controller_is_killed() {
         // Whoever is asked, the active controller decides.
         assert_eq!(nodes.create(index, &format!("before-{index}"), 1, 2).await, 0);
     }
-    let leader = nodes.place(before.leader_id);
+    let leader = nodes.index_of(before.leader_id);
     nodes.kill(leader);
     let other = (leader + 1) % 3;
     let after = eventually("another leader", || async {
@@ -54,7 +54,7 @@ async fn every_node_tells_the_same_of_the_cluster_a_broker_that_does_not_vote_to
     let fourth = nodes.add(4, &[]);
     nodes.start_all();
     assert_eq!(nodes.create(fourth, "everywhere", 2, 4).await, 0);
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for index in 0..4 {
         let what = "all four are in sync";
         let partitions = nodes.partitions(index, "everywhere", what, |it| it.isr_nodes.len() == 4).await;
@@ -64,9 +64,9 @@ async fn every_node_tells_the_same_of_the_cluster_a_broker_that_does_not_vote_to
         brokers.sort_by_key(|broker| broker.node_id);
         assert_eq!(cluster.brokers.iter().map(|it| it.broker_id).collect::<Vec<_>>(), [1, 2, 3, 4]);
         let leaders: Vec<(i32, i32)> = partitions.iter().map(|it| (it.leader_id, it.leader_epoch)).collect();
-        told.push((cluster.cluster_id, cluster.brokers, brokers, leaders));
+        reported.push((cluster.cluster_id, cluster.brokers, brokers, leaders));
     }
-    assert!(told.windows(2).all(|pair| pair[0] == pair[1]), "{told:#?}");
+    assert!(reported.windows(2).all(|pair| pair[0] == pair[1]), "{reported:#?}");
     let quorum = nodes.describe(fourth).await;
     assert_eq!(quorum.current_voters.len(), 3);
     assert_eq!(quorum.observers.iter().map(|it| it.replica_id).collect::<Vec<_>>(), [4]);

@@ -48,9 +48,9 @@ async fn records_survive_a_killed_leader_and_the_logs_of_all_replicas_are_the_sa
     let produce = ["produce", "kept", "--partitioner", "round-robin"];
     nodes.output_of(&produce, &lines(0..300));
     for (round, from) in [300, 600, 900].into_iter().enumerate() {
-        let asked = (round + 1) % 3;
-        let partitions = nodes.partitions(asked, "kept", "has leaders", |it| it.leader_id > 0).await;
-        let leader = nodes.place(partitions[round].leader_id);
+        let via = (round + 1) % 3;
+        let partitions = nodes.partitions(via, "kept", "has leaders", |it| it.leader_id > 0).await;
+        let leader = nodes.index_of(partitions[round].leader_id);
         nodes.kill(leader);
         nodes.output_of(&produce, &lines(from..from + 300));
         nodes.start_all();
@@ -71,7 +71,7 @@ async fn a_committed_batch_is_acknowledged_while_the_one_sent_with_it_waits_for_
     nodes
         .output_of(&["topics", "create", "t", "-p", "1", "-r", "3", "--config", "min.insync.replicas=3"], "");
     nodes.output_of(&["produce", "t"], "the leader takes records\n");
-    let leader = nodes.place(nodes.all_in_sync("t", 3).await[0].leader_id);
+    let leader = nodes.index_of(nodes.all_in_sync("t", 3).await[0].leader_id);
     let client = nodes.client(leader).await;
     let send = |sequence| {
         let mut request = produce_request("t", 0, -1, idempotent((77, 0), sequence, &[b"x"]));
@@ -84,8 +84,8 @@ async fn a_committed_batch_is_acknowledged_while_the_one_sent_with_it_waits_for_
     let (repeat, _waiting) = (send(0), send(1));
     let response = repeat.answer().await;
     nodes.signal((leader + 1) % 3, Signal::SIGCONT);
-    let answer = &response.unwrap().responses[0].partition_responses[0];
-    assert_eq!((name_of(answer.error_code), answer.base_offset), ("NONE", 1));
+    let reply = &response.unwrap().responses[0].partition_responses[0];
+    assert_eq!((name_of(reply.error_code), reply.base_offset), ("NONE", 1));
 }
 
 #[tokio::test]

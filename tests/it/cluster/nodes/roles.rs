@@ -27,18 +27,18 @@ async fn three_controllers_alone_and_two_brokers_go_on_when_the_active_one_is_ki
     let quorum = nodes.describe(second).await;
     assert_eq!(quorum.observers.iter().map(|it| it.replica_id).collect::<Vec<_>>(), [4, 5]);
     // The controllers are described at their own doors.
-    let asked = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
+    let request = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
     eventually("all three are registered", || async {
-        let answer = connect(nodes.controllers[0]).await.call(&asked).await.unwrap();
-        assert_eq!(answer.error_code, 0);
-        let ids: Vec<i32> = answer.brokers.iter().map(|controller| controller.broker_id).collect();
+        let response = connect(nodes.controllers[0]).await.call(&request).await.unwrap();
+        assert_eq!(response.error_code, 0);
+        let ids: Vec<i32> = response.brokers.iter().map(|controller| controller.broker_id).collect();
         (ids == [1, 2, 3]).then_some(())
     })
     .await;
-    doors_tell_features_and_settings(&nodes).await;
+    controllers_report_features_and_settings(&nodes).await;
     let brokers = nodes.client(first).await.call(&DescribeClusterRequest::default()).await.unwrap();
     assert_eq!(brokers.brokers.iter().map(|broker| broker.broker_id).collect::<Vec<_>>(), [4, 5]);
-    let active = nodes.place(quorum.leader_id);
+    let active = nodes.index_of(quorum.leader_id);
     nodes.kill(active);
     assert_eq!(nodes.create(second, "meanwhile", 2, 2).await, 0);
     let made = nodes.partitions(first, "meanwhile", "both are in sync", |it| it.isr_nodes.len() == 2).await;
@@ -50,15 +50,15 @@ async fn three_controllers_alone_and_two_brokers_go_on_when_the_active_one_is_ki
 }
 
 /// What `--bootstrap-controller` of Kafka's tools needs: all features at every controller, its settings, and changes.
-async fn doors_tell_features_and_settings(nodes: &Nodes) {
+async fn controllers_report_features_and_settings(nodes: &Nodes) {
     let known = ApiVersionsRequest {
         client_software_name: "test".into(),
         client_software_version: "1".into(),
         ..Default::default()
     };
     for port in &nodes.controllers {
-        let answer = connect(*port).await.call(&known).await.unwrap();
-        let mut names: Vec<&str> = answer.supported_features.iter().map(|it| it.name.as_str()).collect();
+        let response = connect(*port).await.call(&known).await.unwrap();
+        let mut names: Vec<&str> = response.supported_features.iter().map(|it| it.name.as_str()).collect();
         names.sort_unstable();
         assert_eq!(
             names,
@@ -72,23 +72,23 @@ async fn doors_tell_features_and_settings(nodes: &Nodes) {
                 "transaction.version",
             ]
         );
-        assert!(answer.finalized_features.iter().any(|it| &*it.name == "group.version"));
+        assert!(response.finalized_features.iter().any(|it| &*it.name == "group.version"));
     }
     let resource = |name: &str| DescribeConfigsResource {
         resource_type: BROKER,
         resource_name: name.into(),
         ..Default::default()
     };
-    let asked =
+    let requested =
         DescribeConfigsRequest { resources: ["", "1", "4"].map(resource).to_vec(), ..Default::default() };
-    let answer = connect(nodes.controllers[0]).await.call(&asked).await.unwrap();
-    let codes: Vec<i16> = answer.results.iter().map(|it| it.error_code).collect();
+    let response = connect(nodes.controllers[0]).await.call(&requested).await.unwrap();
+    let codes: Vec<i16> = response.results.iter().map(|it| it.error_code).collect();
     assert_eq!(codes, [0, 0, INVALID_REQUEST], "each describes itself");
-    assert!(answer.results[0].configs.iter().any(|it| &*it.name == "min.insync.replicas"));
-    let has_role = answer.results[1].configs.iter().find(|it| &*it.name == "process.roles").unwrap();
+    assert!(response.results[0].configs.iter().any(|it| &*it.name == "min.insync.replicas"));
+    let has_role = response.results[1].configs.iter().find(|it| &*it.name == "process.roles").unwrap();
     assert_eq!(has_role.value.as_deref(), Some("controller"));
     // The level that the quorum is at is no change; to another one it does not go.
-    let leader = nodes.place(nodes.describe(3).await.leader_id);
+    let leader = nodes.index_of(nodes.describe(3).await.leader_id);
     for (level, code) in [(1, 0), (0, INVALID_UPDATE_VERSION)] {
         let key = FeatureUpdateKey {
             feature: "kraft.version".into(),
@@ -97,15 +97,15 @@ async fn doors_tell_features_and_settings(nodes: &Nodes) {
             ..Default::default()
         };
         let request = UpdateFeaturesRequest { feature_updates: vec![key], ..Default::default() };
-        let answer = connect(nodes.controllers[leader]).await.call(&request).await.unwrap();
-        assert_eq!(answer.error_code, code, "{level}: {:?}", answer.error_message);
+        let response = connect(nodes.controllers[leader]).await.call(&request).await.unwrap();
+        assert_eq!(response.error_code, code, "{level}: {:?}", response.error_message);
     }
 }
 
 #[test]
 fn a_new_node_that_is_not_told_its_cluster_does_not_start_and_writes_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("n");
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("n");
     let mut command = klamm();
     command.args(["serve", "--node", "4", "--listen", "127.0.0.1:0", "-d"]).arg(&dir);
     for setting in [
@@ -116,8 +116,8 @@ fn a_new_node_that_is_not_told_its_cluster_does_not_start_and_writes_nothing() {
     ] {
         command.args(["--set", setting]);
     }
-    let said = run(&mut command);
-    assert!(said.code != Some(0) && said.err.contains("--cluster-id"), "{said:?}");
+    let output = run(&mut command);
+    assert!(output.code != Some(0) && output.err.contains("--cluster-id"), "{output:?}");
     let left = std::fs::read_dir(&dir).into_iter().flatten().flatten().map(|entry| entry.file_name());
     let left: Vec<_> = left.filter(|name| name != ".lock").collect();
     assert!(left.is_empty(), "{left:?}");
@@ -136,7 +136,7 @@ async fn who_is_far_behind_takes_a_snapshot_over_the_wire() {
         arguments.extend(["--set", setting]);
     }
     let mut nodes = Nodes::start_with(&arguments);
-    let leader = nodes.place(nodes.describe(0).await.leader_id);
+    let leader = nodes.index_of(nodes.describe(0).await.leader_id);
     let behind = (leader + 1) % 3;
     nodes.kill(behind);
     let begin = nodes.dir(leader).join("__cluster_metadata-0/00000000000000000000.log");

@@ -10,11 +10,11 @@ use crate::support::nodes::Nodes;
 async fn coordinator(nodes: &Nodes, running: &[usize]) -> usize {
     let find = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
     eventually("a broker coordinates the group", || async {
-        for &place in running {
-            let client = nodes.client(place).await;
+        for &index in running {
+            let client = nodes.client(index).await;
             client.call(&find).await.unwrap();
             if client.call(&offsets("g", None)).await.unwrap().groups[0].error_code == 0 {
-                return Some(place);
+                return Some(index);
             }
         }
         None

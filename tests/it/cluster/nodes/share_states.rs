@@ -13,27 +13,27 @@ async fn groups_that_ask_for_the_same_partitions_together_get_their_own_states()
     let nodes = Nodes::start_with(&settings.map(|setting| ["--set", setting]).concat());
     nodes.output_of(&["topics", "create", "t", "--partitions", "3"], "");
     let find = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
-    let place = eventually("a broker coordinates the groups", || async {
+    let index = eventually("a broker coordinates the groups", || async {
         let found = nodes.client(0).await.call(&find).await.unwrap().coordinators.remove(0);
-        let place = (found.error_code == 0).then(|| nodes.place(found.node_id))?;
-        let client = nodes.client(place).await;
+        let index = (found.error_code == 0).then(|| nodes.index_of(found.node_id))?;
+        let client = nodes.client(index).await;
         let code = client.call(&offsets("g", None)).await.unwrap().groups[0].error_code;
-        (code == 0).then_some(place)
+        (code == 0).then_some(index)
     })
     .await;
-    nodes.partitions(place, "t", "all have leaders", |it| it.leader_id >= 0).await;
+    nodes.partitions(index, "t", "all have leaders", |it| it.leader_id >= 0).await;
     let starts = [0, 10, 20, 30, 40, 50].map(|first| [first, first + 1, first + 2]);
-    let mut asking = Vec::new();
+    let mut pending = Vec::new();
     for (group, starts) in ["a", "b", "c", "d", "e", "f"].into_iter().zip(starts) {
-        let client = nodes.client(place).await;
-        asking.push(async move {
+        let client = nodes.client(index).await;
+        pending.push(async move {
             assert_eq!(client.call(&alter(group, "t", &starts)).await.unwrap().error_code, 0);
             for _ in 0..20 {
-                let told =
+                let reported =
                     client.call(&offsets(group, None)).await.unwrap().groups.remove(0).topics.remove(0);
-                assert_eq!(told.partitions.iter().map(|it| it.start_offset).collect::<Vec<_>>(), starts);
+                assert_eq!(reported.partitions.iter().map(|it| it.start_offset).collect::<Vec<_>>(), starts);
             }
         });
     }
-    JoinSet::from_iter(asking).join_all().await;
+    JoinSet::from_iter(pending).join_all().await;
 }

@@ -104,16 +104,16 @@ async fn voters_with_one_bootstrap_server_on_their_own_port_are_one_cluster() {
     let mut nodes = Nodes::none();
     let port = nodes.controllers[0];
     for id in 1..=2 {
-        let place = nodes.add_by_file(id, "broker,controller");
-        let client = nodes.nodes[place].client;
+        let node_index = nodes.add_by_file(id, "broker,controller");
+        let client = nodes.nodes[node_index].client;
         nodes.set(
-            place,
+            node_index,
             "listeners",
             &format!("PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.{id}:{port}"),
         );
-        nodes.set(place, "controller.quorum.voters", "");
-        nodes.set(place, "controller.quorum.bootstrap.servers", &format!("127.0.0.1:{port}"));
-        nodes.set(place, "controller.quorum.auto.join.enable", "true");
+        nodes.set(node_index, "controller.quorum.voters", "");
+        nodes.set(node_index, "controller.quorum.bootstrap.servers", &format!("127.0.0.1:{port}"));
+        nodes.set(node_index, "controller.quorum.auto.join.enable", "true");
         nodes.start_all();
     }
     let has_both = || async { (nodes.describe(0).await.current_voters.len() == 2).then_some(()) };

@@ -21,16 +21,16 @@ fn start() -> Nodes {
 }
 
 /// The place of the transaction's coordinator, by somebody who runs.
-async fn coordinator(nodes: &Nodes, asked: usize) -> usize {
+async fn coordinator(nodes: &Nodes, via: usize) -> usize {
     let request = FindCoordinatorRequest {
         key_type: TRANSACTION,
         coordinator_keys: vec!["tx".into()],
         ..FindCoordinatorRequest::default()
     };
     eventually("there is a coordinator", || async {
-        let answer = nodes.client(asked).await.call(&request).await.unwrap();
-        let found = &answer.coordinators[0];
-        (found.error_code == 0).then(|| nodes.place(found.node_id))
+        let response = nodes.client(via).await.call(&request).await.unwrap();
+        let found = &response.coordinators[0];
+        (found.error_code == 0).then(|| nodes.index_of(found.node_id))
     })
     .await
 }
@@ -50,8 +50,8 @@ async fn producer_within(nodes: &Nodes, coordinator: usize, transaction_timeout_
         ..InitProducerIdRequest::default()
     };
     eventually("there is a producer", || async {
-        let answer = nodes.client(coordinator).await.call(&request).await.unwrap();
-        (answer.error_code == 0).then_some((answer.producer_id, answer.producer_epoch))
+        let response = nodes.client(coordinator).await.call(&request).await.unwrap();
+        (response.error_code == 0).then_some((response.producer_id, response.producer_epoch))
     })
     .await
 }
@@ -70,8 +70,8 @@ async fn write(nodes: &Nodes, leader: usize, producer: (i64, i16)) -> &'static s
     request.transactional_id = Some("tx".into());
     request.timeout_ms = 60_000;
     request.topic_data[0].topic_id = nodes.metadata(leader, "t").await.topics[0].topic_id;
-    let answer: ProduceResponse = nodes.client(leader).await.call(&request).await.unwrap();
-    name_of(answer.responses[0].partition_responses[0].error_code)
+    let response: ProduceResponse = nodes.client(leader).await.call(&request).await.unwrap();
+    name_of(response.responses[0].partition_responses[0].error_code)
 }
 
 async fn commit(nodes: &Nodes, coordinator: usize, producer: (i64, i16)) {
@@ -83,8 +83,8 @@ async fn commit(nodes: &Nodes, coordinator: usize, producer: (i64, i16)) {
         ..EndTxnRequest::default()
     };
     eventually("it is committed", || async {
-        let answer = nodes.client(coordinator).await.call(&request).await.unwrap();
-        (answer.error_code == 0).then_some(())
+        let response = nodes.client(coordinator).await.call(&request).await.unwrap();
+        (response.error_code == 0).then_some(())
     })
     .await;
 }
@@ -98,10 +98,10 @@ async fn a_partition_asks_the_next_coordinator_when_the_silent_one_is_fenced() {
     topic_at(&nodes, leader).await;
     nodes.signal(silent, Signal::SIGSTOP);
     eventually("the record is taken", || async {
-        let said = write(&nodes, leader, producer).await;
+        let message = write(&nodes, leader, producer).await;
         // The next coordinator may still be loading.
-        assert!(["NONE", "NOT_ENOUGH_REPLICAS"].contains(&said), "{said}");
-        (said == "NONE").then_some(())
+        assert!(["NONE", "NOT_ENOUGH_REPLICAS"].contains(&message), "{message}");
+        (message == "NONE").then_some(())
     })
     .await;
     let next = coordinator(&nodes, leader).await;

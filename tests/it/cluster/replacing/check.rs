@@ -6,7 +6,7 @@ use std::path::Path;
 use klamm_config::{BrokerConfig, Layers};
 use serde_json::Value;
 
-use super::{ask, assert_lines, file_of, nodes_with_files, obstacles, wait_until_safe};
+use super::{assert_lines, file_of, nodes_with_files, obstacles, run_json, wait_until_safe};
 use crate::support::{Server, klamm, run};
 
 /// Checks a file of `settings` for node 1 on `dir`.
@@ -16,8 +16,8 @@ fn check(broker: &Server, dir: &Path, settings: &str, more: &[&str]) -> (i32, Ve
     let path = file.path().to_str().unwrap();
     let mut command = klamm();
     command.env_remove("KAFKA_OPTS").args(["check", "--json", "--replace", path, "-b", broker.address()]);
-    let said = run(command.args(more));
-    (said.code.unwrap(), said.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect())
+    let output = run(command.args(more));
+    (output.code.unwrap(), output.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect())
 }
 
 #[test]
@@ -82,8 +82,8 @@ fn directories_of_another_cluster_or_of_none_are_obstacles() {
     assert_eq!(code, 4);
     assert_lines(&obstacles(&findings), &["records in remote storage", "the directories belong to cluster"]);
 
-    let folder = tempfile::tempdir().unwrap();
-    let missing = folder.path().join("missing");
+    let dir = tempfile::tempdir().unwrap();
+    let missing = dir.path().join("missing");
     let (_, findings) = check(&broker, &missing, "", &["--set", "node.id=7"]);
     assert_lines(&obstacles(&findings), &["has no meta.properties", "the cluster has no node 7"]);
     assert!(!missing.exists());
@@ -117,20 +117,20 @@ async fn a_node_can_be_replaced_only_while_the_others_can_do_without_it() {
     create("safe", "1:2:3", "2");
     create("elsewhere", "2", "1");
     wait_until_safe(&nodes);
-    let (code, findings) = ask(&nodes, &["check", "--replace", &file]);
+    let (code, findings) = run_json(&nodes, &["check", "--replace", &file]);
     assert_eq!(code, 0, "{findings:#?}");
 
     create("alone", "1", "1");
     create("tight", "1:2", "2");
     wait_until_safe(&nodes);
-    let (code, findings) = ask(&nodes, &["check", "--replace", &file]);
+    let (code, findings) = run_json(&nodes, &["check", "--replace", &file]);
     assert_eq!(code, 4);
     assert_lines(&obstacles(&findings), &["in sync: alone-0", "acks=all fail: tight-0"]);
 
     nodes.stop(2).succeeded();
     nodes.partitions(0, "safe", "the ISR has shrunk", |it| it.isr_nodes.len() == 2).await;
     nodes.describe(0).await;
-    let (_, findings) = ask(&nodes, &["check", "--replace", &file]);
+    let (_, findings) = run_json(&nodes, &["check", "--replace", &file]);
     let expected =
         ["voter 3", "broker 3", "not in sync: safe-0", "alone-0", "safe-0, tight-0", "no majority"];
     assert_lines(&obstacles(&findings), &expected);

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::support::nodes::Nodes;
 
 /// The exit code of a command, and the objects that it prints with `--json`.
-fn ask(nodes: &Nodes, arguments: &[&str]) -> (i32, Vec<Value>) {
+fn run_json(nodes: &Nodes, arguments: &[&str]) -> (i32, Vec<Value>) {
     let output = nodes.klamm(&[arguments, &["--json"]].concat(), "");
     let text = output.out;
     assert!(!text.is_empty(), "{arguments:?}: {}", output.err);

@@ -7,7 +7,7 @@ use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 
-use super::{ask, file_of, nodes_with_files, wait_until_safe};
+use super::{file_of, nodes_with_files, run_json, wait_until_safe};
 use crate::support::nodes::Nodes;
 
 const SEGMENT: &str = "00000000000000000000.log";
@@ -34,8 +34,8 @@ async fn followers_copy_old_messages_and_the_check_warns_of_them() {
     wait_until_safe(&nodes);
     nodes.kill(0);
     let kafkas = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/old-magic");
-    for folder in TOPICS.map(|topic| format!("{topic}-0")) {
-        fs::copy(kafkas.join(&folder).join(SEGMENT), nodes.dir(0).join(&folder).join(SEGMENT)).unwrap();
+    for directory in TOPICS.map(|topic| format!("{topic}-0")) {
+        fs::copy(kafkas.join(&directory).join(SEGMENT), nodes.dir(0).join(&directory).join(SEGMENT)).unwrap();
     }
     nodes.start_all();
     wait_until_safe(&nodes);
@@ -53,7 +53,7 @@ async fn followers_copy_old_messages_and_the_check_warns_of_them() {
     }
 
     nodes.output_of(&["configs", "set", "topic:magic-0", "cleanup.policy=compact"], "");
-    let (code, findings) = ask(&nodes, &["check", "--replace", &file_of(&nodes, 0)]);
+    let (code, findings) = run_json(&nodes, &["check", "--replace", &file_of(&nodes, 0)]);
     assert_eq!(code, 0, "{findings:#?}");
     let is_warned = |it: &serde_json::Value| {
         it["warning"] == true && it["found"].to_string().contains("magic-0-0, magic-1-0")

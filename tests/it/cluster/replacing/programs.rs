@@ -12,7 +12,7 @@ use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::programs;
 use klamm_types::Uuid;
 
-use super::ask;
+use super::run_json;
 use crate::support::in_process::name_of;
 use crate::support::nodes::{Nodes, connect};
 use crate::support::{Server, eventually};
@@ -42,7 +42,7 @@ async fn register_other(nodes: &Nodes, incarnation_id: Uuid) {
         ..Default::default()
     };
     eventually("the registration", || async {
-        let leader = nodes.place(nodes.describe(0).await.leader_id);
+        let leader = nodes.index_of(nodes.describe(0).await.leader_id);
         let response = connect(nodes.controllers[leader]).await.call(&request).await.unwrap();
         (response.error_code == 0).then_some(())
     })
@@ -67,7 +67,7 @@ async fn klamms_own_topic_keys_are_refused_while_kafka_is_registered() {
     let on = format!("{DELAY}=true");
     nodes.output_of(&["topics", "create", "before", "--config", &on], "");
     register_other(&nodes, KAFKAS).await;
-    let (_, listed) = ask(&nodes, &["cluster", "nodes"]);
+    let (_, listed) = run_json(&nodes, &["cluster", "nodes"]);
     let programs: Vec<_> = listed.iter().map(|node| node["program"].as_str()).collect();
     assert_eq!(programs, [Some("klamm"), Some("klamm"), Some("klamm"), None]);
 

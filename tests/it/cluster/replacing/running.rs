@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{ask, assert_lines, file_of, obstacles, wait_until_safe};
+use super::{assert_lines, file_of, obstacles, run_json, wait_until_safe};
 use crate::support::nodes::Nodes;
 use crate::support::ports::{closed_port, free_port};
 use crate::support::{klamm, run};
@@ -16,9 +16,9 @@ const SUPER_USERS: &str = "super.users=User:ANONYMOUS;User:node\n";
 fn secured_nodes() -> Nodes {
     let mut nodes = Nodes::none();
     for id in 1..=3 {
-        let place = nodes.add_by_file(id, "broker,controller");
-        let dir = nodes.dir(place).display().to_string();
-        let (client, controller) = (nodes.nodes[place].client, nodes.controllers[place]);
+        let index = nodes.add_by_file(id, "broker,controller");
+        let dir = nodes.dir(index).display().to_string();
+        let (client, controller) = (nodes.nodes[index].client, nodes.controllers[index]);
         let jaas = |password: &str| {
             format!(
                 "plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
@@ -38,7 +38,7 @@ fn secured_nodes() -> Nodes {
             jaas("for-brokers"),
             jaas("for-controllers"),
         );
-        fs::write(file_of(&nodes, place), text).unwrap();
+        fs::write(file_of(&nodes, index), text).unwrap();
     }
     nodes.start_all();
     wait_until_safe(&nodes);
@@ -52,7 +52,7 @@ fn check(nodes: &Nodes, (from, to): (&str, &str), successor: &str) -> Vec<Value>
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, text.replace(from, to)).unwrap();
     let (code, findings) =
-        ask(nodes, &["check", "--replace", file.path().to_str().unwrap(), "--with", successor]);
+        run_json(nodes, &["check", "--replace", file.path().to_str().unwrap(), "--with", successor]);
     assert_eq!(code, if obstacles(&findings).is_empty() { 0 } else { 4 });
     findings
 }
@@ -73,8 +73,8 @@ fn a_file_that_differs_from_the_running_node_is_found_out() {
     }
 
     let second = format!(",{}/b", nodes.dir(0).display());
-    let [voter, own] = [("2@", 1), ("CONTROLLER://", 0)].map(|(prefix, place)| {
-        [nodes.controllers[place], free_port()].map(|port| format!("{prefix}127.0.0.1:{port}"))
+    let [voter, own] = [("2@", 1), ("CONTROLLER://", 0)].map(|(prefix, index)| {
+        [nodes.controllers[index], free_port()].map(|port| format!("{prefix}127.0.0.1:{port}"))
     });
     let added =
         Value::from(check(&nodes, ("num.partitions=4\n", "num.partitions=4\nnum.io.threads=3\n"), "klamm"));
@@ -114,9 +114,10 @@ fn what_kafka_would_refuse_or_lose_is_an_obstacle_but_what_only_klamm_refuses_is
 
 #[test]
 fn an_unreachable_cluster_is_not_blamed_on_permissions() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("server.properties");
-    fs::write(&file, format!("node.id=1\nlog.dirs={}\n", folder.path().display())).unwrap();
-    let said = run(klamm().args(["check", "--timeout", "1s", "-b", &closed_port(), "--replace"]).arg(&file));
-    assert!(said.code == Some(4) && said.out.contains("running and reachable"), "{}", said.out);
+    let root = tempfile::tempdir().unwrap();
+    let file = root.path().join("server.properties");
+    fs::write(&file, format!("node.id=1\nlog.dirs={}\n", root.path().display())).unwrap();
+    let output =
+        run(klamm().args(["check", "--timeout", "1s", "-b", &closed_port(), "--replace"]).arg(&file));
+    assert!(output.code == Some(4) && output.out.contains("running and reachable"), "{}", output.out);
 }

@@ -4,7 +4,7 @@ use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, Update
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use super::{ask, wait_until_safe};
+use super::{run_json, wait_until_safe};
 use crate::support::nodes::Nodes;
 use crate::support::ports::closed_port;
 use crate::support::{Server, klamm, run};
@@ -13,7 +13,7 @@ const SAFE_DOWNGRADE: i8 = 2;
 
 /// What one look at the cluster waits for.
 fn waiting_for(nodes: &Nodes) -> Vec<String> {
-    let (code, objects) = ask(nodes, &["cluster", "wait", "--timeout", "0"]);
+    let (code, objects) = run_json(nodes, &["cluster", "wait", "--timeout", "0"]);
     assert_eq!((code, &objects[0]["safe"]), (4, &Value::Bool(false)), "{objects:?}");
     let reasons = objects[0]["waiting_for"].as_array().unwrap();
     reasons.iter().map(|reason| reason["subject"].as_str().unwrap().to_owned()).collect()
@@ -51,8 +51,8 @@ async fn the_highest_min_insync_replicas_of_any_broker_counts() {
     nodes.start_all();
     wait_until_safe(&nodes);
     for node in &nodes.nodes {
-        let said = run(klamm().args(["cluster", "wait", "-b", &format!("127.0.0.1:{}", node.client)]));
-        assert!(said.failed(4).contains("below min.insync.replicas"));
+        let output = run(klamm().args(["cluster", "wait", "-b", &format!("127.0.0.1:{}", node.client)]));
+        assert!(output.failed(4).contains("below min.insync.replicas"));
     }
 }
 
@@ -65,7 +65,7 @@ async fn a_killed_voter_a_stopped_broker_and_a_reassignment_are_waited_for() {
     nodes.start_all();
     nodes.output_of(&["topics", "create", "orders", "--replica-assignment", "1"], "");
     wait_until_safe(&nodes);
-    let (_, listed) = ask(&nodes, &["cluster", "nodes"]);
+    let (_, listed) = run_json(&nodes, &["cluster", "nodes"]);
     assert!(listed.len() == 4 && listed.iter().all(|node| node["program"] == "klamm"), "{listed:?}");
 
     let follower = if nodes.describe(0).await.leader_id == 2 { 2 } else { 1 };
@@ -87,9 +87,9 @@ async fn a_killed_voter_a_stopped_broker_and_a_reassignment_are_waited_for() {
 fn what_waiting_cannot_cure_fails_at_once_unless_downtime_is_allowed() {
     let broker = Server::start(&["--topic", "orders"]);
     for (flags, code, field) in [(&[][..], 4, "obstacles"), (&["--allow-downtime"][..], 0, "warnings")] {
-        let said = broker.run(&[&["cluster", "wait", "--json", "--timeout", "1h"][..], flags].concat());
-        let state: Value = serde_json::from_str(&said.out).unwrap();
-        assert_eq!((said.code, &state["safe"]), (Some(code), &Value::Bool(code == 0)), "{state}");
+        let output = broker.run(&[&["cluster", "wait", "--json", "--timeout", "1h"][..], flags].concat());
+        let state: Value = serde_json::from_str(&output.out).unwrap();
+        assert_eq!((output.code, &state["safe"]), (Some(code), &Value::Bool(code == 0)), "{state}");
         let named = state[field].to_string();
         assert!(named.contains("orders-0") && named.contains("majority"), "{state}");
     }
@@ -105,7 +105,7 @@ fn it_is_safe_only_with_a_replica_to_spare() {
     create("spare", "3");
     nodes.output_of(&["cluster", "wait", "--timeout", "2m"], "");
     create("tight", "2");
-    let (code, objects) = ask(&nodes, &["cluster", "wait", "--timeout", "2m"]);
+    let (code, objects) = run_json(&nodes, &["cluster", "wait", "--timeout", "2m"]);
     assert!(code == 4 && objects[0]["obstacles"].to_string().contains("fail: tight-0"), "{objects:?}");
 }
 

@@ -26,19 +26,19 @@ fn broker_with(position: u64, byte: u8) -> Broker {
 #[test]
 fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
     let broker = broker_with(67, b'x');
-    let said = broker.target.run(&["consume", "t", "-e"]);
-    assert_eq!(said.out, "0\n1\n");
-    let said = said.failed(1);
+    let output = broker.target.run(&["consume", "t", "-e"]);
+    assert_eq!(output.out, "0\n1\n");
+    let output = output.failed(1);
     for words in ["offset 2 is corrupt", "'-p 0 -o 4' skips the batch", "klamm verify"] {
-        assert!(said.contains(words), "{said}");
+        assert!(output.contains(words), "{output}");
     }
     assert_eq!(broker.target.run(&["consume", "t", "-e", "-p", "0", "-o", "4"]).succeeded(), "4\n5\n");
 
     for arguments in
         [&["consume", "t", "-g", "g", "-e"][..], &["pipe", "t", "u", "-g", "g", "-e", "--", "cat"]]
     {
-        let said = broker.target.run(arguments).failed(1);
-        assert!(said.contains("klamm groups reset g t:0 --to 4 --execute"), "{said}");
+        let output = broker.target.run(arguments).failed(1);
+        assert!(output.contains("klamm groups reset g t:0 --to 4 --execute"), "{output}");
     }
     broker.target.run(&["groups", "reset", "g", "t:0", "--to", "4", "--execute"]).succeeded();
     assert_eq!(broker.target.run(&["consume", "t", "-g", "g", "-e"]).succeeded(), "4\n5\n");
@@ -48,8 +48,8 @@ fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
 fn a_base_offset_or_length_that_no_checksum_covers_skips_no_record_silently() {
     // The base offset far too high, a little too high and too low; then the length.
     for (position, byte) in [(4, 1), (7, 3), (7, 0), (9, 1)] {
-        let said = broker_with(position, byte).target.run(&["consume", "t", "-e"]);
-        assert_eq!(said.out, "0\n1\n", "{position}: {said:?}");
-        assert!(said.failed(1).contains("offset 2 is corrupt"), "{position}");
+        let output = broker_with(position, byte).target.run(&["consume", "t", "-e"]);
+        assert_eq!(output.out, "0\n1\n", "{position}: {output:?}");
+        assert!(output.failed(1).contains("offset 2 is corrupt"), "{position}");
     }
 }

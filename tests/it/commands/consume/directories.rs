@@ -37,8 +37,8 @@ fn a_pipe_warns_once_of_records_that_are_older_than_the_retention() {
     let target = Target::dir(dir.path());
     target.produce(&["t", "--timestamp", "-20d"], "a\nb\n");
     target.run(&["topics", "create", "u", "--config", "retention.ms=7d"]).succeeded();
-    let said = target.run(&["pipe", "t", "u", "-g", "g", "-e", "--json", "--", "cat"]);
-    assert_eq!(said.err.matches("klamm configs set topic:u retention.ms=-1").count(), 1, "{said:?}");
+    let output = target.run(&["pipe", "t", "u", "-g", "g", "-e", "--json", "--", "cat"]);
+    assert_eq!(output.err.matches("klamm configs set topic:u retention.ms=-1").count(), 1, "{output:?}");
     assert_eq!(target.run(&["consume", "u", "-e"]).succeeded(), "a\nb\n");
 }
 

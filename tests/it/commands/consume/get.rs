@@ -19,9 +19,9 @@ fn the_newest_value_is_found_however_far_back_it_is() {
         assert_eq!(get(&["b2xk", "--key-encoding", "base64", "--all"]).succeeded(), "1\n2\n");
         assert_eq!(get(&["k7", "--all", "-A"]).succeeded().lines().count(), 90);
         assert_eq!(get(&["gone", "--all", "-Z"]).succeeded(), "1\nNULL\n");
-        let said = get(&["gone"]);
-        assert_eq!(said.out, "");
-        assert!(said.failed(4).contains("is a tombstone"));
+        let output = get(&["gone"]);
+        assert_eq!(output.out, "");
+        assert!(output.failed(4).contains("is a tombstone"));
         assert!(get(&["k"]).failed(4).contains("'--all-partitions'"));
         assert!(get(&["k", "--all", "-A"]).failed(4).contains("is not in topic t"));
         assert!(get(&["xy", "--key-encoding", "hex"]).failed(2).contains("--key-encoding"));
@@ -79,13 +79,16 @@ fn an_open_transaction_hides_all_later_records_however_far_back_it_begins() {
     targets[0].produce(&["t", "-K", ":"], "a:new");
     targets[0].produce(&["t", "-K", ":"], "c:later\n".repeat(100));
     for target in &targets {
-        let said = target.run(&["get", "t", "a"]);
-        assert!(said.err.contains("from offset 1 on") && said.err.contains("--uncommitted"), "{said:?}");
-        assert_eq!(said.succeeded(), "old\n");
+        let output = target.run(&["get", "t", "a"]);
+        assert!(
+            output.err.contains("from offset 1 on") && output.err.contains("--uncommitted"),
+            "{output:?}"
+        );
+        assert_eq!(output.succeeded(), "old\n");
         assert!(target.run(&["get", "t", "c"]).failed(4).contains("open transaction"));
         assert!(target.run(&["get", "t", "c", "--all"]).failed(4).contains("open transaction"));
-        let said = target.run(&["get", "t", "a", "--uncommitted"]);
-        assert_eq!((said.out.as_str(), said.err.as_str()), ("new\n", ""));
+        let output = target.run(&["get", "t", "a", "--uncommitted"]);
+        assert_eq!((output.out.as_str(), output.err.as_str()), ("new\n", ""));
         assert_eq!(target.run(&["consume", "t", "--tail", "2", "-e"]).succeeded(), "old\n");
     }
     let tails = targets.each_ref().map(|target| target.start(&["tail", "t", "-n", "2"]));
@@ -104,12 +107,15 @@ fn a_corrupt_batch_hides_only_the_values_before_it() {
     let at = std::fs::read(&path).unwrap().windows(7).position(|window| window == b"corrupt").unwrap();
     std::fs::OpenOptions::new().write(true).open(path).unwrap().write_all_at(b"x", at as u64).unwrap();
     for target in [broker.target.clone(), Target::dir(broker.dir.path())] {
-        let said = target.run(&["get", "t", "a"]);
-        assert_eq!((said.code, said.out.as_str()), (Some(1), ""), "{said:?}");
-        let said = target.run(&["get", "t", "b"]);
-        assert!(said.err.contains("older records are damaged"), "{said:?}");
-        assert_eq!(said.succeeded(), "newest\n");
-        let said = target.run(&["tail", "t", "-e"]).failed(1);
-        assert!(said.contains("'klamm consume -p 0 -o 3'") || said.contains("in 'klamm consume'"), "{said}");
+        let output = target.run(&["get", "t", "a"]);
+        assert_eq!((output.code, output.out.as_str()), (Some(1), ""), "{output:?}");
+        let output = target.run(&["get", "t", "b"]);
+        assert!(output.err.contains("older records are damaged"), "{output:?}");
+        assert_eq!(output.succeeded(), "newest\n");
+        let output = target.run(&["tail", "t", "-e"]).failed(1);
+        assert!(
+            output.contains("'klamm consume -p 0 -o 3'") || output.contains("in 'klamm consume'"),
+            "{output}"
+        );
     }
 }

@@ -26,9 +26,9 @@ fn any_true_result_of_a_condition_selects() {
     let selected = "{\"tags\":[\"x\",\"y\"]}\n{\"tags\":[\"y\",\"x\",\"x\"]}\n";
     Target::dir(dir.path()).produce(&["t"], format!("{selected}{{\"tags\":[\"y\"]}}\n{{\"tags\":[]}}\n"));
     for (group, condition) in [("named", r#".tags[] == "x""#), ("whole", r#".[][] == "x""#)] {
-        for said in with_each_command(dir.path(), group, condition) {
-            assert!(!said.err.contains("--where"), "{said:?}");
-            assert_eq!(said.succeeded(), selected, "{condition}");
+        for output in with_each_command(dir.path(), group, condition) {
+            assert!(!output.err.contains("--where"), "{output:?}");
+            assert_eq!(output.succeeded(), selected, "{condition}");
         }
     }
 }
@@ -42,17 +42,17 @@ fn records_on_which_a_condition_fails_are_counted_and_the_first_error_is_shown()
     Target::dir(dir.path()).produce(&["t"], format!("{selected}{lists}text\n"));
     let all = with_each_command(dir.path(), "g", r#".items.sku == "a""#);
     assert!(all[0].err.contains("first at offset 1 of t-0: cannot index"), "{:?}", all[0]);
-    for said in all {
+    for output in all {
         // A command that follows the topic reports the first records early, and the others at its end.
         let reports =
-            said.err.lines().filter(|line| line.contains(r#"cannot index [{"sku":"a"}] with "sku""#));
+            output.err.lines().filter(|line| line.contains(r#"cannot index [{"sku":"a"}] with "sku""#));
         let counts = reports.filter_map(|line| line.split(' ').find_map(|word| word.parse::<u32>().ok()));
-        assert_eq!(counts.sum::<u32>(), 3_000, "{said:?}");
-        assert!(said.err.contains("skipped 1 record whose value is not JSON"), "{said:?}");
-        assert_eq!(said.succeeded(), selected);
+        assert_eq!(counts.sum::<u32>(), 3_000, "{output:?}");
+        assert!(output.err.contains("skipped 1 record whose value is not JSON"), "{output:?}");
+        assert_eq!(output.succeeded(), selected);
     }
-    let said = Target::dir(dir.path()).run(&["consume", "t", "-e", "--where", r#"(.items.sku == "a")?"#]);
-    assert!(!said.err.contains("failed"), "{said:?}");
+    let output = Target::dir(dir.path()).run(&["consume", "t", "-e", "--where", r#"(.items.sku == "a")?"#]);
+    assert!(!output.err.contains("failed"), "{output:?}");
 }
 
 #[test]
@@ -78,8 +78,8 @@ fn a_condition_that_can_never_run_is_refused_before_anything_is_committed() {
         (r#".level | test("e"; "q")"#, "'q' is not a flag"),
         (".level == error", "quotes"),
     ] {
-        for said in with_each_command(dir.path(), "g", condition) {
-            assert!(said.failed(2).contains(why), "{condition}");
+        for output in with_each_command(dir.path(), "g", condition) {
+            assert!(output.failed(2).contains(why), "{condition}");
         }
     }
     assert_eq!(
@@ -94,9 +94,9 @@ fn a_condition_that_can_never_run_is_refused_before_anything_is_committed() {
 fn an_assignment_in_place_of_a_comparison_gets_one_hint() {
     let dir = tempfile::tempdir().unwrap();
     Target::dir(dir.path()).produce(&["t"], "{\"level\":\"info\"}\n");
-    for said in with_each_command(dir.path(), "g", r#".level="error""#) {
-        assert_eq!(said.err.matches("'==' compares").count(), 1, "{said:?}");
-        assert_eq!(said.succeeded(), "{\"level\":\"info\"}\n");
+    for output in with_each_command(dir.path(), "g", r#".level="error""#) {
+        assert_eq!(output.err.matches("'==' compares").count(), 1, "{output:?}");
+        assert_eq!(output.succeeded(), "{\"level\":\"info\"}\n");
     }
 }
 
@@ -114,12 +114,12 @@ fn a_record_that_is_nested_too_deeply_is_reported_and_the_others_are_printed() {
         (&["--where", ".a", "-g", "g"], &values),
     ];
     for (flags, expected) in cases {
-        let said = target.run(&[&["consume", "t", "-e"], flags].concat());
-        assert_eq!((said.code, said.out.as_str()), (Some(1), expected), "{flags:?}: {}", said.err);
+        let output = target.run(&[&["consume", "t", "-e"], flags].concat());
+        assert_eq!((output.code, output.out.as_str()), (Some(1), expected), "{flags:?}: {}", output.err);
         for offset in [1, 2] {
             let words =
                 format!("t-0: skipped the record at offset {offset}: its JSON is nested more than 5000");
-            assert_eq!(said.err.matches(&words).count(), 1, "{flags:?}: {}", said.err);
+            assert_eq!(output.err.matches(&words).count(), 1, "{flags:?}: {}", output.err);
         }
     }
 }
@@ -129,10 +129,10 @@ fn a_query_that_recurses_without_end_fails_at_the_first_record() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
     target.produce(&["t"], "1\n2\n");
-    let said = target.run(&["consume", "t", "-e", "--where", "def f: 1 + f; f"]).failed(1);
-    assert!(said.lines().count() == 1 && said.contains("offset 0: the query recurses"), "{said}");
-    let said = target.run(&["consume", "t", "-e", "--where", &"[".repeat(100_000)]).failed(2);
-    assert!(said.contains("the query is nested more than"));
+    let message = target.run(&["consume", "t", "-e", "--where", "def f: 1 + f; f"]).failed(1);
+    assert!(message.lines().count() == 1 && message.contains("offset 0: the query recurses"), "{message}");
+    let message = target.run(&["consume", "t", "-e", "--where", &"[".repeat(100_000)]).failed(2);
+    assert!(message.contains("the query is nested more than"));
 }
 
 #[test]
@@ -141,9 +141,9 @@ fn values_that_are_no_json_are_counted_once_each() {
     let target = Target::dir(dir.path());
     target.produce(&["t"], "{\"a\":1}\nplain\n{\"a\":2}\n{cut\ntext\n");
     for flags in [&[][..], &["--tail", "1"], &["-g", "g", "--commit", "before", "-c", "9"]] {
-        let said = target.run(&[&["consume", "t", "-e", "--where", ".a == 1"], flags].concat());
-        assert!(said.err.contains("skipped 3 records whose values are not JSON"), "{flags:?}: {said:?}");
-        assert_eq!(said.succeeded(), "{\"a\":1}\n");
+        let output = target.run(&[&["consume", "t", "-e", "--where", ".a == 1"], flags].concat());
+        assert!(output.err.contains("skipped 3 records whose values are not JSON"), "{flags:?}: {output:?}");
+        assert_eq!(output.succeeded(), "{\"a\":1}\n");
     }
 }
 
@@ -178,13 +178,13 @@ fn pipe_warns_once_of_values_that_contain_its_delimiter() {
         (&["--json"], ""),
     ];
     for (number, (flags, warning)) in cases.into_iter().enumerate() {
-        let said = target
+        let output = target
             .run(&[&["pipe", "t", "u", "-e", "-g", &number.to_string()], flags, &["--", "cat"]].concat());
         assert_eq!(
-            said.err.matches("contains the delimiter").count(),
+            output.err.matches("contains the delimiter").count(),
             usize::from(!warning.is_empty()),
-            "{said:?}"
+            "{output:?}"
         );
-        assert!(said.err.contains(warning) && said.code == Some(0), "{said:?}");
+        assert!(output.err.contains(warning) && output.code == Some(0), "{output:?}");
     }
 }

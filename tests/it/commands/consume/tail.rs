@@ -117,8 +117,8 @@ fn since_is_local_time() {
         ("JST-9", "yesterday", "old\nnew\n"),
         ("UTC", "30m", "new\n"),
     ] {
-        let said = run(target.command(&["tail", "t", "-e", "--since", since]).env("TZ", zone));
-        assert_eq!(said.succeeded(), expected, "{since} in {zone}");
+        let output = run(target.command(&["tail", "t", "-e", "--since", since]).env("TZ", zone));
+        assert_eq!(output.succeeded(), expected, "{since} in {zone}");
     }
 }
 

@@ -3,22 +3,22 @@
 use std::net::TcpListener;
 use std::process::Command;
 
-use super::{Desk, of_kafka};
+use super::{WorkingDir, of_kafka};
 use crate::support::{KLAMM, Server, run};
 
 /// The names at the `|` in `line`; `None` if the shell completes something else there.
-fn names(desk: &Desk, line: &str) -> Option<String> {
+fn names(cwd: &WorkingDir, line: &str) -> Option<String> {
     let (typed, rest) = line.split_once('|').unwrap();
     let mut command =
-        desk.command(&["completions", "zsh", "--line", &format!("klamm {typed}"), "--rest", rest]);
-    let said = run(command.env("XDG_CONFIG_HOME", desk.path("")).env("D", of_kafka("clean")));
-    assert_eq!(said.err, "", "{line}");
-    (said.code != Some(4)).then(|| said.succeeded().lines().collect::<Vec<_>>().join(" "))
+        cwd.command(&["completions", "zsh", "--line", &format!("klamm {typed}"), "--rest", rest]);
+    let output = run(command.env("XDG_CONFIG_HOME", cwd.path("")).env("D", of_kafka("clean")));
+    assert_eq!(output.err, "", "{line}");
+    (output.code != Some(4)).then(|| output.succeeded().lines().collect::<Vec<_>>().join(" "))
 }
 
 #[test]
 fn names_are_offered_where_an_argument_takes_them() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     for (line, expected) in [
         ("consume -d $D tr|", Some("transactions trimmed")),
         ("consume -e binary tri| --dir=$D", Some("trimmed")),
@@ -40,26 +40,26 @@ fn names_are_offered_where_an_argument_takes_them() {
     ] {
         let may_wait = expected.is_some() && !line.starts_with("dump-segment");
         let line = format!("{line}{}", if may_wait { " --timeout=90s" } else { "" });
-        assert_eq!(names(&desk, &line).as_deref(), expected, "{line}");
+        assert_eq!(names(&cwd, &line).as_deref(), expected, "{line}");
     }
-    assert_eq!(std::fs::read_dir(desk.path("")).unwrap().count(), 0);
+    assert_eq!(std::fs::read_dir(cwd.path("")).unwrap().count(), 0);
 }
 
 #[test]
 fn a_cluster_that_does_not_answer_has_no_names() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     for address in [silent.local_addr().unwrap().to_string(), "unix:none".to_owned(), "@unknown".to_owned()] {
-        assert_eq!(names(&Desk::new(), &format!("consume -b {address} |")).unwrap(), "");
+        assert_eq!(names(&WorkingDir::new(), &format!("consume -b {address} |")).unwrap(), "");
     }
 }
 
 #[test]
 fn bash_gets_odd_group_names_quoted() {
-    let (broker, desk) = (Server::start(&[]), Desk::new());
-    desk.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
+    let (broker, cwd) = (Server::start(&[]), WorkingDir::new());
+    cwd.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
     broker.run(&["topics", "create", "t"]).succeeded();
     for group in ["a b", "a$(touch x)", "a\x1b[2J", "--execute"] {
-        desk.klamm(&[
+        cwd.klamm(&[
             "groups",
             "reset",
             "-b",
@@ -73,20 +73,20 @@ fn bash_gets_odd_group_names_quoted() {
         ])
         .succeeded();
     }
-    assert_eq!(names(&desk, "top -b |").unwrap(), "@prod");
-    assert_eq!(names(&desk, "consume t -b @prod --timeout=90s --group=a\\ |").unwrap(), "--group=a b");
+    assert_eq!(names(&cwd, "top -b |").unwrap(), "@prod");
+    assert_eq!(names(&cwd, "consume t -b @prod --timeout=90s --group=a\\ |").unwrap(), "--group=a b");
     let script = r#"source <("$0" completions bash); COMP_WORDS=("$0" groups lag --timeout 90s -b @prod ""); COMP_CWORD=7
         _klamm "$0" "" @prod; printf '%s\n' "${COMPREPLY[@]}""#;
     let mut bash = Command::new("bash");
-    bash.args(["-c", script, KLAMM]).current_dir(desk.path(""));
-    assert_eq!(run(bash.env("XDG_CONFIG_HOME", desk.path(""))).succeeded(), "a\\ b\na\\$\\(touch\\ x\\)\n");
-    assert!(!desk.path("x").exists());
+    bash.args(["-c", script, KLAMM]).current_dir(cwd.path(""));
+    assert_eq!(run(bash.env("XDG_CONFIG_HOME", cwd.path(""))).succeeded(), "a\\ b\na\\$\\(touch\\ x\\)\n");
+    assert!(!cwd.path("x").exists());
 }
 
 #[test]
 fn no_script_offers_a_hidden_option() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
-        let script = Desk::new().klamm(&["completions", shell]).succeeded();
+        let script = WorkingDir::new().klamm(&["completions", shell]).succeeded();
         assert!(script.contains("skip-damaged") && !script.contains("For the scripts"), "{shell}");
         assert_eq!(
             script.matches("--rest ").count(),

@@ -4,17 +4,17 @@
 use std::fs::{self, File};
 use std::path::Path;
 
-use super::{Desk, copy, of_kafka, segment};
+use super::{WorkingDir, copy, of_kafka, segment};
 use crate::support::{CommandOutput, KLAMM, run};
 
-impl Desk {
+impl WorkingDir {
     /// Creates the topic `t`, in which each `produce` starts a segment.
     fn with_topic(settings: &[&str]) -> Self {
-        let desk = Self::new();
+        let cwd = Self::new();
         let settings = settings.iter().chain(&["segment.ms=1"]).flat_map(|setting| ["--config", setting]);
         let line = ["topics", "create", "t", "-p", "2", "-d", "d"].into_iter().chain(settings);
-        desk.klamm(&line.collect::<Vec<_>>()).succeeded();
-        desk
+        cwd.klamm(&line.collect::<Vec<_>>()).succeeded();
+        cwd
     }
 
     /// Writes one batch with the keys and values `name0`, `name1` and so on.
@@ -69,51 +69,51 @@ fn keep_first_record(path: &Path) {
 #[test]
 fn one_batch_with_fewer_records_than_offsets_excuses_no_missing_segment() {
     for settings in [&[][..], &["cleanup.policy=compact", "min.compaction.lag.ms=9000000000000"]] {
-        let desk = Desk::with_topic(settings);
+        let cwd = WorkingDir::with_topic(settings);
         for name in ["a", "b", "c", "d"] {
-            desk.produce("0", name, 2);
+            cwd.produce("0", name, 2);
         }
-        desk.remove_segment(2);
-        keep_first_record(&desk.path(&segment("d/t-0", 4)));
-        for said in desk.read_all() {
-            assert_eq!(said.code, Some(3), "{said:?}");
-            assert!((said.out + &said.err).contains("offsets 2 to 3"), "{settings:?}");
+        cwd.remove_segment(2);
+        keep_first_record(&cwd.path(&segment("d/t-0", 4)));
+        for output in cwd.read_all() {
+            assert_eq!(output.code, Some(3), "{output:?}");
+            assert!((output.out + &output.err).contains("offsets 2 to 3"), "{settings:?}");
         }
     }
 }
 
 #[test]
 fn a_copied_partition_has_the_gaps_of_its_cleaner_but_no_others() {
-    let desk = Desk::new();
-    fs::create_dir(desk.path("d")).unwrap();
-    copy(of_kafka("clean/compacted-0").as_ref(), &desk.path("d/t-0"));
-    for said in desk.read_all() {
-        assert!(said.code == Some(0) && !said.err.contains("missing"), "{said:?}");
+    let cwd = WorkingDir::new();
+    fs::create_dir(cwd.path("d")).unwrap();
+    copy(of_kafka("clean/compacted-0").as_ref(), &cwd.path("d/t-0"));
+    for output in cwd.read_all() {
+        assert!(output.code == Some(0) && !output.err.contains("missing"), "{output:?}");
     }
-    fs::remove_dir_all(desk.path("d/t-0")).unwrap();
-    copy(of_kafka("clean/segments-0").as_ref(), &desk.path("d/t-0"));
-    desk.remove_segment(60);
-    for said in desk.read_all() {
-        assert_eq!(said.code, Some(3), "{said:?}");
+    fs::remove_dir_all(cwd.path("d/t-0")).unwrap();
+    copy(of_kafka("clean/segments-0").as_ref(), &cwd.path("d/t-0"));
+    cwd.remove_segment(60);
+    for output in cwd.read_all() {
+        assert_eq!(output.code, Some(3), "{output:?}");
     }
 }
 
 #[test]
 fn readers_that_start_at_the_end_report_a_lost_end() {
     for transactional in [&[][..], &["--transactional-id", "x"]] {
-        let desk = Desk::with_topic(&[]);
-        desk.save("input", "k:v\n");
-        desk.klamm(&[&["produce", "t", "input", "-K", ":", "-p", "0", "-d", "d"], transactional].concat())
+        let cwd = WorkingDir::with_topic(&[]);
+        cwd.save("input", "k:v\n");
+        cwd.klamm(&[&["produce", "t", "input", "-K", ":", "-p", "0", "-d", "d"], transactional].concat())
             .succeeded();
         // The only record, or its marker.
-        let logs = fs::read_dir(desk.path("d/t-0")).unwrap().map(|entry| entry.unwrap().path());
+        let logs = fs::read_dir(cwd.path("d/t-0")).unwrap().map(|entry| entry.unwrap().path());
         let last = logs.filter(|path| path.extension().is_some_and(|it| it == "log")).max().unwrap();
         fs::write(last, "").unwrap();
         for line in
             [&["tail", "t", "-e"][..], &["consume", "t", "-e", "--tail", "3"], &["get", "t", "k", "-A"]]
         {
-            let said = desk.klamm(&[line, &["-d", "d"]].concat());
-            assert!(said.failed(3).contains("missing"), "{line:?} {transactional:?}");
+            let output = cwd.klamm(&[line, &["-d", "d"]].concat());
+            assert!(output.failed(3).contains("missing"), "{line:?} {transactional:?}");
         }
     }
 }
@@ -121,27 +121,27 @@ fn readers_that_start_at_the_end_report_a_lost_end() {
 #[test]
 fn a_damaged_base_offset_costs_its_batch_and_no_other_offsets() {
     for base in [0, 2] {
-        let desk = Desk::with_topic(&[]);
-        desk.produce("0", "a", 2);
-        desk.produce("0", "b", 2);
-        let path = desk.path(&segment("d/t-0", base));
+        let cwd = WorkingDir::with_topic(&[]);
+        cwd.produce("0", "a", 2);
+        cwd.produce("0", "b", 2);
+        let path = cwd.path(&segment("d/t-0", base));
         let mut bytes = fs::read(&path).unwrap();
         bytes[7] = 33;
         fs::write(path, bytes).unwrap();
-        let [_, rescued, _, dumped, _] = desk.read_all();
+        let [_, rescued, _, dumped, _] = cwd.read_all();
         assert_eq!((dumped.code, &dumped.out), (Some(3), &rescued.out), "{dumped:?}");
         assert!(!dumped.err.contains("missing") && dumped.out.lines().count() == 2, "{dumped:?}");
     }
 }
 
 /// Partition 0 has the segments 0, 3 and 6, and partition 1 has segments of these sizes.
-fn two_partitions(counts: [usize; 3]) -> Desk {
-    let desk = Desk::with_topic(&[]);
+fn two_partitions(counts: [usize; 3]) -> WorkingDir {
+    let cwd = WorkingDir::with_topic(&[]);
     for (name, count) in ["a", "b", "c"].into_iter().zip(counts) {
-        desk.produce("0", name, 3);
-        desk.produce("1", "other", count);
+        cwd.produce("0", name, 3);
+        cwd.produce("1", "other", count);
     }
-    desk
+    cwd
 }
 
 #[test]
@@ -155,121 +155,124 @@ fn a_segment_of_another_partition_is_reported_and_not_read() {
         ([3, 3, 5], 6, with_indexes),
     ];
     for (counts, base, extensions) in cases {
-        let desk = two_partitions(counts);
-        desk.copy_in(base, extensions);
-        for said in desk.read_all() {
-            let text = format!("{}{}", said.out, said.err);
+        let cwd = two_partitions(counts);
+        cwd.copy_in(base, extensions);
+        for output in cwd.read_all() {
+            let text = format!("{}{}", output.out, output.err);
             assert!(
-                matches!(said.code, Some(1 | 3)) && !said.out.contains("other0"),
-                "{counts:?} {base}: {said:?}"
+                matches!(output.code, Some(1 | 3)) && !output.out.contains("other0"),
+                "{counts:?} {base}: {output:?}"
             );
             assert!(
                 text.contains(&format!("{base:020}.log")) && text.contains("another partition"),
                 "{text}"
             );
         }
-        let rescued = desk.klamm(&["consume", "t", "-p", "0", "--skip-damaged", "-d", "d"]).out;
+        let rescued = cwd.klamm(&["consume", "t", "-p", "0", "--skip-damaged", "-d", "d"]).out;
         assert_eq!(rescued.lines().count(), 6, "{counts:?} {base}: {rescued}");
-        desk.klamm(&["verify", "--repair", "d"]).failed(3);
-        desk.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]).failed(1);
+        cwd.klamm(&["verify", "--repair", "d"]).failed(3);
+        cwd.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]).failed(1);
     }
 }
 
 #[test]
 fn a_segment_of_another_partition_hides_no_record_under_a_name_of_its_own() {
-    let desk = two_partitions([4, 4, 1]);
-    desk.copy_in(4, &["log", "index", "timeindex"]);
-    let said = desk.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]);
-    assert_eq!(said.out, "a0\na1\na2\nb0\nb1\nb2\nc0\nc1\nc2\n");
-    assert!(said.err.contains("00000000000000000004.log"), "{said:?}");
-    desk.klamm(&["verify", "d"]).failed(3);
+    let cwd = two_partitions([4, 4, 1]);
+    cwd.copy_in(4, &["log", "index", "timeindex"]);
+    let output = cwd.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]);
+    assert_eq!(output.out, "a0\na1\na2\nb0\nb1\nb2\nc0\nc1\nc2\n");
+    assert!(output.err.contains("00000000000000000004.log"), "{output:?}");
+    cwd.klamm(&["verify", "d"]).failed(3);
 }
 
 #[test]
 fn a_segment_that_only_a_snapshot_contradicts_gets_a_warning() {
-    let desk = two_partitions([3, 3, 3]);
-    desk.copy_in(3, &["log", "index", "timeindex"]);
-    for said in desk.read_all() {
-        assert!(said.code == Some(3) || said.err.contains("may be from another partition"), "{said:?}");
+    let cwd = two_partitions([3, 3, 3]);
+    cwd.copy_in(3, &["log", "index", "timeindex"]);
+    for output in cwd.read_all() {
+        assert!(output.code == Some(3) || output.err.contains("may be from another partition"), "{output:?}");
     }
 }
 
 /// A compacted topic that is not cleaned until [`start_cleaning`].
-fn uncleaned() -> Desk {
-    Desk::with_topic(&["cleanup.policy=compact", "min.compaction.lag.ms=30d"])
+fn uncleaned() -> WorkingDir {
+    WorkingDir::with_topic(&["cleanup.policy=compact", "min.compaction.lag.ms=30d"])
 }
 
 /// Returns the command's warnings.
-fn start_cleaning(desk: &Desk) -> String {
+fn start_cleaning(cwd: &WorkingDir) -> String {
     let line = "configs set topic:t min.compaction.lag.ms=0 min.cleanable.dirty.ratio=0 -d d";
-    let said = desk.klamm(&line.split(' ').collect::<Vec<_>>());
-    assert_eq!(said.code, Some(0), "{said:?}");
-    said.err
+    let output = cwd.klamm(&line.split(' ').collect::<Vec<_>>());
+    assert_eq!(output.code, Some(0), "{output:?}");
+    output.err
 }
 
 #[test]
 fn compaction_waits_until_a_missing_segment_is_accepted() {
-    let desk = uncleaned();
+    let cwd = uncleaned();
     for name in ["a", "b", "a", "c"] {
-        desk.produce("0", name, 1);
+        cwd.produce("0", name, 1);
     }
-    desk.remove_segment(1);
-    assert!(start_cleaning(&desk).contains("offset 1 is missing"));
-    desk.read_all().into_iter().for_each(|said| assert_eq!(said.code, Some(3), "{said:?}"));
-    desk.klamm(&["verify", "--repair", "d"]).succeeded();
-    desk.produce("0", "d", 1);
-    assert_eq!(desk.klamm(&["consume", "t", "-e", "-d", "d"]).succeeded(), "a0\nc0\nd0\n");
+    cwd.remove_segment(1);
+    assert!(start_cleaning(&cwd).contains("offset 1 is missing"));
+    cwd.read_all().into_iter().for_each(|output| assert_eq!(output.code, Some(3), "{output:?}"));
+    cwd.klamm(&["verify", "--repair", "d"]).succeeded();
+    cwd.produce("0", "d", 1);
+    assert_eq!(cwd.klamm(&["consume", "t", "-e", "-d", "d"]).succeeded(), "a0\nc0\nd0\n");
 }
 
 #[test]
 fn compaction_replaces_no_committed_record_by_one_whose_abort_is_not_indexed() {
-    let desk = uncleaned();
-    desk.produce("0", "a", 1);
+    let cwd = uncleaned();
+    cwd.produce("0", "a", 1);
     let script = r#"(echo a0:aborted; until "$0" consume t -e --uncommitted -d d | grep -q aborted; do :; done
         echo no key) | "$0" produce t -K : -p 0 --transactional-id x -d d"#;
     let mut shell = std::process::Command::new("bash");
-    run(shell.args(["-c", script, KLAMM]).current_dir(desk.path(""))).failed(1);
-    desk.produce("0", "b", 1);
-    for entry in fs::read_dir(desk.path("d/t-0")).unwrap().map(|entry| entry.unwrap().path()) {
+    run(shell.args(["-c", script, KLAMM]).current_dir(cwd.path(""))).failed(1);
+    cwd.produce("0", "b", 1);
+    for entry in fs::read_dir(cwd.path("d/t-0")).unwrap().map(|entry| entry.unwrap().path()) {
         if entry.extension().is_some_and(|extension| extension == "txnindex") {
             fs::remove_file(entry).unwrap();
         }
     }
-    assert!(start_cleaning(&desk).contains("cannot clean"));
-    assert_eq!(desk.klamm(&["get", "t:0", "a0", "-d", "d"]).succeeded(), "a0\n");
+    assert!(start_cleaning(&cwd).contains("cannot clean"));
+    assert_eq!(cwd.klamm(&["get", "t:0", "a0", "-d", "d"]).succeeded(), "a0\n");
 }
 
 #[test]
 fn the_indexes_of_another_partition_hide_no_record() {
-    let desk = two_partitions([3, 3, 3]);
-    desk.copy_in(3, &["index", "timeindex"]);
-    let said = desk.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]);
-    assert_eq!((said.code, said.out.lines().count(), said.err.as_str()), (Some(0), 9, ""));
+    let cwd = two_partitions([3, 3, 3]);
+    cwd.copy_in(3, &["index", "timeindex"]);
+    let output = cwd.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]);
+    assert_eq!((output.code, output.out.lines().count(), output.err.as_str()), (Some(0), 9, ""));
 }
 
 /// Two segments, of which the one at `base` ends in zeros.
-fn with_zeros(base: i64, is_clean: bool) -> Desk {
-    let desk = Desk::with_topic(&[]);
-    desk.produce("0", "a", 2);
-    desk.produce("0", "b", 2);
-    File::options().write(true).open(desk.path(&segment("d/t-0", base))).unwrap().set_len(1 << 20).unwrap();
+fn with_zeros(base: i64, is_clean: bool) -> WorkingDir {
+    let cwd = WorkingDir::with_topic(&[]);
+    cwd.produce("0", "a", 2);
+    cwd.produce("0", "b", 2);
+    File::options().write(true).open(cwd.path(&segment("d/t-0", base))).unwrap().set_len(1 << 20).unwrap();
     if !is_clean {
-        fs::remove_file(desk.path("d/.kafka_cleanshutdown")).unwrap();
+        fs::remove_file(cwd.path("d/.kafka_cleanshutdown")).unwrap();
     }
-    desk
+    cwd
 }
 
 #[test]
 fn the_preallocated_end_of_a_log_that_was_not_shut_down_is_no_loss() {
-    let desk = with_zeros(2, false);
+    let cwd = with_zeros(2, false);
     let files = [0, 2].map(|base| segment("d/t-0", base));
-    let [readers @ .., verified] = desk.read_all();
-    for said in readers.into_iter().chain([desk.klamm(&["consume", &files[0], &files[1]])]) {
-        assert_eq!((said.code, said.out.as_str(), said.err.as_str()), (Some(0), "a0\na1\nb0\nb1\n", ""));
+    let [readers @ .., verified] = cwd.read_all();
+    for output in readers.into_iter().chain([cwd.klamm(&["consume", &files[0], &files[1]])]) {
+        assert_eq!(
+            (output.code, output.out.as_str(), output.err.as_str()),
+            (Some(0), "a0\na1\nb0\nb1\n", "")
+        );
     }
     verified.succeeded();
     for view in ["--summary", "--batches", "--next-intact", "--deep-iteration", "--hex"] {
-        desk.klamm(&["dump-segment", &files[1], view]).succeeded();
+        cwd.klamm(&["dump-segment", &files[1], view]).succeeded();
     }
 }
 
@@ -277,9 +280,9 @@ fn the_preallocated_end_of_a_log_that_was_not_shut_down_is_no_loss() {
 fn zeros_are_damage_after_a_clean_shutdown_and_in_place_of_synced_records() {
     let overwritten = with_zeros(2, false);
     overwritten.save(&segment("d/t-0", 2), vec![0; 1 << 20]);
-    for desk in [with_zeros(2, true), overwritten] {
-        for said in desk.read_all().into_iter().chain([desk.klamm(&["consume", &segment("d/t-0", 2)])]) {
-            assert_eq!(said.code, Some(3), "{said:?}");
+    for cwd in [with_zeros(2, true), overwritten] {
+        for output in cwd.read_all().into_iter().chain([cwd.klamm(&["consume", &segment("d/t-0", 2)])]) {
+            assert_eq!(output.code, Some(3), "{output:?}");
         }
     }
 }

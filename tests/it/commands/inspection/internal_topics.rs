@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 
-use super::{Desk, of_kafka};
+use super::{WorkingDir, of_kafka};
 use crate::support::Server;
 
 #[test]
 fn kafkas_internal_topics_are_decoded_as_dump_segment_decodes_them() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     for (topic, flag) in [
         ("__consumer_offsets", "--offsets-decoder"),
         ("__transaction_state", "--transaction-log-decoder"),
@@ -17,8 +17,8 @@ fn kafkas_internal_topics_are_decoded_as_dump_segment_decodes_them() {
         let dir = of_kafka("release-4.4");
         let line =
             ["consume", topic, "-d", &dir, "-e", "--decode", "--json", "--uncommitted", "--control-records"];
-        let consumed = desk.klamm(&line).json();
-        let mut dumped = desk.klamm(&["dump-segment", "-d", &dir, topic, flag, "--json"]).json();
+        let consumed = cwd.klamm(&line).json();
+        let mut dumped = cwd.klamm(&["dump-segment", "-d", &dir, topic, flag, "--json"]).json();
         dumped.retain(|record| record["file"].as_str().unwrap().ends_with(".log"));
         assert!(!consumed.is_empty() && consumed.len() == dumped.len(), "{topic}");
         for (consumed, dumped) in consumed.iter().zip(&dumped) {

@@ -3,56 +3,56 @@
 use std::fs::{self, File};
 use std::path::Path;
 
-use super::{Desk, copy, segment, values};
+use super::{WorkingDir, copy, segment, values};
 use crate::support::in_process::{TestBroker, batch};
 
 /// Has segments from offsets 0, 30, 60, 90 and 120 on.
-const FOLDER: &str = "d/segments-0";
+const PARTITION: &str = "d/segments-0";
 
-fn kafkas_directory(is_clean: bool) -> Desk {
-    let desk = Desk::new();
-    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/clean"), &desk.path("d"));
+fn kafkas_directory(is_clean: bool) -> WorkingDir {
+    let cwd = WorkingDir::new();
+    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/clean"), &cwd.path("d"));
     if !is_clean {
-        fs::remove_file(desk.path("d/.kafka_cleanshutdown")).unwrap();
+        fs::remove_file(cwd.path("d/.kafka_cleanshutdown")).unwrap();
     }
-    desk
+    cwd
 }
 
 /// Removes all files of a segment.
-fn remove(desk: &Desk, folder: &str, base: i64) {
+fn remove(cwd: &WorkingDir, directory: &str, base: i64) {
     for extension in ["log", "index", "timeindex", "txnindex"] {
-        let _ = fs::remove_file(desk.path(&segment(folder, base)).with_extension(extension));
+        let _ = fs::remove_file(cwd.path(&segment(directory, base)).with_extension(extension));
     }
 }
 
-fn cut(desk: &Desk, name: &str, len: u64) {
-    File::options().write(true).open(desk.path(name)).unwrap().set_len(len).unwrap();
+fn cut(cwd: &WorkingDir, name: &str, len: u64) {
+    File::options().write(true).open(cwd.path(name)).unwrap().set_len(len).unwrap();
 }
 
 #[test]
 fn both_commands_find_segments_that_are_missing_emptied_renamed_or_doubled() {
-    let log = |desk: &Desk, base| desk.path(&segment(FOLDER, base));
-    type Mistake<'a> = &'a dyn Fn(&Desk);
+    let log = |cwd: &WorkingDir, base| cwd.path(&segment(PARTITION, base));
+    type Mistake<'a> = &'a dyn Fn(&WorkingDir);
     let mistakes: [(Mistake<'_>, &str, usize); 8] = [
-        (&|desk| remove(desk, FOLDER, 30), "offsets 30 to 59 are missing", 91),
-        (&|desk| remove(desk, FOLDER, 120), "offsets 120 to 120", 120),
-        (&|desk| cut(desk, &segment(FOLDER, 60), 0), "offsets 60 to 89 are missing", 91),
-        (&|desk| cut(desk, &segment(FOLDER, 120), 0), "offsets 120 to 120", 120),
-        (&|desk| fs::rename(log(desk, 30), desk.path("d/segments-0/x")).unwrap(), "offsets 30 to 59", 91),
-        (&|desk| fs::rename(log(desk, 30), log(desk, 45)).unwrap(), "00000000000000000045.log", 121),
-        (&|desk| _ = fs::copy(log(desk, 30), log(desk, 45)).unwrap(), "00000000000000000045.log", 121),
-        (&|desk| _ = fs::copy(log(desk, 0), log(desk, 500)).unwrap(), "00000000000000000500.log", 121),
+        (&|cwd| remove(cwd, PARTITION, 30), "offsets 30 to 59 are missing", 91),
+        (&|cwd| remove(cwd, PARTITION, 120), "offsets 120 to 120", 120),
+        (&|cwd| cut(cwd, &segment(PARTITION, 60), 0), "offsets 60 to 89 are missing", 91),
+        (&|cwd| cut(cwd, &segment(PARTITION, 120), 0), "offsets 120 to 120", 120),
+        (&|cwd| fs::rename(log(cwd, 30), cwd.path("d/segments-0/x")).unwrap(), "offsets 30 to 59", 91),
+        (&|cwd| fs::rename(log(cwd, 30), log(cwd, 45)).unwrap(), "00000000000000000045.log", 121),
+        (&|cwd| _ = fs::copy(log(cwd, 30), log(cwd, 45)).unwrap(), "00000000000000000045.log", 121),
+        (&|cwd| _ = fs::copy(log(cwd, 0), log(cwd, 500)).unwrap(), "00000000000000000500.log", 121),
     ];
     for (mistake, what, records) in mistakes {
         for is_clean in [true, false] {
-            let desk = kafkas_directory(is_clean);
-            mistake(&desk);
-            let verified = desk.klamm(&["verify", "d"]);
+            let cwd = kafkas_directory(is_clean);
+            mistake(&cwd);
+            let verified = cwd.klamm(&["verify", "d"]);
             assert!(verified.code == Some(3) && verified.out.contains(what), "{what}: {verified:?}");
-            let dumped = desk.restore(&[FOLDER]);
+            let dumped = cwd.restore(&[PARTITION]);
             assert_eq!(values(&dumped).len(), records, "{what}");
             assert!(dumped.failed(3).contains(what), "{what}");
-            assert!(desk.klamm(&["dump-segment", "--summary", FOLDER]).failed(3).contains(what), "{what}");
+            assert!(cwd.klamm(&["dump-segment", "--summary", PARTITION]).failed(3).contains(what), "{what}");
         }
     }
 }
@@ -60,35 +60,35 @@ fn both_commands_find_segments_that_are_missing_emptied_renamed_or_doubled() {
 #[test]
 fn a_missing_first_segment_is_not_taken_for_retention() {
     for is_clean in [true, false] {
-        let desk = kafkas_directory(is_clean);
-        remove(&desk, FOLDER, 0);
-        for said in [desk.klamm(&["verify", "d"]), desk.restore(&[FOLDER])] {
-            assert_eq!(said.code, Some(3), "{said:?}");
-            assert!((said.out + &said.err).contains("offsets 0 to 29 are missing"));
+        let cwd = kafkas_directory(is_clean);
+        remove(&cwd, PARTITION, 0);
+        for output in [cwd.klamm(&["verify", "d"]), cwd.restore(&[PARTITION])] {
+            assert_eq!(output.code, Some(3), "{output:?}");
+            assert!((output.out + &output.err).contains("offsets 0 to 29 are missing"));
         }
     }
 }
 
 #[test]
 fn segments_that_were_only_not_named_are_not_missing() {
-    let desk = kafkas_directory(true);
-    let named = [segment(FOLDER, 0), segment(FOLDER, 60)];
-    let said = desk.restore(&[&named[0], &named[1]]);
-    assert_eq!((said.code, said.err.as_str()), (Some(0), ""));
-    remove(&desk, FOLDER, 30);
-    assert!(desk.restore(&[&named[0], &named[1]]).failed(3).contains("offsets 30 to 59 are missing"));
-    desk.restore(&[FOLDER, "--from", "60"]).succeeded();
+    let cwd = kafkas_directory(true);
+    let named = [segment(PARTITION, 0), segment(PARTITION, 60)];
+    let output = cwd.restore(&[&named[0], &named[1]]);
+    assert_eq!((output.code, output.err.as_str()), (Some(0), ""));
+    remove(&cwd, PARTITION, 30);
+    assert!(cwd.restore(&[&named[0], &named[1]]).failed(3).contains("offsets 30 to 59 are missing"));
+    cwd.restore(&[PARTITION, "--from", "60"]).succeeded();
 }
 
 #[test]
 fn a_copy_of_a_folder_has_gaps_only_where_it_shows_compaction() {
-    let desk = kafkas_directory(true);
-    for folder in ["compacted-0", "segments-0"] {
-        copy(&desk.path("d").join(folder), &desk.path(folder));
-        desk.restore(&[folder]).succeeded();
+    let cwd = kafkas_directory(true);
+    for directory in ["compacted-0", "segments-0"] {
+        copy(&cwd.path("d").join(directory), &cwd.path(directory));
+        cwd.restore(&[directory]).succeeded();
     }
-    remove(&desk, "segments-0", 60);
-    assert!(desk.restore(&["segments-0"]).failed(3).contains("offsets 60 to 89 are missing"));
+    remove(&cwd, "segments-0", 60);
+    assert!(cwd.restore(&["segments-0"]).failed(3).contains("offsets 60 to 89 are missing"));
 }
 
 #[tokio::test]
@@ -102,26 +102,26 @@ async fn compaction_explains_no_gap_where_the_cleaner_has_not_been() {
         assert_eq!(client.produce("t", 0, builder.build().unwrap()).await.error_code, 0);
     }
     broker.stop().await;
-    let desk = Desk::new();
-    copy(broker.dir(), &desk.path("d"));
-    desk.klamm(&["verify", "d"]).succeeded();
-    remove(&desk, "d/t-0", 1);
-    assert!(desk.klamm(&["dump-segment", "d/t-0"]).failed(3).contains("offsets 1 to 1 are missing"));
-    let verified = desk.klamm(&["verify", "d"]);
+    let cwd = WorkingDir::new();
+    copy(broker.dir(), &cwd.path("d"));
+    cwd.klamm(&["verify", "d"]).succeeded();
+    remove(&cwd, "d/t-0", 1);
+    assert!(cwd.klamm(&["dump-segment", "d/t-0"]).failed(3).contains("offsets 1 to 1 are missing"));
+    let verified = cwd.klamm(&["verify", "d"]);
     assert!(verified.code == Some(3) && verified.out.contains("offsets 1 to 1 are missing"), "{verified:?}");
 }
 
 #[test]
 fn a_missing_partition_is_found_in_a_dump_of_its_directory() {
     for is_clean in [true, false] {
-        let desk = kafkas_directory(is_clean);
-        fs::remove_dir_all(desk.path(FOLDER)).unwrap();
+        let cwd = kafkas_directory(is_clean);
+        fs::remove_dir_all(cwd.path(PARTITION)).unwrap();
         assert!(
-            desk.klamm(&["dump-segment", "-d", "d", "--summary"])
+            cwd.klamm(&["dump-segment", "-d", "d", "--summary"])
                 .failed(3)
                 .contains("segments-0: the partition directory and its records are missing")
         );
-        assert_eq!(desk.klamm(&["verify", "-d", "d"]).code, Some(3));
+        assert_eq!(cwd.klamm(&["verify", "-d", "d"]).code, Some(3));
     }
 }
 
@@ -134,14 +134,14 @@ async fn a_disk_that_is_not_given_or_not_mounted_is_named() {
         client.produce("t", partition, batch([&b"x"[..]])).await;
     }
     broker.stop().await;
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     let [first, second] = [0, 1].map(|index| broker.dir_at(index).to_str().unwrap());
-    let both = desk.klamm(&["verify", "-d", first, "-d", second]);
+    let both = cwd.klamm(&["verify", "-d", first, "-d", second]);
     assert_eq!((both.code, both.err.as_str()), (Some(0), ""));
-    let alone = desk.klamm(&["verify", "-q", first]);
+    let alone = cwd.klamm(&["verify", "-q", first]);
     assert!(alone.err.contains("is not among the given ones: partition t-"), "{alone:?}");
-    fs::create_dir(desk.path("empty")).unwrap();
-    assert!(desk.klamm(&["verify", first, "empty"]).failed(1).contains("is not among the given ones"));
+    fs::create_dir(cwd.path("empty")).unwrap();
+    assert!(cwd.klamm(&["verify", first, "empty"]).failed(1).contains("is not among the given ones"));
 }
 
 #[tokio::test]
@@ -155,20 +155,20 @@ async fn a_cut_comes_first_and_each_index_has_one_line() {
     broker.stop().await;
     let size = batch([&[b'v'; 5_000][..]]).len() as u64;
     for len in [2 * size, 2 * size + 10] {
-        let desk = Desk::new();
-        copy(broker.dir(), &desk.path("d"));
-        cut(&desk, &segment("d/t-0", 0), len);
-        copy(&desk.path("d/t-0"), &desk.path("t-0"));
-        let copied = desk.restore(&["t-0"]);
+        let cwd = WorkingDir::new();
+        copy(broker.dir(), &cwd.path("d"));
+        cut(&cwd, &segment("d/t-0", 0), len);
+        copy(&cwd.path("d/t-0"), &cwd.path("t-0"));
+        let copied = cwd.restore(&["t-0"]);
         assert!(copied.err.contains("but its index has offset") || copied.code == Some(3), "{}", copied.err);
-        let said = desk.klamm(&["verify", "d"]);
+        let output = cwd.klamm(&["verify", "d"]);
         assert!(
-            said.out.starts_with(&format!("damage: {}: position {}", segment("d/t-0", 0), 2 * size)),
-            "{said:?}"
+            output.out.starts_with(&format!("damage: {}: position {}", segment("d/t-0", 0), 2 * size)),
+            "{output:?}"
         );
         assert!(
-            said.out.matches("0.index").count() <= 1 && said.out.matches("0.timeindex").count() <= 1,
-            "{said:?}"
+            output.out.matches("0.index").count() <= 1 && output.out.matches("0.timeindex").count() <= 1,
+            "{output:?}"
         );
     }
 }

@@ -29,9 +29,9 @@ use crate::support::{CommandOutput, klamm, run};
 const RESTORE: [&str; 3] = ["--print-data-log", "--skip-record-metadata", "--json"];
 
 /// A folder to run commands in.
-struct Desk(TempDir);
+struct WorkingDir(TempDir);
 
-impl Desk {
+impl WorkingDir {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -61,9 +61,9 @@ impl Desk {
     }
 }
 
-/// The name of a segment's log in `folder`.
-fn segment(folder: &str, base: i64) -> String {
-    format!("{folder}/{base:020}.log")
+/// The name of a segment's log in `directory`.
+fn segment(directory: &str, base: i64) -> String {
+    format!("{directory}/{base:020}.log")
 }
 
 /// A batch without keys, within a transaction where it has a producer.
@@ -92,9 +92,9 @@ fn marker(offset: i64, producer: i64, commits: bool) -> Vec<u8> {
 
 /// The values of the records on stdout, which must have nothing else.
 #[track_caller]
-fn values(said: &CommandOutput) -> Vec<String> {
+fn values(output: &CommandOutput) -> Vec<String> {
     let value = |line| serde_json::from_str::<Value>(line).unwrap()["value"].as_str().map(str::to_owned);
-    said.out.lines().map(|line| value(line).unwrap_or_else(|| panic!("no record: {line}"))).collect()
+    output.out.lines().map(|line| value(line).unwrap_or_else(|| panic!("no record: {line}"))).collect()
 }
 
 fn copy(from: &Path, to: &Path) {

@@ -3,21 +3,21 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 
-use super::Desk;
+use super::WorkingDir;
 use crate::support::{CommandOutput, Server, run};
 
-fn ask(desk: &Desk, line: &[&str], variables: &[(&str, &str)]) -> CommandOutput {
-    let mut command = desk.command(line);
+fn run_in(cwd: &WorkingDir, line: &[&str], variables: &[(&str, &str)]) -> CommandOutput {
+    let mut command = cwd.command(line);
     run(command
-        .env("XDG_CONFIG_HOME", desk.path(""))
+        .env("XDG_CONFIG_HOME", cwd.path(""))
         .env_remove("KLAMM_SCHEMAS")
         .envs(variables.iter().copied()))
 }
 
 #[test]
 fn a_name_selects_its_cluster_in_every_kind_of_command() {
-    let (broker, desk) = (Server::start(&[]), Desk::new());
-    desk.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
+    let (broker, cwd) = (Server::start(&[]), WorkingDir::new());
+    cwd.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
     let lines: [&[&str]; 7] = [
         &["topics", "create", "t"],
         &["consume", "t", "-e"],
@@ -28,22 +28,22 @@ fn a_name_selects_its_cluster_in_every_kind_of_command() {
         &["bench", "produce", "t", "-n", "10"],
     ];
     for line in lines {
-        ask(&desk, &[line, &["-b", "@prod"]].concat(), &[]).succeeded();
+        run_in(&cwd, &[line, &["-b", "@prod"]].concat(), &[]).succeeded();
     }
-    assert_eq!(ask(&desk, &["topics", "list"], &[("KLAMM_BOOTSTRAP", "@prod")]).succeeded(), "t\n");
-    desk.save("home/.config/klamm/own.properties", format!("bootstrap.servers={}\n", broker.address()));
-    let home = desk.path("home");
+    assert_eq!(run_in(&cwd, &["topics", "list"], &[("KLAMM_BOOTSTRAP", "@prod")]).succeeded(), "t\n");
+    cwd.save("home/.config/klamm/own.properties", format!("bootstrap.servers={}\n", broker.address()));
+    let home = cwd.path("home");
     let variables = [("XDG_CONFIG_HOME", ""), ("HOME", home.to_str().unwrap())];
-    assert_eq!(ask(&desk, &["topics", "list", "-b", "@own"], &variables).succeeded(), "t\n");
+    assert_eq!(run_in(&cwd, &["topics", "list", "-b", "@own"], &variables).succeeded(), "t\n");
 }
 
 #[test]
 fn errors_list_the_known_names_or_name_the_file() {
-    let desk = Desk::new();
-    let error = |name: &str| ask(&desk, &["topics", "list", "-b", name], &[]).failed(2);
+    let cwd = WorkingDir::new();
+    let error = |name: &str| run_in(&cwd, &["topics", "list", "-b", name], &[]).failed(2);
     assert!(error("@prod").contains("no clusters are defined"));
-    desk.save("klamm/empty.properties", "");
-    desk.save("klamm/typo.properties", "bootstrap.servers=unix:none\nsecurity.protocoll=SSL\n");
+    cwd.save("klamm/empty.properties", "");
+    cwd.save("klamm/typo.properties", "bootstrap.servers=unix:none\nsecurity.protocoll=SSL\n");
     for name in ["@prod", "@", "@../klamm/typo"] {
         assert!(error(name).contains("the known clusters are @empty, @typo"), "{name}");
     }
@@ -53,13 +53,17 @@ fn errors_list_the_known_names_or_name_the_file() {
 
 #[test]
 fn flags_override_the_file_and_the_file_replaces_the_environments_properties() {
-    let (broker, desk) = (Server::start(&[]), Desk::new());
+    let (broker, cwd) = (Server::start(&[]), WorkingDir::new());
     let properties = format!("bootstrap.servers={}\nsecurity.protocol=SASL_PLAINTEXT\n", broker.address());
-    desk.save("klamm/prod.properties", properties);
-    desk.save("plain", "security.protocol=PLAINTEXT\n");
+    cwd.save("klamm/prod.properties", properties);
+    cwd.save("plain", "security.protocol=PLAINTEXT\n");
     let list = |flags: &[&str]| {
-        ask(&desk, &[&["topics", "list", "-b", "@prod"], flags].concat(), &[("KLAMM_CLIENT_CONFIG", "plain")])
-            .code
+        run_in(
+            &cwd,
+            &[&["topics", "list", "-b", "@prod"], flags].concat(),
+            &[("KLAMM_CLIENT_CONFIG", "plain")],
+        )
+        .code
     };
     assert_ne!(list(&[]), Some(0));
     assert_eq!(list(&["-F", "plain"]), Some(0));
@@ -68,10 +72,10 @@ fn flags_override_the_file_and_the_file_replaces_the_environments_properties() {
 
 #[test]
 fn the_login_of_a_clusters_registry_is_sent_only_to_that_registry() {
-    let (listener, desk) = (TcpListener::bind("127.0.0.1:0").unwrap(), Desk::new());
+    let (listener, cwd) = (TcpListener::bind("127.0.0.1:0").unwrap(), WorkingDir::new());
     let url = format!("http://{}", listener.local_addr().unwrap());
     let registry = std::thread::spawn(move || {
-        let answer = |_| {
+        let response = |_| {
             let (mut stream, _) = listener.accept().unwrap();
             let head: String = BufReader::new(&stream)
                 .lines()
@@ -81,12 +85,12 @@ fn the_login_of_a_clusters_registry_is_sent_only_to_that_registry() {
             stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n[]").unwrap();
             head.contains("Basic YW5uOnNlY3JldA==")
         };
-        [0, 1].map(answer)
+        [0, 1].map(response)
     });
     let properties =
         format!("bootstrap.servers=unix:none\nschema.registry.url={url}\nbasic.auth.user.info=ann:secret\n");
-    desk.save("klamm/prod.properties", properties);
-    ask(&desk, &["schemas", "list", "-b", "@prod"], &[("KLAMM_SCHEMAS", "no url")]).succeeded();
-    ask(&desk, &["schemas", "list", "-b", "@prod", "--schemas", &url], &[]).succeeded();
+    cwd.save("klamm/prod.properties", properties);
+    run_in(&cwd, &["schemas", "list", "-b", "@prod"], &[("KLAMM_SCHEMAS", "no url")]).succeeded();
+    run_in(&cwd, &["schemas", "list", "-b", "@prod", "--schemas", &url], &[]).succeeded();
     assert_eq!(registry.join().unwrap(), [true, false]);
 }

@@ -2,7 +2,7 @@
 
 use klamm_cli_admin::groups::read_offsets;
 
-use super::Desk;
+use super::WorkingDir;
 use crate::support::Server;
 
 /// Groups, and their cells.
@@ -37,31 +37,32 @@ fn offset_of(file: &str, group: &str) -> i64 {
 
 #[test]
 fn names_are_quoted_are_no_formulas_and_come_back_exactly() {
-    let (broker, desk) = (Server::start(&[]), Desk::new());
-    let ask = |arguments: &[&str]| {
-        desk.klamm(&[&arguments[..2], &["-b", broker.address()], &arguments[2..]].concat())
+    let (broker, cwd) = (Server::start(&[]), WorkingDir::new());
+    let invoke = |arguments: &[&str]| {
+        cwd.klamm(&[&arguments[..2], &["-b", broker.address()], &arguments[2..]].concat())
     };
-    desk.save("lines", "x\n".repeat(NAMES.len()));
-    ask(&["produce", "t", "lines"]).succeeded();
+    cwd.save("lines", "x\n".repeat(NAMES.len()));
+    invoke(&["produce", "t", "lines"]).succeeded();
     for (offset, (name, _)) in NAMES.iter().enumerate() {
-        ask(&["groups", "reset", "--to", &offset.to_string(), "--execute", "--", name, "t"]).succeeded();
+        invoke(&["groups", "reset", "--to", &offset.to_string(), "--execute", "--", name, "t"]).succeeded();
     }
-    let file = ask(&["groups", "export", "--all", "--csv"]).succeeded();
-    desk.save("offsets.csv", &file);
+    let file = invoke(&["groups", "export", "--all", "--csv"]).succeeded();
+    cwd.save("offsets.csv", &file);
     for (offset, (name, cell)) in NAMES.iter().enumerate() {
         assert!(format!("\n{file}").contains(&format!("\n{cell},t,0,{offset}\n")), "{cell}: {file}");
-        let shown = ask(&["groups", "reset", "--from-file", "offsets.csv", "--csv", "--", name]).succeeded();
+        let shown =
+            invoke(&["groups", "reset", "--from-file", "offsets.csv", "--csv", "--", name]).succeeded();
         assert_eq!(shown, format!("t,0,{offset}\n"), "{name:?}");
     }
 }
 
 #[test]
 fn a_topic_that_begins_with_a_hyphen_is_no_formula_either() {
-    let desk = Desk::new();
-    desk.klamm(&["topics", "create", "-d", "d", "--", "-t"]).succeeded();
+    let cwd = WorkingDir::new();
+    cwd.klamm(&["topics", "create", "-d", "d", "--", "-t"]).succeeded();
     for file in ["-t,0,0\n", "\"'-t\",0,0\n", "'-t,0,0\n"] {
-        desk.save("offsets.csv", file);
-        let shown = desk.klamm(&["groups", "reset", "g", "--from-file", "offsets.csv", "--csv", "-d", "d"]);
+        cwd.save("offsets.csv", file);
+        let shown = cwd.klamm(&["groups", "reset", "g", "--from-file", "offsets.csv", "--csv", "-d", "d"]);
         assert_eq!(shown.succeeded(), "\"'-t\",0,0\n");
     }
 }
@@ -97,15 +98,18 @@ fn what_a_spreadsheet_saves_is_read() {
 
 #[test]
 fn a_wrong_file_is_refused_with_its_line_and_the_cause_and_without_the_usage() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     for (file, cause) in [
         ("t,0,\"1,200\"\n", "line 1: \"1,200\" is not a plain number"),
         ("\"a\nb\",t,0,1\ng;t;0;1,200,000\n", "line 3: \"1,200,000\" is not a plain number"),
         ("t,0,1.2E+07\n", "is not a plain number"),
         ("t,0\n", "line 1: topic,partition,offset"),
     ] {
-        desk.save("offsets.csv", file);
-        let said = desk.klamm(&["groups", "reset", "g", "--from-file", "offsets.csv", "-d", "d"]).failed(2);
-        assert!(said.contains("offsets.csv: ") && said.contains(cause) && !said.contains("Usage"), "{said}");
+        cwd.save("offsets.csv", file);
+        let message = cwd.klamm(&["groups", "reset", "g", "--from-file", "offsets.csv", "-d", "d"]).failed(2);
+        assert!(
+            message.contains("offsets.csv: ") && message.contains(cause) && !message.contains("Usage"),
+            "{message}"
+        );
     }
 }

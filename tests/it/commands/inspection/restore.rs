@@ -1,6 +1,6 @@
 //! The dump that `produce --json` takes has every intact, committed record once, and no other.
 
-use super::{Desk, batch, marker, segment, values};
+use super::{WorkingDir, batch, marker, segment, values};
 use crate::support::CommandOutput;
 
 fn flipped(mut batch: Vec<u8>) -> Vec<u8> {
@@ -10,19 +10,19 @@ fn flipped(mut batch: Vec<u8>) -> Vec<u8> {
 
 #[test]
 fn records_of_corrupt_batches_are_left_out_and_counted() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     let mut changed = batch(1, None, &["pay 100", "pay 100"]);
     let digit = changed.len() - 4;
     changed[digit] = b'9';
-    desk.save(&segment("p-0", 0), [batch(0, None, &["a"]), changed, batch(3, None, &["b"])].concat());
-    let said = desk.restore(&["p-0"]);
-    assert_eq!(values(&said), ["a", "b"]);
-    desk.save("dumped.json", &said.out);
-    assert!(said.failed(3).contains("skipped 2 records of corrupt batches"));
-    desk.klamm(&["produce", "p", "--json", "dumped.json", "-d", "new"]).succeeded();
-    assert_eq!(desk.klamm(&["consume", "p", "-e", "-d", "new"]).succeeded(), "a\nb\n");
+    cwd.save(&segment("p-0", 0), [batch(0, None, &["a"]), changed, batch(3, None, &["b"])].concat());
+    let output = cwd.restore(&["p-0"]);
+    assert_eq!(values(&output), ["a", "b"]);
+    cwd.save("dumped.json", &output.out);
+    assert!(output.failed(3).contains("skipped 2 records of corrupt batches"));
+    cwd.klamm(&["produce", "p", "--json", "dumped.json", "-d", "new"]).succeeded();
+    assert_eq!(cwd.klamm(&["consume", "p", "-e", "-d", "new"]).succeeded(), "a\nb\n");
     // With its metadata a record says itself that it is not valid.
-    let whole = desk.klamm(&["dump-segment", "p-0", "--print-data-log", "--json"]);
+    let whole = cwd.klamm(&["dump-segment", "p-0", "--print-data-log", "--json"]);
     assert_eq!(whole.out.matches(r#""valid":false"#).count(), 2, "{whole:?}");
 }
 
@@ -42,7 +42,7 @@ fn transactions() -> [Vec<u8>; 2] {
 
 #[test]
 fn aborted_and_open_transactions_are_left_out_wherever_their_markers_are() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     let [first, second] = transactions();
     for (name, bytes) in [
         (segment("t-0", 0), &first),
@@ -50,26 +50,26 @@ fn aborted_and_open_transactions_are_left_out_wherever_their_markers_are() {
         ("a".into(), &first),
         ("b".into(), &second),
     ] {
-        desk.save(&name, bytes);
+        cwd.save(&name, bytes);
     }
     for paths in [&["t-0"][..], &[&segment("t-0", 0), &segment("t-0", 4)], &["a", "b"]] {
-        let said = desk.restore(paths);
-        assert_eq!(values(&said), ["two", "plain", "one"], "{paths:?}");
-        assert!(said.err.contains("skipped 2 records of aborted transactions"), "{said:?}");
-        assert!(said.err.contains("skipped 1 record of transactions that are still open"), "{said:?}");
-        said.succeeded();
+        let output = cwd.restore(paths);
+        assert_eq!(values(&output), ["two", "plain", "one"], "{paths:?}");
+        assert!(output.err.contains("skipped 2 records of aborted transactions"), "{output:?}");
+        assert!(output.err.contains("skipped 1 record of transactions that are still open"), "{output:?}");
+        output.succeeded();
     }
-    assert_eq!(values(&desk.restore(&[&segment("t-0", 0)])), ["two", "plain"], "the folder has the markers");
-    assert_eq!(values(&desk.restore(&["t-0", "--to", "3"])), ["two"]);
-    assert_eq!(values(&desk.restore(&["a"])), ["plain"]);
+    assert_eq!(values(&cwd.restore(&[&segment("t-0", 0)])), ["two", "plain"], "the folder has the markers");
+    assert_eq!(values(&cwd.restore(&["t-0", "--to", "3"])), ["two"]);
+    assert_eq!(values(&cwd.restore(&["a"])), ["plain"]);
 }
 
 #[test]
 fn markers_of_another_partition_end_no_transaction() {
-    let desk = Desk::new();
-    desk.save("a", batch(0, Some(1), &["open"]));
-    desk.save("b", [batch(7, Some(1), &["other"]), marker(8, 1, true)].concat());
-    assert_eq!(values(&desk.restore(&["a", "b"])), ["other"]);
+    let cwd = WorkingDir::new();
+    cwd.save("a", batch(0, Some(1), &["open"]));
+    cwd.save("b", [batch(7, Some(1), &["other"]), marker(8, 1, true)].concat());
+    assert_eq!(values(&cwd.restore(&["a", "b"])), ["other"]);
 }
 
 #[test]
@@ -77,37 +77,37 @@ fn a_later_commit_does_not_stand_in_for_a_marker_that_is_lost() {
     let (aborted, later) =
         (batch(0, Some(1), &["aborted"]), [batch(2, Some(1), &["later"]), marker(3, 1, true)].concat());
     for lost in [flipped(marker(1, 1, false)), vec![0; 78], Vec::new()] {
-        let desk = Desk::new();
-        desk.save(&segment("t-0", 0), [&aborted[..], &lost].concat());
-        desk.save(&segment("t-0", 2), &later);
-        let said = desk.restore(&["t-0"]);
-        assert_eq!(values(&said), ["later"]);
-        assert!(said.failed(3).contains("skipped 1 record of transactions whose commit or abort marker"));
+        let cwd = WorkingDir::new();
+        cwd.save(&segment("t-0", 0), [&aborted[..], &lost].concat());
+        cwd.save(&segment("t-0", 2), &later);
+        let output = cwd.restore(&["t-0"]);
+        assert_eq!(values(&output), ["later"]);
+        assert!(output.failed(3).contains("skipped 1 record of transactions whose commit or abort marker"));
     }
 }
 
 #[test]
 fn a_corrupt_batch_that_is_no_marker_costs_no_transaction_around_it() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     let log = [batch(0, Some(1), &["kept"]), flipped(batch(1, None, &["x"])), marker(2, 1, true)];
-    desk.save(&segment("t-0", 0), log.concat());
-    assert_eq!(values(&desk.restore(&["t-0"])), ["kept"]);
+    cwd.save(&segment("t-0", 0), log.concat());
+    assert_eq!(values(&cwd.restore(&["t-0"])), ["kept"]);
 }
 
 #[test]
 fn kafkas_transactions_are_restored_as_a_consumer_reads_them() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/kafka/clean");
-    let offsets = |said: CommandOutput| {
+    let offsets = |output: CommandOutput| {
         let mut offsets: Vec<_> =
-            said.json().iter().map(|it| (it["partition"].as_i64(), it["offset"].as_i64())).collect();
+            output.json().iter().map(|it| (it["partition"].as_i64(), it["offset"].as_i64())).collect();
         offsets.sort_unstable();
         offsets
     };
     let arguments =
         ["consume", "transactions", "-e", "--json", "-X", "isolation.level=read_committed", "-d", directory];
-    let read = offsets(desk.klamm(&arguments));
-    let restored = desk.restore(&["-d", directory, "transactions"]);
+    let read = offsets(cwd.klamm(&arguments));
+    let restored = cwd.restore(&["-d", directory, "transactions"]);
     assert!(restored.err.contains("of aborted transactions") && !read.is_empty(), "{restored:?}");
     assert_eq!(offsets(restored), read);
 }
@@ -131,35 +131,35 @@ fn every_batch_that_damage_has_not_touched_is_found() {
         (size + 16, vec![7], 1..2),
         (7 * size + 8, length(0), 7..8),
     ] {
-        let desk = Desk::new();
+        let cwd = WorkingDir::new();
         let mut log = batches.concat();
         log[at..at + bytes.len()].copy_from_slice(&bytes);
-        desk.save(&segment("n-0", 0), log);
-        let said = desk.restore(&["n-0"]);
+        cwd.save(&segment("n-0", 0), log);
+        let output = cwd.restore(&["n-0"]);
         let intact = (0..8).filter(|index| !touched.contains(index)).map(|index| format!("{index}{text}"));
-        assert_eq!(values(&said), intact.collect::<Vec<_>>(), "{at}: {said:?}");
-        assert!(said.failed(3).contains(&format!("position {}", touched.start * size)), "{at}");
+        assert_eq!(values(&output), intact.collect::<Vec<_>>(), "{at}: {output:?}");
+        assert!(output.failed(3).contains(&format!("position {}", touched.start * size)), "{at}");
     }
 }
 
 #[test]
 fn a_torn_tail_is_said_and_is_no_line_among_the_records() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     let mut log = [batch(0, None, &["a"]), batch(1, None, &["b"])].concat();
     log.truncate(log.len() - 3);
-    desk.save(&segment("n-0", 0), log);
-    let said = desk.restore(&["n-0"]);
-    assert_eq!(values(&said), ["a"]);
-    assert!(said.failed(3).contains("bytes are not a complete batch"));
+    cwd.save(&segment("n-0", 0), log);
+    let output = cwd.restore(&["n-0"]);
+    assert_eq!(values(&output), ["a"]);
+    assert!(output.failed(3).contains("bytes are not a complete batch"));
 }
 
 #[test]
 fn a_folder_has_only_records_among_its_json_records() {
-    let desk = Desk::new();
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/kafka/clean/segments-0");
-    let dump = |more: &[&str]| desk.klamm(&[&["dump-segment", "--print-data-log", "--json"], more].concat());
-    assert_eq!(values(&dump(&[folder])).len(), 121);
-    assert_eq!(values(&dump(&[folder, "--from", "5", "--to", "7"])).len(), 2);
-    let entries = dump(&[&format!("{folder}/00000000000000000000.timeindex")]).json();
+    let cwd = WorkingDir::new();
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/kafka/clean/segments-0");
+    let dump = |more: &[&str]| cwd.klamm(&[&["dump-segment", "--print-data-log", "--json"], more].concat());
+    assert_eq!(values(&dump(&[directory])).len(), 121);
+    assert_eq!(values(&dump(&[directory, "--from", "5", "--to", "7"])).len(), 2);
+    let entries = dump(&[&format!("{directory}/00000000000000000000.timeindex")]).json();
     assert!(entries[0]["timestamp"].is_number());
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 
-use super::{Desk, batch, copy, marker, of_kafka, segment};
+use super::{WorkingDir, batch, copy, marker, of_kafka, segment};
 use crate::support::{CommandOutput, Server, run};
 
 /// Ten records from `first` on, whose values are their offsets.
@@ -18,11 +18,11 @@ fn segments() -> Vec<Vec<u8>> {
 }
 
 fn salvage(segments: &[Vec<u8>]) -> CommandOutput {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     for (index, bytes) in (0..).zip(segments) {
-        desk.save(&segment("d/t-0", index * 40), bytes);
+        cwd.save(&segment("d/t-0", index * 40), bytes);
     }
-    desk.klamm(&["consume", "t", "-d", "d", "--skip-damaged"])
+    cwd.klamm(&["consume", "t", "-d", "d", "--skip-damaged"])
 }
 
 fn all_but(lost: std::ops::Range<usize>) -> String {
@@ -37,10 +37,10 @@ fn a_wrong_byte_in_any_field_loses_only_its_batch() {
         for index in [0, 3, 5, 10, 11] {
             let mut segments = segments();
             segments[index / 4][index % 4 * size + at] ^= 0x14;
-            let said = salvage(&segments);
+            let output = salvage(&segments);
             let first = index * 10;
-            assert_eq!(said.out, all_but(first..first + 10), "byte {at} of batch {index}: {}", said.err);
-            let err = said.failed(3);
+            assert_eq!(output.out, all_but(first..first + 10), "byte {at} of batch {index}: {}", output.err);
+            let err = output.failed(3);
             let is_listed = err.contains(&format!("lost 10 offsets: {first} to {}", first + 9));
             assert!(is_listed || (index == 11 && err.contains("from 110 on")), "{at}, {index}: {err}");
         }
@@ -53,9 +53,9 @@ fn zeros_cuts_and_missing_segments_are_listed() {
     let check = |damage: &dyn Fn(&mut Vec<Vec<u8>>), lost, listed: &str| {
         let mut segments = segments();
         damage(&mut segments);
-        let said = salvage(&segments);
-        assert_eq!(said.out, all_but(lost), "{}", said.err);
-        let err = said.failed(3);
+        let output = salvage(&segments);
+        assert_eq!(output.out, all_but(lost), "{}", output.err);
+        let err = output.failed(3);
         assert!(err.contains(listed), "{err}");
     };
     check(&|all| all[1][size + 70..size * 2 + 30].fill(0), 50..70, "lost 20 offsets: 50 to 69");
@@ -68,7 +68,8 @@ fn zeros_cuts_and_missing_segments_are_listed() {
 
 #[test]
 fn damage_to_indexes_checkpoints_and_metadata_hides_no_record() {
-    let expected = Desk::new().klamm(&["consume", "segments", "-e", "-d", &of_kafka("clean")]).succeeded();
+    let expected =
+        WorkingDir::new().klamm(&["consume", "segments", "-e", "-d", &of_kafka("clean")]).succeeded();
     let mut expected: Vec<&str> = expected.lines().collect();
     expected.sort_unstable();
     let index = "segments-0/00000000000000000000.index";
@@ -77,14 +78,14 @@ fn damage_to_indexes_checkpoints_and_metadata_hides_no_record() {
         metadata.map(|entry| format!("__cluster_metadata-0/{}", entry.unwrap().file_name().display()));
     let others = [index, "meta.properties", "replication-offset-checkpoint", "log-start-offset-checkpoint"];
     for files in others.map(|name| vec![name.to_owned()]).into_iter().chain([metadata.collect()]) {
-        let desk = Desk::new();
-        copy(of_kafka("clean").as_ref(), &desk.path("d"));
-        files.iter().for_each(|name| desk.save(&format!("d/{name}"), [0x91; 96]));
-        let said = desk.klamm(&["consume", "segments", "-d", "d", "--skip-damaged"]);
-        let mut printed: Vec<&str> = said.out.lines().collect();
+        let cwd = WorkingDir::new();
+        copy(of_kafka("clean").as_ref(), &cwd.path("d"));
+        files.iter().for_each(|name| cwd.save(&format!("d/{name}"), [0x91; 96]));
+        let output = cwd.klamm(&["consume", "segments", "-d", "d", "--skip-damaged"]);
+        let mut printed: Vec<&str> = output.out.lines().collect();
         printed.sort_unstable();
-        assert_eq!(printed, expected, "{files:?}: {}", said.err);
-        assert!(matches!(said.code, Some(0 | 3)), "{files:?}: {}", said.err);
+        assert_eq!(printed, expected, "{files:?}: {}", output.err);
+        assert!(matches!(output.code, Some(0 | 3)), "{files:?}: {}", output.err);
     }
 }
 
@@ -104,21 +105,21 @@ fn only_records_that_are_known_to_be_committed_are_printed() {
     {
         let mut log = log.clone();
         log[damaged][at] ^= 0x41;
-        let said = salvage(&[log.concat()]);
-        assert_eq!(said.out, printed, "byte {at} of batch {damaged}: {}", said.err);
-        assert!(said.failed(3).contains("lost 1 offset"));
+        let output = salvage(&[log.concat()]);
+        assert_eq!(output.out, printed, "byte {at} of batch {damaged}: {}", output.err);
+        assert!(output.failed(3).contains("lost 1 offset"));
     }
-    let said = salvage(&[log.concat()]);
-    assert!(said.err.contains("skipped 1 offset of open transactions"), "{said:?}");
-    assert_eq!(said.succeeded(), "a\nb\nc\n");
+    let output = salvage(&[log.concat()]);
+    assert!(output.err.contains("skipped 1 offset of open transactions"), "{output:?}");
+    assert_eq!(output.succeeded(), "a\nb\nc\n");
 }
 
 #[test]
 fn a_partition_directory_or_a_segment_is_read_however_it_is_named() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     let (name, bytes) = (segment("d/t-0", 40), &segments()[1]);
     for path in [name.as_str(), &segment("copy", 40), "old.bak"] {
-        desk.save(path, bytes);
+        cwd.save(path, bytes);
     }
     let expected: String = (40..80).map(|offset| format!("{offset:03}\n")).collect();
     let lines: [&[&str]; 10] = [
@@ -134,52 +135,52 @@ fn a_partition_directory_or_a_segment_is_read_however_it_is_named() {
         &["any", "-d", "old.bak"],
     ];
     for line in lines {
-        assert_eq!(desk.klamm(&[&["consume"], line].concat()).succeeded(), expected, "{line:?}");
+        assert_eq!(cwd.klamm(&[&["consume"], line].concat()).succeeded(), expected, "{line:?}");
     }
-    let piped = run(desk.command(&["consume", "-"]).stdin(fs::File::open(desk.path("old.bak")).unwrap()));
+    let piped = run(cwd.command(&["consume", "-"]).stdin(fs::File::open(cwd.path("old.bak")).unwrap()));
     assert_eq!(piped.succeeded(), expected);
-    assert_eq!(desk.klamm(&["consume", &name, "-o", "-1", "-f", "%t %p %o"]).succeeded(), "t 0 79");
-    assert_eq!(desk.klamm(&["consume", "./old.bak", "--tail", "1"]).succeeded(), "079\n");
-    assert!(desk.klamm(&["consume", "./d"]).failed(2).contains("-d ./d"));
-    assert!(desk.klamm(&["consume", "u", "-d", "d/t-0"]).failed(1).contains("belongs to topic t"));
-    desk.save("cut", &bytes[..bytes.len() - 1]);
-    assert!(desk.klamm(&["consume", "./cut"]).failed(3).contains("offsets 70 to 79"));
+    assert_eq!(cwd.klamm(&["consume", &name, "-o", "-1", "-f", "%t %p %o"]).succeeded(), "t 0 79");
+    assert_eq!(cwd.klamm(&["consume", "./old.bak", "--tail", "1"]).succeeded(), "079\n");
+    assert!(cwd.klamm(&["consume", "./d"]).failed(2).contains("-d ./d"));
+    assert!(cwd.klamm(&["consume", "u", "-d", "d/t-0"]).failed(1).contains("belongs to topic t"));
+    cwd.save("cut", &bytes[..bytes.len() - 1]);
+    assert!(cwd.klamm(&["consume", "./cut"]).failed(3).contains("offsets 70 to 79"));
 }
 
 #[test]
 fn kafkas_sound_partitions_read_the_same_by_themselves() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     for topic in ["compacted", "transactions", "trimmed", "segments", "codec-zstd"] {
         let whole =
-            desk.klamm(&["consume", topic, "-p", "0", "-e", "--json", "-d", &of_kafka("clean")]).succeeded();
-        let folder = of_kafka(&format!("clean/{topic}-0"));
+            cwd.klamm(&["consume", topic, "-p", "0", "-e", "--json", "-d", &of_kafka("clean")]).succeeded();
+        let directory = of_kafka(&format!("clean/{topic}-0"));
         assert_eq!(
-            desk.klamm(&["consume", &folder, "--json", "--skip-damaged"]).succeeded(),
+            cwd.klamm(&["consume", &directory, "--json", "--skip-damaged"]).succeeded(),
             whole,
             "{topic}"
         );
-        copy(folder.as_ref(), &desk.path(&format!("{topic}-0")));
+        copy(directory.as_ref(), &cwd.path(&format!("{topic}-0")));
         // Only the log directory knows which records were deleted from the first segment.
-        let alone = desk.klamm(&["consume", &format!("./{topic}-0"), "--json"]).succeeded();
+        let alone = cwd.klamm(&["consume", &format!("./{topic}-0"), "--json"]).succeeded();
         assert!(alone == whole || (topic == "trimmed" && alone.ends_with(&whole)), "{topic}");
     }
 }
 
 #[test]
 fn corrupt_batches_that_a_broker_sends_are_skipped() {
-    let (broker, desk) = (Server::start(&[]), Desk::new());
+    let (broker, cwd) = (Server::start(&[]), WorkingDir::new());
     let (log, mut starts) = (broker.dir().join(segment("t-0", 0)), Vec::new());
     for lines in ["0\n1\n", "2\n3\n4\n", "5\n", "6\n7\n", "8\n"] {
         starts.push(log.metadata().map_or(0, |file| file.len()));
-        desk.save("lines", lines);
-        desk.klamm(&["produce", "t", "lines", "-X", "linger.ms=10000", "-b", broker.address()]).succeeded();
+        cwd.save("lines", lines);
+        cwd.klamm(&["produce", "t", "lines", "-X", "linger.ms=10000", "-b", broker.address()]).succeeded();
     }
     let file = fs::OpenOptions::new().write(true).open(log).unwrap();
     for damaged in [1, 3] {
         file.write_all_at(b"x", starts[damaged] + 67).unwrap();
     }
-    let said = broker.run(&["consume", "t", "--skip-damaged"]);
-    assert_eq!(said.out, "0\n1\n5\n8\n", "{said:?}");
-    let err = said.failed(3);
+    let output = broker.run(&["consume", "t", "--skip-damaged"]);
+    assert_eq!(output.out, "0\n1\n5\n8\n", "{output:?}");
+    let err = output.failed(3);
     assert!(err.contains("offsets 2 to 4 are") && err.contains("offsets 6 to 7 are"), "{err}");
 }

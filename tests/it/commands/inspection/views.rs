@@ -2,43 +2,43 @@
 
 use serde_json::Value;
 
-use super::{Desk, batch, marker, of_kafka};
+use super::{WorkingDir, batch, marker, of_kafka};
 
 /// A corrupt batch at position 69, and 100 zeros at position 207.
-fn damaged() -> Desk {
+fn damaged() -> WorkingDir {
     let mut log =
         [batch(0, None, &["a"]), batch(1, None, &["b"]), batch(2, None, &["c"]), vec![0; 100]].concat();
     log[69 + 67] = b'X';
     log.extend([batch(5, Some(7), &["d"]), marker(6, 7, false), batch(7, None, &["e"])].concat());
-    let desk = Desk::new();
-    desk.save("log", log);
-    desk
+    let cwd = WorkingDir::new();
+    cwd.save("log", log);
+    cwd
 }
 
-fn fields(desk: &Desk, line: &[&str]) -> Vec<Value> {
-    let said = desk.klamm(&[&["dump-segment", "--hex", "--json"], line].concat());
-    said.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+fn fields(cwd: &WorkingDir, line: &[&str]) -> Vec<Value> {
+    let output = cwd.klamm(&[&["dump-segment", "--hex", "--json"], line].concat());
+    output.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 #[test]
 fn the_table_has_a_row_for_each_batch_and_each_damaged_range() {
-    let said = damaged().klamm(&["dump-segment", "log", "--batches"]);
-    let rows = said.out.lines().skip(2).map(|line| line.split_whitespace().collect::<Vec<_>>());
+    let output = damaged().klamm(&["dump-segment", "log", "--batches"]);
+    let rows = output.out.lines().skip(2).map(|line| line.split_whitespace().collect::<Vec<_>>());
     let rows: Vec<String> = rows.map(|cells| format!("{} {} {}", cells[0], cells[1], cells[8])).collect();
     assert_eq!(
         rows,
         ["0 0 data", "69 1 CORRUPT", "138 2 data", "207 - INVALID", "307 5 txn", "376 6 abort", "454 7 data"]
     );
-    assert_eq!(said.code, Some(3));
+    assert_eq!(output.code, Some(3));
 }
 
 #[test]
 fn tables_and_hex_views_fit_80_columns() {
-    let desk = damaged();
-    desk.save("large", batch(98_765_432_109, Some(1_234_567), &["a"]));
+    let cwd = damaged();
+    cwd.save("large", batch(98_765_432_109, Some(1_234_567), &["a"]));
     for path in ["log", "large", &of_kafka("clean/transactions-0"), &of_kafka("old-magic/magic-1-0")] {
         for flag in ["--batches", "--hex"] {
-            let out = desk.klamm(&["dump-segment", path, flag]).out;
+            let out = cwd.klamm(&["dump-segment", path, flag]).out;
             assert!(out.lines().count() > 2, "{path} {flag}: {out}");
             assert!(out.lines().all(|line| line.len() <= 80 || line.contains(path)), "{out}");
         }
@@ -47,37 +47,37 @@ fn tables_and_hex_views_fit_80_columns() {
 
 #[test]
 fn a_format_prints_what_consume_prints() {
-    let (desk, dir) = (Desk::new(), of_kafka("clean"));
+    let (cwd, dir) = (WorkingDir::new(), of_kafka("clean"));
     for topic in ["codec-lz4", "transactions", "append-time"] {
         for format in ["%t %p %o %T %e %x %k{hex} %s{hex} %H %i\\n", "json"] {
             let consumed =
-                desk.klamm(&["consume", topic, "-p", "0", "-e", "-d", &dir, "-f", format]).succeeded();
+                cwd.klamm(&["consume", topic, "-p", "0", "-e", "-d", &dir, "-f", format]).succeeded();
             assert_eq!(
-                desk.klamm(&["dump-segment", &format!("{dir}/{topic}-0"), "-f", format]).succeeded(),
+                cwd.klamm(&["dump-segment", &format!("{dir}/{topic}-0"), "-f", format]).succeeded(),
                 consumed
             );
         }
     }
-    let said = damaged().klamm(&["dump-segment", "log", "-f", "%s"]);
-    assert_eq!((said.code, said.out.as_str()), (Some(3), "ace"));
+    let output = damaged().klamm(&["dump-segment", "log", "-f", "%s"]);
+    assert_eq!((output.code, output.out.as_str()), (Some(3), "ace"));
 }
 
 #[test]
 fn each_damaged_range_is_followed_by_the_next_intact_batch() {
-    let desk = damaged();
+    let cwd = damaged();
     let second =
         "log: position 207: 100 damaged bytes, offsets 3 to 4\n  next intact batch: position 307, offset 5\n";
     let first = "log: position 69: 69 damaged bytes, offset 1\n  next intact batch: position 138, offset 2\n";
-    assert_eq!(desk.klamm(&["dump-segment", "log", "--next-intact"]).out, [first, second].concat());
-    assert_eq!(desk.klamm(&["dump-segment", "log", "--next-intact", "--position", "140"]).out, second);
+    assert_eq!(cwd.klamm(&["dump-segment", "log", "--next-intact"]).out, [first, second].concat());
+    assert_eq!(cwd.klamm(&["dump-segment", "log", "--next-intact", "--position", "140"]).out, second);
 }
 
 #[test]
 fn the_hex_view_names_every_byte_of_a_batch_once() {
-    let desk = Desk::new();
+    let cwd = WorkingDir::new();
     for name in ["clean/codec-none-0", "clean/codec-gzip-0", "clean/binary-0", "old-magic/magic-0-0"] {
         let file = of_kafka(&format!("{name}/00000000000000000000.log"));
-        let fields = fields(&desk, &[&file]);
+        let fields = fields(&cwd, &[&file]);
         let stored = fields.iter().filter(|field| field["decompressed"] == false);
         let shown: String = stored.map(|field| field["hex"].as_str().unwrap()).collect();
         let bytes = std::fs::read(&file).unwrap();
@@ -94,14 +94,14 @@ fn the_hex_view_names_every_byte_of_a_batch_once() {
 
 #[test]
 fn the_hex_view_marks_the_field_with_the_wrong_byte() {
-    let (desk, log) = (Desk::new(), [0, 2, 4].map(|offset| batch(offset, None, &["one", "two"])));
+    let (cwd, log) = (WorkingDir::new(), [0, 2, 4].map(|offset| batch(offset, None, &["one", "two"])));
     // No checksum covers the leader epoch.
     for at in (0..log[1].len()).filter(|at| !(12..16).contains(at)) {
         let mut log = log.clone();
         log[1][at] ^= 0x21;
-        desk.save("log", log.concat());
+        cwd.save("log", log.concat());
         let position = (log[0].len() + at) as u64;
-        let fields = fields(&desk, &["log"]);
+        let fields = fields(&cwd, &["log"]);
         let mut stored = fields.iter().filter(|field| field["decompressed"] == false);
         let field = stored.rfind(|field| field["position"].as_u64().unwrap() <= position);
         assert!(field.is_some_and(|field| field["damage"][0].is_string()), "byte {at}: {fields:?}");

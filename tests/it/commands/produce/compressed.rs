@@ -11,9 +11,9 @@ fn zstd(text: &str) -> Vec<u8> {
 }
 
 /// Writes each content to a file, and returns the paths.
-fn files<const N: usize>(folder: &tempfile::TempDir, contents: [&[u8]; N]) -> [String; N] {
+fn files<const N: usize>(dir: &tempfile::TempDir, contents: [&[u8]; N]) -> [String; N] {
     std::array::from_fn(|index| {
-        let path = folder.path().join(format!("log.{index}"));
+        let path = dir.path().join(format!("log.{index}"));
         std::fs::write(&path, contents[index]).unwrap();
         path.to_str().unwrap().to_owned()
     })
@@ -21,9 +21,9 @@ fn files<const N: usize>(folder: &tempfile::TempDir, contents: [&[u8]; N]) -> [S
 
 #[test]
 fn each_input_is_decompressed_according_to_its_content() {
-    let (dir, folder) = (LogDir::new(), tempfile::tempdir().unwrap());
+    let (dir, root) = (LogDir::new(), tempfile::tempdir().unwrap());
     let many: String = (0..200_000).map(|number| format!("{number}\n")).collect();
-    let [gzip, plain, large] = files(&folder, [&GZIP.repeat(2), b"plain\n", &zstd(&many)]);
+    let [gzip, plain, large] = files(&root, [&GZIP.repeat(2), b"plain\n", &zstd(&many)]);
     assert_eq!(dir.produce(&["t", "--decompress", &gzip, "-", &plain, &large], &zstd("no newline")), "");
     assert!(dir.consume("t", "%v\\n") == format!("one\ntwo\none\ntwo\nno newline\nplain\n{many}"));
     assert_eq!(dir.produce(&["first", "--decompress", "-c", "2", &large], b""), "");
@@ -37,8 +37,8 @@ fn a_cut_file_is_an_error_and_its_unfinished_line_is_not_sent() {
     let dir = LogDir::new();
     let input = [zstd("a\nb\nthe start of "), zstd("c\n")].concat();
     let cut = &input[..input.len() - 4];
-    let said = dir.klamm(&["produce", "t", "--decompress"], cut).failed(1);
-    assert!(said.contains("stdin, after line 2: the zstd data is truncated"), "{said}");
+    let message = dir.klamm(&["produce", "t", "--decompress"], cut).failed(1);
+    assert!(message.contains("stdin, after line 2: the zstd data is truncated"), "{message}");
     assert_eq!(dir.consume("t", "%v|"), "a|b|");
     dir.klamm(&["produce", "all", "--decompress", "--transactional-id", "all"], cut).failed(1);
     assert_eq!(dir.consume("all", "%v|"), "");
@@ -46,10 +46,10 @@ fn a_cut_file_is_an_error_and_its_unfinished_line_is_not_sent() {
 
 #[test]
 fn another_format_is_refused_before_anything_is_sent() {
-    let (dir, folder) = (LogDir::new(), tempfile::tempdir().unwrap());
-    let [gzip, xz] = files(&folder, [GZIP, b"\xfd7zXZ\0..."]);
-    let said = dir.klamm(&["produce", "t", "--decompress", &gzip, &xz], b"").failed(1);
-    assert!(said.contains("log.1") && said.contains("xzcat"), "{said}");
+    let (dir, root) = (LogDir::new(), tempfile::tempdir().unwrap());
+    let [gzip, xz] = files(&root, [GZIP, b"\xfd7zXZ\0..."]);
+    let message = dir.klamm(&["produce", "t", "--decompress", &gzip, &xz], b"").failed(1);
+    assert!(message.contains("log.1") && message.contains("xzcat"), "{message}");
     assert_eq!(dir.klamm(&["topics", "list"], b"").succeeded(), "");
 }
 

@@ -40,13 +40,13 @@ fn compressed_and_binary_files_are_sent_as_lines_with_one_warning_that_says_what
         (b"\x28\xb5\x2f\xfda\r\nb", "zstdcat"),
         (b"\x89PNG\r\n\x1a\0", "binary"),
     ] {
-        let said = dir.produce(&["t"], input);
-        assert!(said.contains(words) && said.lines().count() == 1, "{said}");
+        let message = dir.produce(&["t"], input);
+        assert!(message.contains(words) && message.lines().count() == 1, "{message}");
         assert_eq!(dir.produce(&["whole", "-D", ""], input), "");
     }
     assert_eq!(dir.consume("t", "%o"), "012345");
-    let said = dir.produce(&["t"], b"a\rb\r");
-    assert!(said.contains("\\r alone") && said.lines().count() == 1, "{said}");
+    let message = dir.produce(&["t"], b"a\rb\r");
+    assert!(message.contains("\\r alone") && message.lines().count() == 1, "{message}");
     assert_eq!(dir.produce(&["t", "-D", "\\r"], b"a\rb\r"), "");
 }
 
@@ -56,8 +56,8 @@ fn blank_lines_without_a_key_are_errors_only_before_further_lines() {
     assert_eq!(dir.produce(&["t", "-K", ":"], b"a:1\n\n \n\r\n"), "");
     assert_eq!(dir.produce(&["t", "-K", ":", "-D", ";"], b"b:2;\n"), "");
     assert_eq!(dir.produce(&["t", "-f", "%k:%v\\n"], b"c:3\n\n\n"), "");
-    let said = dir.klamm(&["produce", "t", "-K", ":"], b"d:4\n\ne:5\n\n").failed(1);
-    assert!(said.contains("stdin:2: ") && said.contains("1 of 3 records"), "{said}");
+    let message = dir.klamm(&["produce", "t", "-K", ":"], b"d:4\n\ne:5\n\n").failed(1);
+    assert!(message.contains("stdin:2: ") && message.contains("1 of 3 records"), "{message}");
     assert_eq!(dir.consume("t", "%k%v"), "a1b2c3d4e5");
 }
 
@@ -68,10 +68,10 @@ fn a_timestamp_in_seconds_is_kept_and_warned_of_once() {
         {\"value\":\"c\",\"timestamp\":1700000001}\n";
     let text = b"1700000000000 a\n1700000000 b\n1700000001 c\n";
     for (arguments, input) in [(&["json", "--json"][..], &json[..]), (&["text", "-f", "%T %v\\n"], text)] {
-        let said = dir.produce(arguments, input);
+        let message = dir.produce(arguments, input);
         assert!(
-            said.contains("stdin:2: ") && said.contains("seconds") && said.lines().count() == 1,
-            "{said}"
+            message.contains("stdin:2: ") && message.contains("seconds") && message.lines().count() == 1,
+            "{message}"
         );
         assert_eq!(dir.consume(arguments[0], "%T %v\\n").as_bytes(), text);
     }

@@ -50,12 +50,12 @@ fn records_errors_and_exit_codes_are_those_of_the_general_path() {
         arguments.extend(options.concat());
         let [fast, general] = [(&dirs[0], None), (&dirs[1], Some("--tee"))].map(|(dir, tee)| {
             dir.klamm(&["topics", "create", &topic, "-p", "3"], b"").succeeded();
-            let CommandOutput { code, err: said, .. } =
+            let CommandOutput { code, err: message, .. } =
                 dir.klamm(&[&arguments[..], tee.as_slice()].concat(), &input);
             let records = dir.consume(&topic, "%p %o %T %K %k{hex} %V %v{hex}\\n");
             let mut records: Vec<String> = records.lines().map(str::to_owned).collect();
             records.sort();
-            (code, said.replace(dir.0.path().to_str().unwrap(), "DIR"), records)
+            (code, message.replace(dir.0.path().to_str().unwrap(), "DIR"), records)
         });
         assert!(!fast.2.is_empty(), "{arguments:?}: {}", fast.1);
         assert_eq!((fast.0, &fast.1), (general.0, &general.1), "{arguments:?}");

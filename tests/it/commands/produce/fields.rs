@@ -24,7 +24,7 @@ fn keys_and_times_come_from_the_values_in_a_directory_and_on_a_broker() {
 fn a_line_without_the_field_is_an_error_unless_there_is_a_default() {
     let dir = LogDir::new();
     let input = b"{\"user\":\"a\",\"ts\":1}\n{\"ts\":2}\nno JSON\n{\"user\":\"d\"}\n{\"user\":\"e\",\"ts\":\"soon\"}\n";
-    let said = dir.klamm(&[&["produce", "t"][..], &FIELDS].concat(), input).failed(1);
+    let message = dir.klamm(&[&["produce", "t"][..], &FIELDS].concat(), input).failed(1);
     for words in [
         "stdin:2: '--key-field .user': the field is missing",
         "stdin:3: '--key-field .user': the value is not JSON",
@@ -32,7 +32,7 @@ fn a_line_without_the_field_is_an_error_unless_there_is_a_default() {
         "stdin:5: '--timestamp-field .ts': \"soon\" is not a time",
         "4 of 5 records",
     ] {
-        assert!(said.contains(words), "{words}: {said}");
+        assert!(message.contains(words), "{words}: {message}");
     }
     assert_eq!(dir.consume("t", "%k"), "a");
     let defaults = [&["produce", "u", "-k", "none", "--timestamp", "9"][..], &FIELDS].concat();
@@ -53,6 +53,6 @@ fn copied_records_get_new_keys_and_tombstones_keep_theirs() {
 
 #[test]
 fn a_field_without_its_dot_gets_a_hint() {
-    let said = LogDir::new().klamm(&["produce", "t", "--key-field", "user"], b"").failed(2);
-    assert!(said.contains("begins with a dot: .user"), "{said}");
+    let message = LogDir::new().klamm(&["produce", "t", "--key-field", "user"], b"").failed(2);
+    assert!(message.contains("begins with a dot: .user"), "{message}");
 }

@@ -47,13 +47,16 @@ async fn fill(partitions: i32) -> (String, BTreeSet<u64>) {
 #[tokio::test]
 async fn the_one_error_names_the_line_up_to_which_nothing_is_missing() {
     for partitions in [1, 5] {
-        let (said, written) = fill(partitions).await;
+        let (message, written) = fill(partitions).await;
         let complete = (1..=5_000).take_while(|number| written.contains(number)).count();
-        assert!(said.contains("the disk is full") && said.matches("error").count() == 1, "{said}");
-        assert!(said.contains(&format!("written up to line {complete} of stdin\n")), "{complete}: {said}");
+        assert!(message.contains("the disk is full") && message.matches("error").count() == 1, "{message}");
+        assert!(
+            message.contains(&format!("written up to line {complete} of stdin\n")),
+            "{complete}: {message}"
+        );
         match written.len() > complete {
-            true => assert!(said.contains(&format!("stdin:{}", written.last().unwrap())), "{said}"),
-            false => assert_eq!(said.lines().count(), 1, "{said}"),
+            true => assert!(message.contains(&format!("stdin:{}", written.last().unwrap())), "{message}"),
+            false => assert_eq!(message.lines().count(), 1, "{message}"),
         }
     }
 }

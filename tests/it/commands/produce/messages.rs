@@ -9,14 +9,17 @@ use crate::support::{klamm, run};
 fn json_lines_that_are_no_records_get_one_hint_and_no_topic() {
     let dir = LogDir::new();
     let own = "{\"user\":\"anna\"}\n".repeat(30);
-    let said = dir.klamm(&["produce", "t", "--json"], own.as_bytes()).failed(1);
-    assert!(said.contains("without --json each line is a value") && said.contains("30 of 30"), "{said}");
-    assert_eq!(said.lines().count(), 2, "{said}");
+    let message = dir.klamm(&["produce", "t", "--json"], own.as_bytes()).failed(1);
+    assert!(
+        message.contains("without --json each line is a value") && message.contains("30 of 30"),
+        "{message}"
+    );
+    assert_eq!(message.lines().count(), 2, "{message}");
     dir.produce(&["empty", "--json"], b"");
     assert_eq!(dir.klamm(&["topics", "list"], b"").succeeded(), "empty\n");
     // Among records, each such line has a fault of its own.
-    let said = dir.klamm(&["produce", "t", "--json"], b"{}\n{}\n{\"value\":\"a\"}\n{}\n").failed(1);
-    assert!(["stdin:1: ", "stdin:2: ", "stdin:4: "].iter().all(|line| said.contains(line)), "{said}");
+    let message = dir.klamm(&["produce", "t", "--json"], b"{}\n{}\n{\"value\":\"a\"}\n{}\n").failed(1);
+    assert!(["stdin:1: ", "stdin:2: ", "stdin:4: "].iter().all(|line| message.contains(line)), "{message}");
     assert_eq!(dir.consume("t", "%v"), "a");
 }
 
@@ -30,8 +33,8 @@ fn records_that_the_topic_refuses_for_one_reason_get_one_error() {
         (&["produce", "keyed", "-K", ":", "-Z"], "k:a\n:b\n", "whole batch of 2 records"),
         (&["produce", "t", "--timestamp", "+2d"], "a\nb\n", "at most one hour ahead"),
     ] {
-        let said = dir.klamm(arguments, input.as_bytes()).failed(1);
-        assert!(said.contains(words) && said.lines().count() == 1, "{said}");
+        let message = dir.klamm(arguments, input.as_bytes()).failed(1);
+        assert!(message.contains(words) && message.lines().count() == 1, "{message}");
     }
 }
 
@@ -67,43 +70,43 @@ fn a_denial_names_the_user_the_right_and_the_line_that_grants_it() {
         (&["topics", "delete", "new", "--execute"], &["delete"]),
     ] {
         for right in rights {
-            let said = as_anna(&guarded, arguments).failed(1);
+            let output = as_anna(&guarded, arguments).failed(1);
             assert!(
-                said.contains(&format!("user anna is not authorized for operation '{right}'")),
-                "{arguments:?}: {said}"
+                output.contains(&format!("user anna is not authorized for operation '{right}'")),
+                "{arguments:?}: {output}"
             );
-            broker.run(&suggested(&said, "acls allow")).succeeded();
+            broker.run(&suggested(&output, "acls allow")).succeeded();
         }
-        let said = as_anna(&guarded, arguments);
-        assert!(!said.err.contains("is not authorized for operation"), "{arguments:?}: {said:?}");
+        let output = as_anna(&guarded, arguments);
+        assert!(!output.err.contains("is not authorized for operation"), "{arguments:?}: {output:?}");
     }
 }
 
 #[test]
 fn a_wrong_plan_exits_2_without_the_usage_line() {
-    let folder = tempfile::tempdir().unwrap();
-    let plan = folder.path().join("plan.json");
+    let dir = tempfile::tempdir().unwrap();
+    let plan = dir.path().join("plan.json");
     std::fs::write(&plan, "{\"version\":1}x").unwrap();
-    let said = run(klamm().args(["reassign", "run", "-b", "unix:nowhere"]).arg(plan)).failed(2);
-    assert!(said.contains("plan.json") && !said.contains("Usage"), "{said}");
+    let message = run(klamm().args(["reassign", "run", "-b", "unix:nowhere"]).arg(plan)).failed(2);
+    assert!(message.contains("plan.json") && !message.contains("Usage"), "{message}");
 }
 
 #[test]
 fn a_topic_that_gets_one_replica_by_default_on_three_brokers_is_warned_of() {
     let nodes = Nodes::start_with(&["--set", "default.replication.factor=1"]);
-    let said = |arguments: &[&str]| {
+    let message = |arguments: &[&str]| {
         let ended = nodes.klamm(arguments, "a\n");
         assert!(ended.code == Some(0), "{ended:?}");
         ended.err
     };
     nodes.output_of(&["topics", "create", "all-have-joined", "-r", "3"], "");
     for arguments in [&["produce", "t"][..], &["topics", "create", "u"]] {
-        let warning = said(arguments);
+        let warning = message(arguments);
         assert!(
             warning.contains("only one replica") && warning.contains("--replication-factor 3"),
             "{warning}"
         );
     }
-    assert!(!said(&["topics", "create", "meant", "-r", "1"]).contains("warning"));
-    assert_eq!(said(&["produce", "t"]), "");
+    assert!(!message(&["topics", "create", "meant", "-r", "1"]).contains("warning"));
+    assert_eq!(message(&["produce", "t"]), "");
 }

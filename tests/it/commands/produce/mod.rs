@@ -39,9 +39,9 @@ impl LogDir {
     /// Produces `input`, which must succeed; returns what was said.
     #[track_caller]
     fn produce(&self, arguments: &[&str], input: &[u8]) -> String {
-        let said = self.klamm(&[&["produce"], arguments].concat(), input);
-        assert_eq!(said.code, Some(0), "{arguments:?}: {said:?}");
-        said.err
+        let output = self.klamm(&[&["produce"], arguments].concat(), input);
+        assert_eq!(output.code, Some(0), "{arguments:?}: {output:?}");
+        output.err
     }
 
     #[track_caller]
@@ -50,9 +50,10 @@ impl LogDir {
     }
 }
 
-/// The words of the command that `said` suggests behind `klamm`, up to the end of its line or quotes.
+/// The words of the command that `message` suggests behind `klamm`, up to the end of its line or quotes.
 #[track_caller]
-fn suggested<'a>(said: &'a str, command: &str) -> Vec<&'a str> {
-    let start = said.find(&format!("klamm {command}")).unwrap_or_else(|| panic!("no {command} in {said}"));
-    said[start..].split(['\'', '\n']).next().unwrap().split(' ').skip(1).collect()
+fn suggested<'a>(message: &'a str, command: &str) -> Vec<&'a str> {
+    let start =
+        message.find(&format!("klamm {command}")).unwrap_or_else(|| panic!("no {command} in {message}"));
+    message[start..].split(['\'', '\n']).next().unwrap().split(' ').skip(1).collect()
 }

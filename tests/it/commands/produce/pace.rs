@@ -61,9 +61,12 @@ fn under_a_quota_it_takes_longer_than_its_timeouts_and_writes_everything() {
     let broker = with_quota("80000");
     let input: String = (0..700).map(|number| format!("{number:0>999}\n")).collect();
     let timeouts = ["-X", "request.timeout.ms=1500", "-X", "delivery.timeout.ms=3000"];
-    let said =
+    let output =
         run_with(klamm().args(["produce", "t", "-b", broker.address()]).args(timeouts), input.as_bytes());
-    assert!(said.code == Some(0) && said.err.contains("quota") && said.err.lines().count() == 1, "{said:?}");
+    assert!(
+        output.code == Some(0) && output.err.contains("quota") && output.err.lines().count() == 1,
+        "{output:?}"
+    );
     assert!(broker.run(&["consume", "t", "-e"]).succeeded() == input);
 }
 

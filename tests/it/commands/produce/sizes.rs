@@ -23,18 +23,19 @@ fn json_sends_what_the_topic_takes_unless_max_request_size_is_set() {
     let line = format!("{{\"topic\":\"t\",\"value\":\"{}\"}}\n", "\\u0001".repeat(3_000_000));
     dir.produce(&["--json"], line.as_bytes());
     assert_eq!(dir.consume("t", "%V"), "3000000");
-    let said = dir.klamm(&["produce", "--json", "-X", "max.request.size=100000"], line.as_bytes()).failed(1);
-    assert!(said.contains("max.request.size"), "{said}");
+    let message =
+        dir.klamm(&["produce", "--json", "-X", "max.request.size=100000"], line.as_bytes()).failed(1);
+    assert!(message.contains("max.request.size"), "{message}");
 }
 
 #[test]
 fn a_file_that_is_too_large_is_sent_after_typing_the_suggested_lines() {
     let dir = LogDir::new();
     let file = vec![b'x'; 3_000_000];
-    let said = dir.klamm(&["produce", "t", "-D", ""], &file).failed(1);
-    assert_eq!(said.matches("error").count(), 1, "{said}");
-    run_with(klamm().args(suggested(&said, "configs set")), b"").succeeded();
-    let setting = *suggested(&said, "produce").last().unwrap();
+    let message = dir.klamm(&["produce", "t", "-D", ""], &file).failed(1);
+    assert_eq!(message.matches("error").count(), 1, "{message}");
+    run_with(klamm().args(suggested(&message, "configs set")), b"").succeeded();
+    let setting = *suggested(&message, "produce").last().unwrap();
     dir.produce(&["t", "-D", "", "-X", setting], &file);
     assert_eq!(dir.consume("t", "%V"), "3000000");
 }
@@ -44,8 +45,8 @@ fn deeply_nested_json_is_an_error_of_its_line() {
     let dir = LogDir::new();
     for opening in ["[", "{\"value\":"] {
         let input = format!("{{\"value\":\"a\"}}\n{}\n{{\"value\":\"b\"}}\n", opening.repeat(100_000));
-        let said = dir.klamm(&["produce", "t", "--json"], input.as_bytes()).failed(1);
-        assert!(said.contains("stdin:2: ") && said.contains("nested"), "{said}");
+        let message = dir.klamm(&["produce", "t", "--json"], input.as_bytes()).failed(1);
+        assert!(message.contains("stdin:2: ") && message.contains("nested"), "{message}");
     }
     assert_eq!(dir.consume("t", "%v"), "abab");
 }
@@ -59,8 +60,11 @@ fn only_a_record_beyond_the_brokers_request_limit_fails_and_the_limit_is_named()
         let topic = format!("t{size}");
         let input = format!("{small}{}\nlast\n", "x".repeat(size));
         let flags = ["-X", "max.request.size=10000000", "-b", broker.address()];
-        let said = run_with(klamm().args(["produce", &topic]).args(flags), input.as_bytes()).failed(1);
-        assert!(said.contains("stdin:3001 ") && said.contains("100000 (socket.request.max.bytes"), "{said}");
-        assert!(broker.run(&["consume", &topic, "-e"]).succeeded() == format!("{small}last\n"), "{said}");
+        let message = run_with(klamm().args(["produce", &topic]).args(flags), input.as_bytes()).failed(1);
+        assert!(
+            message.contains("stdin:3001 ") && message.contains("100000 (socket.request.max.bytes"),
+            "{message}"
+        );
+        assert!(broker.run(&["consume", &topic, "-e"]).succeeded() == format!("{small}last\n"), "{message}");
     }
 }

@@ -19,9 +19,9 @@ pub(super) const STRANGER: u32 = 4_002;
 fn the_socket_serves_only_who_shows_the_lock_open_for_writing() {
     let dir = Dir::new();
     let _holder = dir.writer("produce a");
-    let folder = fs::metadata(&dir.path).unwrap();
-    let request = format!("klamm 1 connect {}:{}\n", folder.dev(), folder.ino());
-    let answer = |proof: Option<(&str, bool)>| {
+    let directory = fs::metadata(&dir.path).unwrap();
+    let request = format!("klamm 1 connect {}:{}\n", directory.dev(), directory.ino());
+    let response = |proof: Option<(&str, bool)>| {
         let open =
             |(name, write)| fs::OpenOptions::new().read(true).write(write).open(dir.path.join(name)).unwrap();
         let (mut stream, proof) =
@@ -34,9 +34,9 @@ fn the_socket_serves_only_who_shows_the_lock_open_for_writing() {
         word
     };
     for proof in [None, Some((".lock", false)), Some(("meta.properties", true))] {
-        assert_eq!(&answer(proof), b"refused", "{proof:?}");
+        assert_eq!(&response(proof), b"refused", "{proof:?}");
     }
-    assert_eq!(&answer(Some((".lock", true))), b"command");
+    assert_eq!(&response(Some((".lock", true))), b"command");
 }
 
 #[test]
@@ -108,11 +108,11 @@ fn a_new_directory_among_other_files_gets_one_warning() {
     let dir = Dir::new();
     fs::create_dir(&dir.path).unwrap();
     fs::write(dir.path.join("notes.txt"), "mine").unwrap();
-    let said = [dir.run("produce a", "x\n"), dir.run("produce a", "y\n")].map(|output| {
+    let result = [dir.run("produce a", "x\n"), dir.run("produce a", "y\n")].map(|output| {
         output.succeeded();
         output.err
     });
-    assert!(said[0].contains("other files such as notes.txt") && said[1].is_empty(), "{said:?}");
+    assert!(result[0].contains("other files such as notes.txt") && result[1].is_empty(), "{result:?}");
 }
 
 #[test]
@@ -134,6 +134,6 @@ fn a_partition_of_another_user_is_named_with_the_remedy() {
     let Some((dir, as_user)) = of_service() else { return };
     dir.output_of("produce a", "x\n");
     chown(dir.path.join("a-0"), Some(0), Some(0)).unwrap();
-    let said = run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "y\n").failed(1);
-    assert!(said.contains("a-0 belongs to uid 0") && said.contains("chown -R"), "{said}");
+    let message = run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "y\n").failed(1);
+    assert!(message.contains("a-0 belongs to uid 0") && message.contains("chown -R"), "{message}");
 }

@@ -33,8 +33,8 @@ fn with_failing_sync(dir: &Dir, line: &str) -> Command {
 
 #[track_caller]
 fn assert_names_the_sync(output: &CommandOutput) {
-    let said = output.failed(1);
-    assert!(said.contains(&format!("b-0/{FIRST_SEGMENT}: Input/output error")), "{said}");
+    let message = output.failed(1);
+    assert!(message.contains(&format!("b-0/{FIRST_SEGMENT}: Input/output error")), "{message}");
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn serve_acknowledges_nothing_into_a_removed_or_emptied_segment() {
         dir.output_of("produce b", "first\n");
         lose(&dir.path.join("b-0").join(FIRST_SEGMENT));
         dir.run(&line, "second\n").failed(1);
-        let said = server.finish().failed(1);
-        assert!(said.contains(&format!("{FIRST_SEGMENT}: another program has")), "{said}");
+        let message = server.finish().failed(1);
+        assert!(message.contains(&format!("{FIRST_SEGMENT}: another program has")), "{message}");
     }
 }

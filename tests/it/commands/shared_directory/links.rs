@@ -10,18 +10,18 @@ const SECRET: &str = "only for root\n";
 
 /// A directory of root with one file. Root's group may write both, which must not help either.
 fn of_root(dir: &Dir) -> (PathBuf, PathBuf) {
-    let folder = dir.above.path().join("root");
-    let file = folder.join("secret");
-    fs::create_dir(&folder).unwrap();
+    let directory = dir.above.path().join("root");
+    let file = directory.join("secret");
+    fs::create_dir(&directory).unwrap();
     fs::write(&file, SECRET).unwrap();
-    fs::set_permissions(&folder, fs::Permissions::from_mode(0o775)).unwrap();
+    fs::set_permissions(&directory, fs::Permissions::from_mode(0o775)).unwrap();
     fs::set_permissions(&file, fs::Permissions::from_mode(0o660)).unwrap();
-    (folder, file)
+    (directory, file)
 }
 
 #[track_caller]
-fn assert_untouched(folder: &Path, case: &str) {
-    let found = entries(folder);
+fn assert_untouched(directory: &Path, case: &str) {
+    let found = entries(directory);
     let [(path, file)] = &found[..] else { panic!("{case}: {found:?}") };
     assert_eq!((file.uid(), file.mode() & 0o777), (0, 0o660), "{case}");
     assert_eq!(fs::read_to_string(path).unwrap(), SECRET, "{case}");
@@ -37,7 +37,7 @@ fn link_as_owner(target: &Path, link: &Path) {
 fn root_writes_no_file_through_a_symbolic_or_hard_link() {
     let Some((template, _)) = of_service() else { return };
     template.output_of("produce a", "x\n");
-    let (folder, secret) = of_root(&template);
+    let (directory, secret) = of_root(&template);
     let segment = format!("a-0/{FIRST_SEGMENT}");
     let cases = [
         ("recovery-point-offset-checkpoint.tmp", "produce a"),
@@ -58,7 +58,7 @@ fn root_writes_no_file_through_a_symbolic_or_hard_link() {
             run(Command::new("cp").arg("-a").args([&template.path, &dir.path])).succeeded();
             link(&secret, &dir.path.join(name));
             let output = dir.run(line, "y\n");
-            assert_untouched(&folder, &format!("{name}, {line}: {output:?}"));
+            assert_untouched(&directory, &format!("{name}, {line}: {output:?}"));
             let is_copy = |path: &Path| {
                 path.extension().is_some_and(|it| it == "kept")
                     && fs::read(path).unwrap() == SECRET.as_bytes()
@@ -75,20 +75,20 @@ fn root_writes_no_file_through_a_symbolic_or_hard_link() {
 fn root_creates_nothing_through_a_linked_directory_and_says_why() {
     let Some((dir, _)) = of_service() else { return };
     dir.output_of("produce a", "x\n");
-    let (folder, _) = of_root(&dir);
+    let (directory, _) = of_root(&dir);
     fs::remove_dir_all(dir.path.join("a-0")).unwrap();
-    link_as_owner(&folder, &dir.path.join("a-0"));
-    let said = dir.run("produce a", "y\n").failed(1);
-    assert!(said.contains(&format!("a-0 is a link that uid {SERVICE} controls")), "{said}");
-    assert_untouched(&folder, "a partition");
+    link_as_owner(&directory, &dir.path.join("a-0"));
+    let message = dir.run("produce a", "y\n").failed(1);
+    assert!(message.contains(&format!("a-0 is a link that uid {SERVICE} controls")), "{message}");
+    assert_untouched(&directory, "a partition");
 
     let link = dir.above.path().join("link");
-    link_as_owner(&folder, &link);
+    link_as_owner(&directory, &link);
     for path in [link.join("below"), link] {
         for line in ["produce a", "serve --listen 127.0.0.1:0", "serve --listen 127.0.0.1:0 --tls"] {
-            let said = dir.run(&format!("{line} -d {}", path.display()), "y\n").failed(1);
-            assert!(said.contains("link is a link"), "{line}: {said}");
-            assert_untouched(&folder, line);
+            let message = dir.run(&format!("{line} -d {}", path.display()), "y\n").failed(1);
+            assert!(message.contains("link is a link"), "{line}: {message}");
+            assert_untouched(&directory, line);
         }
     }
 }
@@ -96,14 +96,14 @@ fn root_creates_nothing_through_a_linked_directory_and_says_why() {
 #[test]
 fn serve_writes_neither_its_audit_log_nor_client_files_through_a_link() {
     let Some((dir, _)) = of_service() else { return };
-    let (folder, secret) = of_root(&dir);
+    let (directory, secret) = of_root(&dir);
     let audit = dir.path.join("audit.json");
     link_as_owner(&secret, &audit);
     dir.run(&format!("serve --listen 127.0.0.1:0 --audit-log {}", audit.display()), "").failed(1);
     link_as_owner(&secret, &dir.path.join("client.properties"));
     dir.run("serve --listen 127.0.0.1:0 --user anna", "").failed(1);
     assert!(dir.path.join("client.properties").is_symlink(), "its lines were copied for the owner");
-    assert_untouched(&folder, "serve");
+    assert_untouched(&directory, "serve");
 }
 
 #[test]

@@ -91,10 +91,10 @@ fn send(writer: &mut Process, value: &str) {
     assert!(writer.write(&format!("{value}\n")) && writer.try_line().is_some(), "{:?}", writer.finish());
 }
 
-/// Everything below `folder`.
-fn entries(folder: &Path) -> Vec<(PathBuf, fs::Metadata)> {
+/// Everything below `directory`.
+fn entries(directory: &Path) -> Vec<(PathBuf, fs::Metadata)> {
     let mut found = Vec::new();
-    for entry in folder.read_dir().unwrap().map(Result::unwrap) {
+    for entry in directory.read_dir().unwrap().map(Result::unwrap) {
         found.push((entry.path(), entry.metadata().unwrap()));
         if entry.file_type().unwrap().is_dir() {
             found.extend(entries(&entry.path()));

@@ -37,8 +37,8 @@ fn the_two_signals_of_a_supervisor_are_one_request_to_stop() {
         // Both are then pending when it continues.
         writer.suspend(Signal::SIGSTOP);
         [Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCONT].into_iter().for_each(|it| writer.signal(it));
-        let said = writer.wait().err;
-        assert_eq!(said, "interrupted: 3 lines written, up to line 3 of stdin\n");
+        let message = writer.wait().err;
+        assert_eq!(message, "interrupted: 3 lines written, up to line 3 of stdin\n");
         assert_eq!(dir.output_of("consume t -e", ""), lines(1..=3));
     }
 }
@@ -104,7 +104,7 @@ fn a_writer_that_cannot_continue_in_a_new_topic_exits() {
         let mut writer = dir.writer(&format!("produce t --timeout 2s{flags}"));
         dir.output_of("topics delete t --execute", "");
         writer.write("second\n");
-        let said = writer.wait().failed(1);
-        assert!(said.contains("topic t: it has been deleted"), "{flags}: {said}");
+        let message = writer.wait().failed(1);
+        assert!(message.contains("topic t: it has been deleted"), "{flags}: {message}");
     }
 }

@@ -68,8 +68,11 @@ fn a_running_writer_waits_for_a_stopped_holder_until_it_is_told_to_end() {
     holder.suspend(Signal::SIGSTOP);
     for writer in [&mut patient, &mut interrupted] {
         writer.write("second\n");
-        let said = writer.wait_for_log("waiting until");
-        assert!(said.contains(&format!("(pid {})", holder.pid())) && !said.contains("-b "), "{said}");
+        let message = writer.wait_for_log("waiting until");
+        assert!(
+            message.contains(&format!("(pid {})", holder.pid())) && !message.contains("-b "),
+            "{message}"
+        );
     }
     assert!(interrupted.stop_with(Signal::SIGINT).code != Some(0));
     holder.signal(Signal::SIGCONT);

@@ -83,8 +83,8 @@ fn serve_takes_the_directory_over_with_its_own_configuration_and_gives_it_back()
     assert_eq!(dir.holder(), Some(server.pid()));
     send(&mut writer, "second");
     dir.output_of("produce made -p 2", "x\n");
-    let said = dir.run("serve --listen 127.0.0.1:0", "").failed(1);
-    assert!(said.contains(&format!("in use by another broker (pid {})", server.pid())), "{said}");
+    let message = dir.run("serve --listen 127.0.0.1:0", "").failed(1);
+    assert!(message.contains(&format!("in use by another broker (pid {})", server.pid())), "{message}");
     server.stop_with(Signal::SIGTERM).succeeded();
     send(&mut writer, "third");
     writer.finish().succeeded();
@@ -110,9 +110,12 @@ fn a_suspended_holder_is_named_by_new_and_by_running_commands() {
     running.write("unanswered\n");
     let new = ["produce c --timeout 300ms", "serve --listen 127.0.0.1:0 --timeout 300ms"]
         .map(|line| dir.run(line, "x\n"));
-    for said in new.iter().chain([&running.finish()]).map(|output| output.failed(1)) {
-        assert!(said.contains(&format!("(pid {})", holder.pid())) && said.contains("suspended"), "{said}");
-        assert!(!said.contains("-b "), "{said}");
+    for message in new.iter().chain([&running.finish()]).map(|output| output.failed(1)) {
+        assert!(
+            message.contains(&format!("(pid {})", holder.pid())) && message.contains("suspended"),
+            "{message}"
+        );
+        assert!(!message.contains("-b "), "{message}");
     }
     holder.signal(Signal::SIGCONT);
     send(&mut holder, "second");
@@ -124,12 +127,12 @@ fn a_holder_without_a_socket_is_named_as_an_older_klamm() {
     let dir = Dir::new();
     dir.output_of("produce a", "x\n");
     let _held = RealDisk::new().lock(&dir.path.join(".lock")).unwrap();
-    let said = dir.run("produce a --timeout 300ms", "y\n").failed(1);
+    let message = dir.run("produce a --timeout 300ms", "y\n").failed(1);
     assert!(
-        said.contains(&format!("(pid {})", std::process::id()))
-            && said.contains("older klamm")
-            && !said.contains("-b "),
-        "{said}"
+        message.contains(&format!("(pid {})", std::process::id()))
+            && message.contains("older klamm")
+            && !message.contains("-b "),
+        "{message}"
     );
 }
 
@@ -142,8 +145,8 @@ fn a_directory_that_is_locked_as_kafka_does_it_names_the_brokers_address() {
     let file = fs::OpenOptions::new().write(true).open(dir.path.join(".lock")).unwrap();
     let whole = libc::flock { l_type: libc::F_WRLCK as i16, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
     fcntl(&file, FcntlArg::F_SETLK(&whole)).unwrap();
-    let said = dir.run("produce a --timeout 1h", "y\n").failed(1);
-    assert!(said.contains(&format!("(pid {}): use -b 127.0.0.1:{port}", std::process::id())), "{said}");
+    let message = dir.run("produce a --timeout 1h", "y\n").failed(1);
+    assert!(message.contains(&format!("(pid {}): use -b 127.0.0.1:{port}", std::process::id())), "{message}");
 }
 
 #[test]
@@ -155,8 +158,8 @@ fn a_running_node_of_a_cluster_names_its_address() {
     };
     let nodes = [start(0), start(1)];
     assert!(nodes.iter().all(|node| node.line().starts_with("ready ")));
-    let said = dirs[1].run("topics create t --timeout 1h", "").failed(1);
-    assert!(said.contains(&format!("use -b 127.0.0.1:{}", ports[1])), "{said}");
+    let message = dirs[1].run("topics create t --timeout 1h", "").failed(1);
+    assert!(message.contains(&format!("use -b 127.0.0.1:{}", ports[1])), "{message}");
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn share(dir: &Dir) {
 
 #[test]
 fn new_files_take_the_mode_of_a_shared_directory_and_otherwise_the_umask() {
-    for (mode, of_files, of_folders) in
+    for (mode, of_files, of_directories) in
         [(0o2770, 0o660, 0o2770), (0o775, 0o664, 0o775), (0o755, 0o600, 0o700), (0o1777, 0o600, 0o700)]
     {
         let dir = Dir::new();
@@ -38,7 +38,7 @@ fn new_files_take_the_mode_of_a_shared_directory_and_otherwise_the_umask() {
         fs::set_permissions(&dir.path, fs::Permissions::from_mode(mode)).unwrap();
         run_with_input(&mut with_umask(Path::new(KLAMM), &dir, "077", "produce a"), "x\n").succeeded();
         for (path, file) in entries(&dir.path) {
-            let expected = if file.is_dir() { of_folders } else { of_files };
+            let expected = if file.is_dir() { of_directories } else { of_files };
             assert_eq!(file.mode() & 0o7777, expected, "{} in a directory of mode {mode:o}", path.display());
         }
     }
@@ -78,8 +78,8 @@ fn the_advice_for_files_from_before_the_sharing_works_and_shares_no_secret() {
     server.stop_with(Signal::SIGTERM).succeeded();
     run_with_input(&mut of_member(&dir, SERVICE, "077", "produce a"), "x\n").succeeded();
     share(&dir);
-    let said = run_with_input(&mut of_member(&dir, STRANGER, "022", "produce a"), "y\n").failed(1);
-    let advice = said.split('\'').nth(1).unwrap().replace("sudo ", "");
+    let message = run_with_input(&mut of_member(&dir, STRANGER, "022", "produce a"), "y\n").failed(1);
+    let advice = message.split('\'').nth(1).unwrap().replace("sudo ", "");
     run(Command::new("sh").args(["-c", &advice])).succeeded();
     for uid in [STRANGER, SERVICE] {
         run_with_input(&mut of_member(&dir, uid, "022", "produce a"), "y\n").succeeded();

@@ -67,17 +67,17 @@ fn groups_say_which_transaction_they_wait_for() {
     for line in ["consume t -g g -e", "consume t -g g --idle 2s", "pipe t copy -g p -e -- cat"] {
         let output = dir.run(line, "");
         output.succeeded();
-        let said = output.err;
+        let message = output.err;
         assert!(
-            said.contains("t-0: an open transaction hides the records from offset 2 on"),
-            "{line}: {said}"
+            message.contains("t-0: an open transaction hides the records from offset 2 on"),
+            "{line}: {message}"
         );
     }
     assert!(dir.run("consume t -g all -e --uncommitted", "").err.is_empty());
     let lag = dir.run("groups lag g --json", "");
     assert_eq!(serde_json::from_str::<Value>(&lag.succeeded()).unwrap()["transaction"], "app");
-    let said = lag.err;
-    dir.output_of(said.split('\'').nth(1).unwrap().strip_prefix("klamm ").unwrap(), "");
+    let message = lag.err;
+    dir.output_of(message.split('\'').nth(1).unwrap().strip_prefix("klamm ").unwrap(), "");
     let read = dir.run("consume t -g g -e", "");
     assert_eq!((read.succeeded().as_str(), read.err.as_str()), ("after\n", ""));
 }

@@ -45,16 +45,16 @@ async fn each_partition_of_a_marker_is_answered_for_by_itself_and_each_producer_
         let markers = vec![both.clone(), other.clone(), again.clone()];
         let request = WriteTxnMarkersRequest { markers, ..WriteTxnMarkersRequest::default() };
         let response = client.call(version, &request).await;
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         for marker in &response.markers {
             for topic in &marker.topics {
                 for partition in &topic.partitions {
                     let what = (marker.producer_id, topic.name.to_string(), partition.partition_index);
-                    told.push((what, name_of(partition.error_code)));
+                    reported.push((what, name_of(partition.error_code)));
                 }
             }
         }
-        told.sort();
+        reported.sort();
         let expected = [
             ((7, "nope".to_owned(), 0), "UNKNOWN_TOPIC_OR_PARTITION"),
             ((7, "t".to_owned(), 0), "NONE"),
@@ -62,7 +62,7 @@ async fn each_partition_of_a_marker_is_answered_for_by_itself_and_each_producer_
             ((7, "t".to_owned(), 9), "UNKNOWN_TOPIC_OR_PARTITION"),
             ((8, "t".to_owned(), 1), "NONE"),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(reported, expected);
         assert_eq!(response.markers.len(), 2);
     }
     let nothing = client.call(2, &WriteTxnMarkersRequest::default()).await;
@@ -111,7 +111,7 @@ async fn an_open_transaction_is_described_and_survives_a_restart() {
     assert_eq!(producers(&mut client, ("t", 0)).await, open);
     assert_eq!(committed(&mut client, ("t", 0)).await.0, 1);
     let next = produce(&mut client, 12, 0, transactional((7, 3), 1, "x")).await;
-    assert_eq!((code(&next), next.base_offset, script.asked().len()), ("NONE", 2, 0), "it is known here");
+    assert_eq!((code(&next), next.base_offset, script.requests().len()), ("NONE", 2, 0), "it is known here");
     let marker = End { coordinator_epoch: 9, transaction_version: 2, ..End::of((7, 4), false) };
     assert_eq!(end(&mut client, marker, ("t", 0)).await, "NONE");
     let state = &producers(&mut client, ("t", 0)).await[0];

@@ -31,7 +31,7 @@ use crate::support::in_process::{Client, TestBroker, name_of, now_ms, produce_re
 
 /// A coordinator that says what it is told to.
 pub struct Script {
-    asked: Mutex<Vec<AddPartitionsToTxnTransaction>>,
+    requests: Mutex<Vec<AddPartitionsToTxnTransaction>>,
     /// What it says to the next questions; afterwards it agrees to everything.
     next: Mutex<VecDeque<Result<ErrorCode, ErrorCode>>>,
     /// One permit for each answer, where it is closed.
@@ -40,12 +40,12 @@ pub struct Script {
 
 impl Script {
     /// The questions since the last look.
-    pub fn asked(&self) -> Vec<AddPartitionsToTxnTransaction> {
-        std::mem::take(&mut *self.asked.lock())
+    pub fn requests(&self) -> Vec<AddPartitionsToTxnTransaction> {
+        std::mem::take(&mut *self.requests.lock())
     }
 
     /// Says `code` of each partition of the next question.
-    pub fn say(&self, code: ErrorCode) {
+    pub fn respond_with(&self, code: ErrorCode) {
         self.next.lock().push_back(Ok(code));
     }
 
@@ -66,12 +66,12 @@ impl Script {
 
 impl VerifyTransactions for Script {
     fn add_partitions(&self, transaction: AddPartitionsToTxnTransaction) -> PendingVerification {
-        self.asked.lock().push(transaction.clone());
-        let said = self.next.lock().pop_front().unwrap_or(Ok(ErrorCode::None));
+        self.requests.lock().push(transaction.clone());
+        let message = self.next.lock().pop_front().unwrap_or(Ok(ErrorCode::None));
         let gate = Arc::clone(&self.gate);
         Box::pin(async move {
             gate.acquire().await.unwrap().forget();
-            let code = said?;
+            let code = message?;
             let partition = |index: &i32| AddPartitionsToTxnPartitionResult {
                 partition_index: *index,
                 partition_error_code: code.code(),
@@ -103,7 +103,7 @@ pub async fn start(settings: &[(&str, &str)]) -> (TestBroker, Client, Arc<Script
 
 pub fn script_for(broker: &TestBroker) -> Arc<Script> {
     let gate = Arc::new(Semaphore::new(1_000));
-    let script = Arc::new(Script { asked: Mutex::default(), next: Mutex::default(), gate });
+    let script = Arc::new(Script { requests: Mutex::default(), next: Mutex::default(), gate });
     broker.node().verify_transactions_by(Arc::<Script>::clone(&script));
     script
 }
@@ -187,8 +187,8 @@ pub async fn end(client: &mut Client, end: End, partition: (&str, i32)) -> &'sta
 
 /// What a reader of committed records is told: last stable offset, high watermark, who aborted from where on.
 pub async fn committed(client: &mut Client, (name, partition): (&str, i32)) -> (i64, i64, Vec<(i64, i64)>) {
-    let asked = FetchPartition { partition, partition_max_bytes: 1 << 20, ..FetchPartition::default() };
-    let topic = FetchTopic { topic: Str::from(name), partitions: vec![asked], ..FetchTopic::default() };
+    let requests = FetchPartition { partition, partition_max_bytes: 1 << 20, ..FetchPartition::default() };
+    let topic = FetchTopic { topic: Str::from(name), partitions: vec![requests], ..FetchTopic::default() };
     let request =
         FetchRequest { isolation_level: 1, min_bytes: 0, topics: vec![topic], ..FetchRequest::default() };
     let response = client.call(12, &request).await;
@@ -199,6 +199,6 @@ pub async fn committed(client: &mut Client, (name, partition): (&str, i32)) -> (
     (data.last_stable_offset, data.high_watermark, aborted)
 }
 
-pub fn code(answer: &PartitionProduceResponse) -> &'static str {
-    name_of(answer.error_code)
+pub fn code(response: &PartitionProduceResponse) -> &'static str {
+    name_of(response.error_code)
 }

@@ -94,9 +94,9 @@ async fn kafka_17507_offsets_hold_when_the_marker_is_answered_in_every_version()
         for _ in 0..2 {
             assert_eq!(commit(&mut client, version, &request(producer, id, offset)).await, "NONE");
         }
-        let asked = script.asked();
-        assert_eq!(asked.len(), 1, "version {version}");
-        assert_eq!((&*asked[0].topics[0].name, asked[0].verify_only), (OFFSETS.0, version < 5));
+        let requests = script.requests();
+        assert_eq!(requests.len(), 1, "version {version}");
+        assert_eq!((&*requests[0].topics[0].name, requests[0].verify_only), (OFFSETS.0, version < 5));
         assert_eq!(fetch(&mut client, false).await, (before, "NONE"));
         assert_eq!(fetch(&mut client, true).await, (-1, "UNSTABLE_OFFSET_COMMIT"));
         let commits = version != 3;
@@ -119,7 +119,7 @@ async fn pending_offsets_are_still_pending_after_a_restart() {
     .await;
     assert_eq!(fetch(&mut client, true).await, (-1, "UNSTABLE_OFFSET_COMMIT"));
     assert_eq!(commit(&mut client, 5, &request((7, 0), id, 11)).await, "NONE");
-    assert_eq!(script.asked(), [], "the transaction has offsets here already");
+    assert_eq!(script.requests(), [], "the transaction has offsets here already");
     let marker = End { transaction_version: 2, ..End::of((7, 1), true) };
     assert_eq!(end(&mut client, marker, OFFSETS).await, "NONE");
     assert_eq!(fetch(&mut client, true).await, (11, "NONE"));
@@ -131,7 +131,7 @@ async fn a_commit_whose_transaction_is_over_is_refused_and_the_group_goes_on() {
     let mut coordinator = broker.connect();
     script.close();
     client.send(5, &request((7, 0), id, 10)).await;
-    eventually("the verification is requested", async || !script.asked().is_empty()).await;
+    eventually("the verification is requested", async || !script.requests().is_empty()).await;
     assert_eq!(end(&mut coordinator, End::of((7, 1), false), OFFSETS).await, "NONE");
     script.open();
     let response = client.receive::<TxnOffsetCommitRequest>().await;
@@ -153,11 +153,11 @@ async fn a_coordinators_refusal_is_told_in_the_words_of_each_version() {
         (ErrorCode::ProducerFenced, "INVALID_PRODUCER_EPOCH"),
         (ErrorCode::TransactionAbortable, "TRANSACTION_ABORTABLE"),
     ];
-    for (said, expected) in cases {
-        script.say(said);
+    for (message, expected) in cases {
+        script.respond_with(message);
         assert_eq!(commit(&mut client, 4, &request((7, 0), id, 10)).await, expected);
     }
-    script.say(ErrorCode::TransactionAbortable);
+    script.respond_with(ErrorCode::TransactionAbortable);
     assert_eq!(commit(&mut client, 3, &request((7, 0), id, 10)).await, "INVALID_TXN_STATE");
     script.fail(ErrorCode::NetworkException);
     assert_eq!(commit(&mut client, 1, &request((7, 0), id, 10)).await, "COORDINATOR_NOT_AVAILABLE");

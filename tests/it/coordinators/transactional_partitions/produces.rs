@@ -13,13 +13,13 @@ async fn the_first_batch_of_each_transaction_is_verified_in_every_version() {
     for version in 3..=13 {
         let producer = (i64::from(version), 0);
         for sequence in 0..3 {
-            let answer = produce(&mut client, version, 0, transactional(producer, sequence, "x")).await;
-            assert_eq!(code(&answer), "NONE", "version {version}: {:?}", answer.error_message);
+            let response = produce(&mut client, version, 0, transactional(producer, sequence, "x")).await;
+            assert_eq!(code(&response), "NONE", "version {version}: {:?}", response.error_message);
         }
-        let asked = script.asked();
-        assert_eq!(asked.len(), 1, "version {version}");
-        assert_eq!((asked[0].producer_id, asked[0].verify_only), (producer.0, version < 12));
-        assert_eq!((&*asked[0].transactional_id, &asked[0].topics[0].partitions[..]), ("tx", &[0][..]));
+        let requests = script.requests();
+        assert_eq!(requests.len(), 1, "version {version}");
+        assert_eq!((requests[0].producer_id, requests[0].verify_only), (producer.0, version < 12));
+        assert_eq!((&*requests[0].transactional_id, &requests[0].topics[0].partitions[..]), ("tx", &[0][..]));
         let (stable, high_watermark, _) = committed(&mut client, ("t", 0)).await;
         assert_eq!(stable, high_watermark - 3, "nothing of it is committed");
         assert_eq!(end(&mut client, End::of(producer, true), ("t", 0)).await, "NONE");
@@ -31,8 +31,8 @@ async fn the_first_batch_of_each_transaction_is_verified_in_every_version() {
 #[tokio::test]
 async fn who_writes_outside_transactions_is_asked_about_nowhere() {
     let (_broker, mut client, script) = start(&[]).await;
-    let answer = produce(&mut client, 12, 0, batch([&b"plain"[..]])).await;
-    assert_eq!((code(&answer), script.asked().len()), ("NONE", 0));
+    let response = produce(&mut client, 12, 0, batch([&b"plain"[..]])).await;
+    assert_eq!((code(&response), script.requests().len()), ("NONE", 0));
 }
 
 #[tokio::test]
@@ -53,16 +53,20 @@ async fn a_coordinators_refusal_is_told_so_that_each_client_does_what_is_right()
         (InvalidTxnState, ["INVALID_TXN_STATE"; 3]),
         (InvalidProducerIdMapping, ["INVALID_PRODUCER_ID_MAPPING"; 3]),
     ];
-    for (said, told) in cases {
-        for (version, expected) in (10..=12).zip(told) {
-            script.say(said);
-            let answer = produce(&mut client, version, 0, transactional((7, 0), 0, "x")).await;
-            assert_eq!((code(&answer), answer.base_offset), (expected, -1), "{said:?}, version {version}");
+    for (output, reported) in cases {
+        for (version, expected) in (10..=12).zip(reported) {
+            script.respond_with(output);
+            let response = produce(&mut client, version, 0, transactional((7, 0), 0, "x")).await;
+            assert_eq!(
+                (code(&response), response.base_offset),
+                (expected, -1),
+                "{output:?}, version {version}"
+            );
         }
     }
     script.fail(NetworkException);
-    let answer = produce(&mut client, 12, 0, transactional((7, 0), 0, "x")).await;
-    assert_eq!(code(&answer), "NOT_ENOUGH_REPLICAS", "nobody was there to ask");
+    let response = produce(&mut client, 12, 0, transactional((7, 0), 0, "x")).await;
+    assert_eq!(code(&response), "NOT_ENOUGH_REPLICAS", "nobody was there to ask");
     assert_eq!(committed(&mut client, ("t", 0)).await.1, 0, "nothing is in the log");
     let retried = produce(&mut client, 12, 0, transactional((7, 0), 0, "x")).await;
     assert_eq!((code(&retried), retried.base_offset), ("NONE", 0));
@@ -76,13 +80,17 @@ async fn the_broker_itself_waits_for_the_transaction_before_where_clients_add_by
     ])
     .await;
     for _ in 0..3 {
-        script.say(ErrorCode::ConcurrentTransactions);
+        script.respond_with(ErrorCode::ConcurrentTransactions);
     }
-    let answer = produce(&mut client, 12, 0, transactional((7, 0), 0, "x")).await;
-    assert_eq!((code(&answer), script.asked().len()), ("NONE", 4));
-    script.say(ErrorCode::ConcurrentTransactions);
-    let answer = produce(&mut client, 11, 1, transactional((7, 0), 0, "x")).await;
-    assert_eq!((code(&answer), script.asked().len()), ("NOT_ENOUGH_REPLICAS", 1), "old clients ask again");
+    let response = produce(&mut client, 12, 0, transactional((7, 0), 0, "x")).await;
+    assert_eq!((code(&response), script.requests().len()), ("NONE", 4));
+    script.respond_with(ErrorCode::ConcurrentTransactions);
+    let response = produce(&mut client, 11, 1, transactional((7, 0), 0, "x")).await;
+    assert_eq!(
+        (code(&response), script.requests().len()),
+        ("NOT_ENOUGH_REPLICAS", 1),
+        "old clients ask again"
+    );
 }
 
 #[tokio::test]
@@ -100,13 +108,13 @@ async fn a_batch_that_waits_keeps_its_place_and_others_go_by() {
     script.open();
     for offset in 0..5 {
         let response = client.receive::<ProduceRequest>().await;
-        let answer = &response.responses[0].partition_responses[0];
-        assert_eq!((code(answer), answer.base_offset), ("NONE", offset));
+        let reply = &response.responses[0].partition_responses[0];
+        assert_eq!((code(reply), reply.base_offset), ("NONE", offset));
     }
     assert_eq!(client.receive::<ProduceRequest>().await.responses[0].partition_responses[0].error_code, 0);
     let values: Vec<Vec<u8>> = other.read_all("t", 0).await.into_iter().map(|(_, value)| value).collect();
     assert_eq!(values, [b"0", b"1", b"2", b"3", b"4"]);
-    assert_eq!(script.asked().len(), 1, "one question for all of them");
+    assert_eq!(script.requests().len(), 1, "one question for all of them");
 }
 
 #[tokio::test]
@@ -115,7 +123,7 @@ async fn kafka_14402_a_batch_that_its_transactions_marker_overtakes_opens_no_oth
     let mut coordinator = broker.connect();
     script.close();
     client.send(11, &in_transaction(0, transactional((7, 0), 0, "late"))).await;
-    eventually("the verification is requested", async || !script.asked().is_empty()).await;
+    eventually("the verification is requested", async || !script.requests().is_empty()).await;
     assert_eq!(end(&mut coordinator, End::of((7, 0), false), ("t", 0)).await, "NONE");
     script.open();
     let response = client.receive::<ProduceRequest>().await;
@@ -137,7 +145,7 @@ async fn a_request_has_transactional_batches_of_one_producer_or_is_refused_whole
         let codes: Vec<_> = response.responses[0].partition_responses.iter().map(code).collect();
         assert_eq!(codes, ["INVALID_PRODUCER_ID_MAPPING"; 2]);
     }
-    assert_eq!(script.asked(), []);
+    assert_eq!(script.requests(), []);
     let mut nameless = in_transaction(0, transactional((7, 0), 0, "x"));
     nameless.transactional_id = None;
     let response = client.call(12, &nameless).await;
@@ -151,18 +159,18 @@ async fn verification_can_be_turned_off_for_old_clients_alone() {
         start(&[("transaction.partition.verification.enable", "false")]).await;
     for (version, questions) in [(11, 0), (12, 1)] {
         let producer = (i64::from(version), 0);
-        let answer = produce(&mut client, version, 0, transactional(producer, 0, "x")).await;
-        assert_eq!((code(&answer), script.asked().len()), ("NONE", questions), "version {version}");
+        let response = produce(&mut client, version, 0, transactional(producer, 0, "x")).await;
+        assert_eq!((code(&response), script.requests().len()), ("NONE", questions), "version {version}");
     }
 }
 
 #[tokio::test]
 async fn a_producer_that_nothing_is_known_of_begins_at_zero_where_it_adds_by_writing() {
     let (_broker, mut client, _script) = start(&[]).await;
-    let answer = produce(&mut client, 12, 0, transactional((7, 0), 5, "x")).await;
-    assert_eq!(code(&answer), "OUT_OF_ORDER_SEQUENCE_NUMBER");
-    let answer = produce(&mut client, 11, 0, transactional((8, 0), 5, "x")).await;
-    assert_eq!(code(&answer), "NONE");
+    let response = produce(&mut client, 12, 0, transactional((7, 0), 5, "x")).await;
+    assert_eq!(code(&response), "OUT_OF_ORDER_SEQUENCE_NUMBER");
+    let response = produce(&mut client, 11, 0, transactional((8, 0), 5, "x")).await;
+    assert_eq!(code(&response), "NONE");
 }
 
 #[tokio::test]
@@ -170,6 +178,6 @@ async fn a_transaction_that_nobody_coordinates_yet_is_to_be_tried_again() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
-    let answer = produce(&mut client, 12, 0, transactional((7, 0), 0, "x")).await;
-    assert_eq!(code(&answer), "NOT_ENOUGH_REPLICAS");
+    let response = produce(&mut client, 12, 0, transactional((7, 0), 0, "x")).await;
+    assert_eq!(code(&response), "NOT_ENOUGH_REPLICAS");
 }

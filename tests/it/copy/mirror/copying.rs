@@ -6,24 +6,25 @@ use crate::support::{Server, eventually_blocking};
 #[test]
 fn a_mirror_has_the_offsets_settings_and_groups_of_its_source_and_refuses_producers() {
     let (source, target) = (broker(), broker());
-    ask(&source, "topics create t -p 3 --config retention.ms=-1 --config min.insync.replicas=1").succeeded();
+    run_line(&source, "topics create t -p 3 --config retention.ms=-1 --config min.insync.replicas=1")
+        .succeeded();
     produce(&source, "t -p 0 -z zstd", "a b c");
     produce(&source, "t -p 0 --transactional-id x", "d");
     try_produce(&source, "t -p 0 --transactional-id x --json", "{\"value\":\"aborted\"} no").unwrap_err();
     produce(&source, "t -p 0", "e");
     produce(&source, "t -p 1", "gone too");
-    ask(&source, "offsets trim t:0=1 t:1=2 --execute").succeeded();
-    ask(&source, "groups reset g t:0 --to 2 --execute").succeeded();
-    ask(&source, "quotas set user:anna producer_byte_rate=1000").succeeded();
+    run_line(&source, "offsets trim t:0=1 t:1=2 --execute").succeeded();
+    run_line(&source, "groups reset g t:0 --to 2 --execute").succeeded();
+    run_line(&source, "quotas set user:anna producer_byte_rate=1000").succeeded();
 
     let report = &mirror(&source, &target, "run --once --json").json()[0];
     assert_eq!((&report["complete"], &report["gaps"]), (&true.into(), &Value::Array(Vec::new())));
     assert!(records(&target, "t -p 0").starts_with("1=b 2=c 3=d "));
     for line in ["consume t -e --json", "offsets get t --json", "quotas list"] {
-        assert_eq!(ask(&target, line).succeeded(), ask(&source, line).succeeded(), "{line}");
+        assert_eq!(run_line(&target, line).succeeded(), run_line(&source, line).succeeded(), "{line}");
     }
     let [original, copy] =
-        [&source, &target].map(|broker| ask(broker, "topics describe t --json").json().remove(0));
+        [&source, &target].map(|broker| run_line(broker, "topics describe t --json").json().remove(0));
     assert_eq!(copy["id"], original["id"]);
     assert_eq!(copy["configs"], serde_json::json!({"retention.ms": "-1"}));
     assert_eq!(committed(&target, "g"), "t-0=2");
@@ -38,23 +39,26 @@ fn records_topics_partitions_settings_starts_and_groups_follow_until_a_signal() 
     let mut following = follow(&source, &target);
     produce(&source, "t", "c");
     produce(&source, "new", "x");
-    ask(&source, "topics alter t -p 2").succeeded();
+    run_line(&source, "topics alter t -p 2").succeeded();
     produce(&source, "t -p 1", "z");
-    ask(&source, "configs set topic:t retention.ms=-1").succeeded();
-    ask(&source, "groups reset g t:0 --to 3 --execute").succeeded();
-    ask(&source, "offsets trim t:0=1 --execute").succeeded();
+    run_line(&source, "configs set topic:t retention.ms=-1").succeeded();
+    run_line(&source, "groups reset g t:0 --to 3 --execute").succeeded();
+    run_line(&source, "offsets trim t:0=1 --execute").succeeded();
     eventually_blocking("the records follow", || {
         ["t -p 0", "t -p 1", "new"].map(|partition| records(&target, partition)) == ["1=b 2=c", "0=z", "0=x"]
     });
     eventually_blocking("the group follows", || committed(&target, "g") == "t-0=3");
-    assert!(ask(&target, "configs get topic:t").succeeded().contains("retention.ms"));
-    ask(&source, "topics delete new --execute").succeeded();
-    ask(&source, "configs unset topic:t retention.ms").succeeded();
+    assert!(run_line(&target, "configs get topic:t").succeeded().contains("retention.ms"));
+    run_line(&source, "topics delete new --execute").succeeded();
+    run_line(&source, "configs unset topic:t retention.ms").succeeded();
     eventually_blocking("the setting is unset", || {
-        !ask(&target, "configs get topic:t").succeeded().contains("retention.ms")
+        !run_line(&target, "configs get topic:t").succeeded().contains("retention.ms")
     });
-    let said = following.stop_with(Signal::SIGTERM);
-    assert!(said.code == Some(0) && said.err.contains("topic new is no longer in the source"), "{said:?}");
+    let output = following.stop_with(Signal::SIGTERM);
+    assert!(
+        output.code == Some(0) && output.err.contains("topic new is no longer in the source"),
+        "{output:?}"
+    );
     assert_eq!(records(&target, "new"), "0=x");
     assert_eq!(follow(&source, &target).stop_with(Signal::SIGINT).code, Some(130));
 }
@@ -83,14 +87,14 @@ fn a_topic_that_cannot_be_mirrored_does_not_stop_the_others() {
     }
     produce(&target, "taken", "own");
     mirror(&source, &target, "run recreated --once").succeeded();
-    ask(&source, "topics delete recreated --execute").succeeded();
+    run_line(&source, "topics delete recreated --execute").succeeded();
     produce(&source, "recreated", "x y");
-    let complaint = mirror(&source, &target, "run * missing --exclude ex* --once").failed(1);
+    let message = mirror(&source, &target, "run * missing --exclude ex* --once").failed(1);
     for words in ["taken-0: ", "recreated-0: ", "topic missing is not copied"] {
-        assert!(complaint.contains(words), "{words}: {complaint}");
+        assert!(message.contains(words), "{words}: {message}");
     }
     assert_eq!(["taken", "recreated", "fine"].map(|topic| records(&target, topic)), ["0=own", "0=a", "0=a"]);
-    assert!(!ask(&target, "topics list").succeeded().contains("excluded"));
+    assert!(!run_line(&target, "topics list").succeeded().contains("excluded"));
     assert!(mirror(&source, &target, "status").failed(1).contains("recreated it"));
 }
 
@@ -107,7 +111,7 @@ fn the_status_has_the_lag_in_records_and_in_time() {
     assert!(status["lag_ms"].as_i64().unwrap() >= 3_600_000, "{status}");
     mirror(&source, &target, "status --fail-above 2").succeeded();
     assert!(mirror(&source, &target, "status --fail-above 59m").failed(4).contains("59m"));
-    assert_eq!(ask(&target, "mirror status --json").json()[0]["lag"], Value::Null);
+    assert_eq!(run_line(&target, "mirror status --json").json()[0]["lag"], Value::Null);
 }
 
 #[test]
@@ -116,16 +120,16 @@ fn the_source_and_the_target_have_their_own_credentials() {
     let [of_source, of_target] = [&source, &target].map(|broker| broker.dir().join("client.properties"));
     let (of_source, of_target) = (of_source.display(), of_target.display());
     produce(&source, &format!("t -F {of_source}"), "a");
-    ask(&source, &format!("acls allow carl read topic:t -F {of_source}")).succeeded();
-    let complaint = mirror(&source, &target, &format!("run --once -F {of_target}")).failed(1);
+    run_line(&source, &format!("acls allow carl read topic:t -F {of_source}")).succeeded();
+    let message = mirror(&source, &target, &format!("run --once -F {of_target}")).failed(1);
     assert!(
-        complaint.contains("cannot connect to the source") && complaint.contains("--from-config"),
-        "{complaint}"
+        message.contains("cannot connect to the source") && message.contains("--from-config"),
+        "{message}"
     );
-    let said = mirror(&source, &target, &format!("run --once -F {of_target} --from-config {of_source}"));
-    assert!(said.code == Some(0) && said.err.contains("user anna is not copied"), "{said:?}");
+    let output = mirror(&source, &target, &format!("run --once -F {of_target} --from-config {of_source}"));
+    assert!(output.code == Some(0) && output.err.contains("user anna is not copied"), "{output:?}");
     assert_eq!(records(&target, &format!("t -F {of_target}")), "0=a");
-    assert!(ask(&target, &format!("acls list -F {of_target}")).succeeded().contains("User:carl"));
+    assert!(run_line(&target, &format!("acls list -F {of_target}")).succeeded().contains("User:carl"));
 }
 
 #[test]
@@ -133,23 +137,24 @@ fn acls_and_quotas_that_were_removed_while_no_mirror_ran_are_named() {
     let [source, target] = ["anna", "bert"].map(|user| Server::start(&["--user", user]));
     let [of_source, of_target] = [&source, &target].map(|broker| broker.dir().join("client.properties"));
     let (of_source, of_target) = (of_source.display(), of_target.display());
-    let in_source = |line: &str| ask(&source, &format!("{line} -F {of_source}")).succeeded();
+    let in_source = |line: &str| run_line(&source, &format!("{line} -F {of_source}")).succeeded();
     let once = |flags: &str| {
-        let said = mirror(&source, &target, &format!("run {flags} -F {of_target} --from-config {of_source}"));
-        assert_eq!(said.code, Some(0), "{said:?}");
-        said.err
+        let output =
+            mirror(&source, &target, &format!("run {flags} -F {of_target} --from-config {of_source}"));
+        assert_eq!(output.code, Some(0), "{output:?}");
+        output.err
     };
     in_source("topics create t");
     in_source("acls allow carl read topic:t group:g");
     in_source("acls allow dora read topic:t");
     in_source("quotas set user:carl producer_byte_rate=1000");
-    ask(&target, &format!("acls allow bert write topic:t -F {of_target}")).succeeded();
+    run_line(&target, &format!("acls allow bert write topic:t -F {of_target}")).succeeded();
     assert!(!once("--once").contains("only the target"));
     in_source("acls revoke carl read topic:t group:g");
     in_source("quotas unset user:carl producer_byte_rate");
     for (flags, count) in [("--once", 3), ("t --once --acls", 1), ("t --once", 0)] {
-        let said = once(flags);
-        assert_eq!(said.matches("only the target has it").count(), count, "{said}");
-        assert_eq!(said.contains("'allow User:carl read topic:t'"), count > 0, "{said}");
+        let output = once(flags);
+        assert_eq!(output.matches("only the target has it").count(), count, "{output}");
+        assert_eq!(output.contains("'allow User:carl read topic:t'"), count > 0, "{output}");
     }
 }

@@ -27,8 +27,8 @@ async fn the_offsets_of_share_and_streams_groups_follow() {
     produce(&source, "t", "a b c");
     visit_streams_group(&source).await;
     let reset = |offset: i64| {
-        ask(&source, &format!("groups reset app t --to {offset} --execute")).succeeded();
-        ask(&source, &format!("groups reset queue t --share --to {offset} --execute")).succeeded();
+        run_line(&source, &format!("groups reset app t --to {offset} --execute")).succeeded();
+        run_line(&source, &format!("groups reset queue t --share --to {offset} --execute")).succeeded();
     };
     let offsets = || ["app", "queue"].map(|group| committed(&target, group));
     reset(1);
@@ -38,7 +38,7 @@ async fn the_offsets_of_share_and_streams_groups_follow() {
     mirror(&source, &target, "promote --execute").succeeded();
     visit_streams_group(&target).await;
     assert_eq!(offsets(), ["t-0=2", "t-0=2"]);
-    let [original, copy] = [&source, &target].map(|broker| ask(broker, "groups list").succeeded());
+    let [original, copy] = [&source, &target].map(|broker| run_line(broker, "groups list").succeeded());
     assert!(copy.contains("share") && copy.contains("streams"), "{copy}");
     assert_eq!(copy, original);
 }
@@ -48,17 +48,17 @@ fn a_group_with_members_in_the_target_holds_a_planned_promotion() {
     let (source, target) = (broker(), broker());
     produce(&source, "t", "a b c");
     mirror(&source, &target, "run --once").succeeded();
-    ask(&source, "groups reset g t --to 1 --execute").succeeded();
+    run_line(&source, "groups reset g t --to 1 --execute").succeeded();
     produce(&target, "own", "x");
     let mut consumer = klamm();
     consumer.args(["consume", "own", "-g", "g", "-b", target.address()]);
     let mut member = Process::start(&mut consumer);
     eventually_blocking("the member has joined", || {
-        ask(&target, "groups members g --json").out.contains("own")
+        run_line(&target, "groups members g --json").out.contains("own")
     });
     for line in ["promote", "promote --execute"] {
-        let complaint = mirror(&source, &target, line).failed(1);
-        assert!(complaint.contains("group g has members in the target"), "{complaint}");
+        let message = mirror(&source, &target, line).failed(1);
+        assert!(message.contains("group g has members in the target"), "{message}");
     }
     try_produce(&target, "t", "no").unwrap_err();
     member.stop_with(Signal::SIGTERM);
@@ -70,7 +70,7 @@ fn a_group_with_members_in_the_target_holds_a_planned_promotion() {
 fn a_group_that_the_source_hides_holds_a_planned_promotion() {
     let (source, target) = (Server::start(&["--user", "anna"]), broker());
     let (admin, files) = (source.dir().join("client.properties"), tempfile::tempdir().unwrap());
-    let in_source = |line: &str| ask(&source, &format!("{line} -F {}", admin.display())).succeeded();
+    let in_source = |line: &str| run_line(&source, &format!("{line} -F {}", admin.display())).succeeded();
     in_source(&format!("users add carl --generate --client-files {}", files.path().display()));
     in_source("acls allow carl read describe-configs topic:t group:g");
     produce(&source, &format!("t -F {}", admin.display()), "a b c");

@@ -16,8 +16,8 @@ fn a_topic_without_a_mirror_is_named_unless_it_is_left_out() {
         ("promote --execute", 1),
         ("promote --force", 0),
     ] {
-        let said = mirror(&source, &target, line).failed(code);
-        assert!(said.contains("topic late of the source has no mirror"), "{line}: {said}");
+        let message = mirror(&source, &target, line).failed(code);
+        assert!(message.contains("topic late of the source has no mirror"), "{line}: {message}");
     }
     try_produce(&target, "t", "no").unwrap_err();
     for line in [
@@ -26,8 +26,8 @@ fn a_topic_without_a_mirror_is_named_unless_it_is_left_out() {
         "promote t",
         "promote --exclude late --execute",
     ] {
-        let said = mirror(&source, &target, line).failed(0);
-        assert!(!said.contains("late"), "{line}: {said}");
+        let message = mirror(&source, &target, line).failed(0);
+        assert!(!message.contains("late"), "{line}: {message}");
     }
     produce(&target, "t", "b");
 }
@@ -41,7 +41,7 @@ fn a_source_that_has_nothing_to_copy_or_is_no_other_cluster_is_an_error() {
     for line in ["run --once --fail-back", "status", "promote --force"] {
         assert!(mirror(&source, &source, line).failed(1).contains("the same cluster"), "{line}");
     }
-    let from_directory = ask(&target, &format!("mirror run --once --from {}", source.dir().display()));
+    let from_directory = run_line(&target, &format!("mirror run --once --from {}", source.dir().display()));
     assert!(from_directory.failed(2).contains("klamm restore"));
 }
 
@@ -58,14 +58,14 @@ fn a_pattern_that_matches_no_mirror_promotes_nothing() {
 
 #[test]
 fn a_repeated_promotion_reports_what_the_source_has_got_since_unless_it_has_failed_back() {
-    let (main, standby, folder) = (broker(), broker(), tempfile::tempdir().unwrap());
+    let (main, standby, dir) = (broker(), broker(), tempfile::tempdir().unwrap());
     produce(&main, "t", "a");
     mirror(&main, &standby, "run --once").succeeded();
-    ask(&standby, "mirror promote --force --execute").succeeded();
+    run_line(&standby, "mirror promote --force --execute").succeeded();
     produce(&main, "t", "b c");
     assert!(mirror(&main, &standby, "promote --execute").failed(1).contains("the source has 2 records"));
     produce(&standby, "t", "d");
-    let fail_back = format!("run --once --fail-back --execute --save-to {}", folder.path().display());
+    let fail_back = format!("run --once --fail-back --execute --save-to {}", dir.path().display());
     mirror(&standby, &main, &fail_back).succeeded();
     mirror(&main, &standby, "promote --execute").succeeded();
 }
@@ -75,7 +75,7 @@ fn two_topics_never_become_mirrors_of_each_other() {
     let (main, standby) = (broker(), broker());
     produce(&main, "t", "a");
     mirror(&main, &standby, "run --once").succeeded();
-    ask(&standby, "mirror promote --force --execute").succeeded();
+    run_line(&standby, "mirror promote --force --execute").succeeded();
     mirror(&main, &standby, "run --once --fail-back --execute").succeeded();
     for line in ["run --once --fail-back", "run --once --fail-back --execute"] {
         assert!(mirror(&standby, &main, line).failed(1).contains("is itself a mirror"), "{line}");
@@ -87,7 +87,7 @@ fn two_topics_never_become_mirrors_of_each_other() {
     mirror(&standby, &main, "run --once --fail-back").succeeded();
     mirror(&standby, &main, "promote --execute").succeeded();
     mirror(&main, &standby, "run --once --fail-back").succeeded();
-    let verify = || ask(&standby, &format!("verify --against {}", main.address()));
+    let verify = || run_line(&standby, &format!("verify --against {}", main.address()));
     produce(&standby, "own", "a");
     verify().succeeded();
     produce(&main, "unmirrored", "a");
@@ -97,6 +97,6 @@ fn two_topics_never_become_mirrors_of_each_other() {
 #[test]
 fn a_promotion_without_a_source_names_both_ways() {
     let target = broker();
-    let said = target.run(&["mirror", "promote", "--execute"]).failed(2);
-    assert!(said.contains("'--from SOURCE'") && said.contains("'--force'"), "{said}");
+    let message = target.run(&["mirror", "promote", "--execute"]).failed(2);
+    assert!(message.contains("'--from SOURCE'") && message.contains("'--force'"), "{message}");
 }

@@ -18,7 +18,7 @@ fn broker() -> Server {
 }
 
 /// Runs a command whose words have no spaces.
-fn ask(broker: &Server, line: &str) -> CommandOutput {
+fn run_line(broker: &Server, line: &str) -> CommandOutput {
     broker.run(&line.split(' ').collect::<Vec<_>>())
 }
 
@@ -52,12 +52,12 @@ fn produce(broker: &Server, line: &str, words: &str) {
 
 /// `OFFSET=VALUE` for each committed record.
 fn records(broker: &Server, line: &str) -> String {
-    ask(broker, &format!("consume {line} -e -f %o=%v\\n")).out.trim().replace('\n', " ")
+    run_line(broker, &format!("consume {line} -e -f %o=%v\\n")).out.trim().replace('\n', " ")
 }
 
 /// `TOPIC-PARTITION=OFFSET` for each committed offset.
 fn committed(broker: &Server, group: &str) -> String {
-    let exported = ask(broker, &format!("groups lag {group} --json")).out;
+    let exported = run_line(broker, &format!("groups lag {group} --json")).out;
     let rows = exported.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let row =
         |row: Value| format!("{}-{}={}", row["topic"].as_str().unwrap(), row["partition"], row["current"]);
@@ -79,16 +79,17 @@ fn copy_of(broker: &Server) -> tempfile::TempDir {
     copy
 }
 
-/// The only directory that a mirror has saved into below `folder`.
-fn saved_directory(folder: &std::path::Path) -> std::path::PathBuf {
-    let directories: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+/// The only directory that a mirror has saved into below `directory`.
+fn saved_directory(directory: &std::path::Path) -> std::path::PathBuf {
+    let directories: Vec<_> =
+        std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert_eq!(directories.len(), 1, "{directories:?}");
     directories[0].clone()
 }
 
-/// The records that a mirror has saved below `folder` before it cut them.
-fn saved(folder: &std::path::Path, topic: &str) -> String {
+/// The records that a mirror has saved below `directory` before it cut them.
+fn saved(directory: &std::path::Path, topic: &str) -> String {
     let read =
-        run(klamm().args(["consume", topic, "-e", "-f", "%o=%v\\n", "-d"]).arg(saved_directory(folder)));
+        run(klamm().args(["consume", topic, "-e", "-f", "%o=%v\\n", "-d"]).arg(saved_directory(directory)));
     read.succeeded().trim().replace('\n', " ")
 }

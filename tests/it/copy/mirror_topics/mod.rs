@@ -1,8 +1,8 @@
 //! Topics in mirror or restore state, through `klamm_client::mirror`: verbatim writes, cuts and promotion.
 
-mod cuts;
 mod promotion;
-mod refusals;
+mod rejections;
+mod truncation;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -117,8 +117,8 @@ fn consumed(nodes: &Nodes) -> String {
     nodes.output_of(&["consume", TOPIC, "-e", "-f", "%o:%s "], "")
 }
 
-async fn leader_of(nodes: &Nodes, asked: usize) -> usize {
-    nodes.place(nodes.partitions(asked, TOPIC, "a leader", |it| it.leader_id > 0).await[0].leader_id)
+async fn leader_of(nodes: &Nodes, via: usize) -> usize {
+    nodes.index_of(nodes.partitions(via, TOPIC, "a leader", |it| it.leader_id > 0).await[0].leader_id)
 }
 
 /// The bytes of a replica's segments.

@@ -16,10 +16,10 @@ use crate::support::nodes::Nodes;
 
 async fn new_producer_id(nodes: &Nodes, index: usize) -> i64 {
     let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
-    let ask = || async {
+    let attempt = || async {
         Some(nodes.client(index).await.call(&request).await.unwrap()).filter(|it| it.error_code == 0)
     };
-    eventually("a producer ID", ask).await.producer_id
+    eventually("a producer ID", attempt).await.producer_id
 }
 
 /// Returns the offset at which the batch was acknowledged.

@@ -13,7 +13,7 @@ use klamm_protocol::messages::offset_commit_request::{
 use klamm_protocol::{Request, Str};
 
 use super::{Broker, call_many};
-use crate::security::authentication::door::{Door, plain};
+use crate::security::authentication::sasl_broker::{SaslBroker, plain};
 use crate::support::eventually;
 use crate::support::in_process::{Client, idempotent, name_of, produce_request};
 
@@ -130,8 +130,8 @@ async fn two_thousand_partitions_and_twenty_thousand_acls() {
 
 #[tokio::test]
 async fn one_users_delegation_tokens_end_at_their_limit() {
-    let door = Door::with_passwords(&[("delegation.token.secret.key", "key")]).await;
-    let anna = door.log_in(plain("anna", "annas")).await.unwrap();
+    let broker = SaslBroker::with_passwords(&[("delegation.token.secret.key", "key")]).await;
+    let anna = broker.log_in(plain("anna", "annas")).await.unwrap();
     let renewer = CreatableRenewers {
         principal_type: "User".into(),
         principal_name: "x".repeat(30_000).into(),

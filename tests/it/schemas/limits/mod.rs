@@ -38,6 +38,6 @@ fn nested(depth: usize, open: &str, innermost: &str, close: &str) -> String {
 
 #[track_caller]
 fn assert_refused<T, E: Debug + ToString>(outcome: Result<T, E>, words: &str) {
-    let said = outcome.err().expect("it is accepted").to_string();
-    assert!(said.contains(words) && said.len() < 5_000, "{said:.300}");
+    let message = outcome.err().expect("it is accepted").to_string();
+    assert!(message.contains(words) && message.len() < 5_000, "{message:.300}");
 }

@@ -65,7 +65,7 @@ fn values_come_back_with_every_digit() {
 
 #[test]
 fn a_value_that_would_change_is_refused_with_its_field() {
-    for (declaration, given, said) in [
+    for (declaration, given, message) in [
         ("float", "1e300", ".v: 1e300 is outside the range of float"),
         ("float", "\"1e39\"", ".v: \"1e39\" is outside"),
         ("double", "1e-400", ".v: 1e-400 is outside"),
@@ -81,7 +81,7 @@ fn a_value_that_would_change_is_refused_with_its_field() {
         ("M", r#"{"@unknown":"CgA="}"#, ".v.\"@unknown\": the field 1 is not unknown"),
     ] {
         let error = encode(&holder(declaration), &format!("{{\"v\":{given}}}")).unwrap_err();
-        assert!(error.starts_with(said), "{error}");
+        assert!(error.starts_with(message), "{error}");
     }
     let document = proto3("message M { oneof o { int32 a = 1; int32 b_c = 2; } }");
     assert_eq!(encode(&document, r#"{"a":0,"bC":1}"#).unwrap_err(), ".bC: the oneof o already has a");

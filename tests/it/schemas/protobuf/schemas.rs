@@ -76,7 +76,7 @@ fn what_only_protoc_reads_is_accepted() {
 
 #[test]
 fn an_error_has_its_place() {
-    for (text, said) in [
+    for (text, message) in [
         ("syntax = \"proto3\";\nmessage M {\nint32 x 1;\n}", "schema.proto:3:9: expected '=', but found '1'"),
         ("message M { int32 x = 1; }", "schema.proto:1:13: a field of proto2 needs optional"),
         ("message M {} enum M {}", "schema.proto:1:14: 'M' is defined twice"),
@@ -87,7 +87,7 @@ fn an_error_has_its_place() {
         ("message", "schema.proto:1:8: expected the name of the message"),
     ] {
         let error = Document::parse(text, &[]).unwrap_err().to_string();
-        assert!(error.starts_with(said), "{error}");
+        assert!(error.starts_with(message), "{error}");
     }
     let error = proto3("package a; message M { strin x = 1; }").check().unwrap_err().to_string();
     assert!(error.starts_with("'strin' is not defined, in the field a.M.x"), "{error}");

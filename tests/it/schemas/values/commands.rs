@@ -95,8 +95,8 @@ fn decimals_keep_their_digits_and_are_compared_as_numbers() {
     assert_eq!(shell.consume(&apart), lines(&[large]));
     let named = shell.consume(&["t", "--union-branches", "--where", ".amount < 100"]);
     assert_eq!(named, lines(&[r#"{"bytes":"5.0000"}"#]));
-    let said = shell.produce(&["t", "--schema=t-value"], &lines(&["1", "\"-\""])).failed(1);
-    assert!(said.contains("records:2: .amount: a decimal number is expected"), "{said}");
+    let message = shell.produce(&["t", "--schema=t-value"], &lines(&["1", "\"-\""])).failed(1);
+    assert!(message.contains("records:2: .amount: a decimal number is expected"), "{message}");
 }
 
 #[test]
@@ -120,8 +120,8 @@ fn decoded_records_are_not_copied_as_text() {
     let shell = Shell::start();
     shell.register("t-value", "a.avsc", &record("Sale", "id", r#""int""#), &[]);
     shell.produce(&["t", "--schema=t-value"], "{\"id\":1}\n").succeeded();
-    let said = shell.produce(&["copy", "--json"], &shell.consume(&["t", "--json"])).failed(1);
-    assert!(said.contains("--no-schemas") && said.contains("--schema SUBJECT"), "{said}");
+    let message = shell.produce(&["copy", "--json"], &shell.consume(&["t", "--json"])).failed(1);
+    assert!(message.contains("--no-schemas") && message.contains("--schema SUBJECT"), "{message}");
 
     let with_registry = |words: &[&str]| {
         let url = shell.url.trim_start_matches("--schemas=");
@@ -149,15 +149,15 @@ fn a_topic_is_read_with_the_schemas_of_its_subjects_context() {
         let schema = record("Whole", field, r#""Part""#);
         shell.register(&format!("{context}{field}-value"), "a.avsc", &schema, &["--reference=Part=part:1"]);
         let line = format!("{{\"{field}\":{{\"{field}\":\"hi\"}}}}\n");
-        let said = shell.produce(&[field, "--schema", &format!("{context}{field}-value")], &line);
-        assert!(!said.err.contains("/contexts/"), "{said:?}");
+        let output = shell.produce(&[field, "--schema", &format!("{context}{field}-value")], &line);
+        assert!(!output.err.contains("/contexts/"), "{output:?}");
         assert_eq!(shell.consume(&[field]), line);
     }
     let both = shell.consume(&["plain", "team"]);
     assert!(both.contains(r#"{"plain":"hi"}"#) && both.contains(r#"{"team":"hi"}"#), "{both}");
 
-    let said = shell.produce(&["other", "--schema=:.team:part"], r#"{"team":"hi"}"#);
-    assert!(said.err.contains("add /contexts/.team to"), "{said:?}");
+    let output = shell.produce(&["other", "--schema=:.team:part"], r#"{"team":"hi"}"#);
+    assert!(output.err.contains("add /contexts/.team to"), "{output:?}");
     let read = shell.broker.run(&["consume", "other", "-e", &format!("{}/contexts/.team", shell.url)]);
     assert_eq!(read.succeeded(), "{\"team\":\"hi\"}\n");
 }
@@ -187,12 +187,12 @@ fn a_record_of_an_older_schema_is_not_misread_silently() {
         shell.produce(&["ambiguous"], &format!("\0\0\0\0\x01{ambiguous}\n").repeat(2)).succeeded();
         shell.produce(&["clear"], &format!("\0\0\0\0\x01{clear}\n")).succeeded();
         for (flags, value) in [(&[][..], current), (&["--legacy-encoding"], legacy)] {
-            let said = shell.consumed(&[&["ambiguous"], flags].concat());
-            assert_eq!(said.err.matches("--legacy-encoding").count(), 1, "{said:?}");
-            assert_eq!(said.succeeded(), format!("{value}\n").repeat(2));
-            let said = shell.consumed(&[&["clear"], flags].concat());
-            assert!(!said.err.contains("--legacy-encoding"), "{said:?}");
-            assert_eq!(said.succeeded(), format!("{only}\n"));
+            let output = shell.consumed(&[&["ambiguous"], flags].concat());
+            assert_eq!(output.err.matches("--legacy-encoding").count(), 1, "{output:?}");
+            assert_eq!(output.succeeded(), format!("{value}\n").repeat(2));
+            let output = shell.consumed(&[&["clear"], flags].concat());
+            assert!(!output.err.contains("--legacy-encoding"), "{output:?}");
+            assert_eq!(output.succeeded(), format!("{only}\n"));
         }
     }
 }
@@ -206,13 +206,13 @@ fn an_id_that_two_contexts_could_mean_is_reported() {
     register("common", "amount");
     shell.produce(&["sales", "--schema=common"], amount).succeeded();
     register(":.stage:sales-value", "note");
-    let said = shell.consumed(&["sales"]);
-    assert!(said.err.contains("'/contexts/.' (the default context) or '/contexts/.stage'"), "{said:?}");
+    let output = shell.consumed(&["sales"]);
+    assert!(output.err.contains("'/contexts/.' (the default context) or '/contexts/.stage'"), "{output:?}");
     for (context, line) in [(".", amount), (".stage", note)] {
-        let said =
+        let output =
             shell.broker.run(&["consume", "sales", "-e", &format!("{}/contexts/{context}", shell.url)]);
-        assert!(!said.err.contains("/contexts/"), "{said:?}");
-        assert_eq!(said.succeeded(), line);
+        assert!(!output.err.contains("/contexts/"), "{output:?}");
+        assert_eq!(output.succeeded(), line);
     }
     register("sales-value", "other");
     assert_eq!(shell.consume(&["sales"]), amount);
@@ -230,7 +230,7 @@ fn repeated_keys_and_invalid_defaults_are_refused() {
         ("int", r#"{"d":1,"d":2}"#, r#"the name "d" is repeated"#),
         ("map", r#"{"m":{"1":1,"01":2}}"#, r#".m."01": the key is also given as "1""#),
     ] {
-        let said = shell.produce(&["t", "--schema", subject], line).failed(1);
-        assert!(said.contains(why), "{said}");
+        let message = shell.produce(&["t", "--schema", subject], line).failed(1);
+        assert!(message.contains(why), "{message}");
     }
 }

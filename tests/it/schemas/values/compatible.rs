@@ -27,25 +27,25 @@ struct Generator {
     changed: Option<u64>,
     is_modern: bool,
     /// The places of all decisions so far.
-    places: Vec<u64>,
+    locations: Vec<u64>,
 }
 
-fn within(place: u64, step: u64) -> u64 {
-    Random::from_seed(place.wrapping_mul(64).wrapping_add(step)).next()
+fn within(location: u64, step: u64) -> u64 {
+    Random::from_seed(location.wrapping_mul(64).wrapping_add(step)).next()
 }
 
 impl Generator {
-    fn decide(&mut self, place: u64, count: usize) -> usize {
-        self.places.push(place);
-        let mut random = Random::from_seed(self.seed ^ place);
+    fn decide(&mut self, location: u64, count: usize) -> usize {
+        self.locations.push(location);
+        let mut random = Random::from_seed(self.seed ^ location);
         let first = random.below(count);
-        if self.changed == Some(place) { (first + 1 + random.below(count - 1)) % count } else { first }
+        if self.changed == Some(location) { (first + 1 + random.below(count - 1)) % count } else { first }
     }
 
     /// Sets `key` to one of `values`, or leaves it out.
-    fn maybe(&mut self, schema: &mut Value, place: u64, key: &str, values: &[Value]) {
-        let place = key.bytes().fold(place, |place, byte| within(place, byte.into()));
-        if let Some(value) = values.get(self.decide(place, 2 * values.len() + 1)) {
+    fn maybe(&mut self, schema: &mut Value, location: u64, key: &str, values: &[Value]) {
+        let location = key.bytes().fold(location, |location, byte| within(location, byte.into()));
+        if let Some(value) = values.get(self.decide(location, 2 * values.len() + 1)) {
             schema[key] = value.clone();
         }
     }
@@ -60,32 +60,32 @@ impl Generator {
     }
 
     /// References occur only within an object or array, so that each cycle consumes part of the document.
-    fn schema(&mut self, place: u64, depth: usize, may_refer: bool) -> Value {
+    fn schema(&mut self, location: u64, depth: usize, may_refer: bool) -> Value {
         let parts = |this: &mut Self| {
-            let count = 1 + this.decide(within(place, 1), 3);
+            let count = 1 + this.decide(within(location, 1), 3);
             (2..)
                 .take(count)
-                .map(|step| this.schema(within(place, step), depth - 1, may_refer))
+                .map(|step| this.schema(within(location, step), depth - 1, may_refer))
                 .collect::<Value>()
         };
-        match self.decide(place, if depth == 0 { 7 } else { 16 }) {
+        match self.decide(location, if depth == 0 { 7 } else { 16 }) {
             0 => json!({}),
             5 | 6 if may_refer => {
-                json!({"$ref": (["#", "#/definitions/x", "#/definitions/y"][self.decide(within(place, 9), 3)])})
+                json!({"$ref": (["#", "#/definitions/x", "#/definitions/y"][self.decide(within(location, 9), 3)])})
             }
-            1..=6 => self.leaf(place),
-            7..=10 => self.object(place, depth),
-            11 => self.array(place, depth),
-            12 => json!({"not": self.schema(within(place, 2), depth - 1, may_refer)}),
+            1..=6 => self.leaf(location),
+            7..=10 => self.object(location, depth),
+            11 => self.array(location, depth),
+            12 => json!({"not": self.schema(within(location, 2), depth - 1, may_refer)}),
             13 => json!({"allOf": parts(self)}),
             _ => json!({"anyOf": parts(self)}),
         }
     }
 
-    fn leaf(&mut self, place: u64) -> Value {
+    fn leaf(&mut self, location: u64) -> Value {
         let types =
             [json!("string"), json!("integer"), json!("number"), json!(["string", "null"]), json!("null")];
-        let kind = self.decide(within(place, 10), types.len());
+        let kind = self.decide(within(location, 10), types.len());
         let mut schema = json!({"type": types[kind]});
         let keywords: &[&str] = match kind {
             1 | 2 => &["maximum", "minimum", "exclusiveMaximum", "exclusiveMinimum", "multipleOf"],
@@ -93,18 +93,18 @@ impl Generator {
             _ => &[],
         };
         for key in keywords {
-            self.maybe(&mut schema, place, key, &[json!(1), json!(2)]);
+            self.maybe(&mut schema, location, key, &[json!(1), json!(2)]);
         }
-        self.maybe(&mut schema, place, "enum", &[json!(["a", 1]), json!(["a", 1, null, 2])]);
+        self.maybe(&mut schema, location, "enum", &[json!(["a", 1]), json!(["a", 1, null, 2])]);
         schema
     }
 
-    fn object(&mut self, place: u64, depth: usize) -> Value {
+    fn object(&mut self, location: u64, depth: usize) -> Value {
         let (mut schema, mut required) = (json!({"type": "object", "properties": {}}), Vec::new());
         for (step, name) in (11..).zip(NAMES) {
-            let presence = self.decide(within(place, step), 4);
+            let presence = self.decide(within(location, step), 4);
             if presence > 1 {
-                schema["properties"][name] = self.schema(within(place, step + 5), depth - 1, true);
+                schema["properties"][name] = self.schema(within(location, step + 5), depth - 1, true);
                 required.extend((presence == 3).then_some(name));
             }
         }
@@ -113,33 +113,33 @@ impl Generator {
             schema["properties"][name] != json!({}) && schema["properties"][name].get("$ref").is_none()
         });
         schema["required"] = json!(required);
-        let is_unevaluated = self.is_modern && self.decide(within(place, 20), 2) == 0;
+        let is_unevaluated = self.is_modern && self.decide(within(location, 20), 2) == 0;
         let key = if is_unevaluated { "unevaluatedProperties" } else { "additionalProperties" };
-        let others = [json!(false), self.schema(within(place, 21), 0, true)];
-        self.maybe(&mut schema, place, key, &others);
-        self.maybe(&mut schema, place, "maxProperties", &[json!(1), json!(2)]);
+        let others = [json!(false), self.schema(within(location, 21), 0, true)];
+        self.maybe(&mut schema, location, key, &others);
+        self.maybe(&mut schema, location, "maxProperties", &[json!(1), json!(2)]);
         let key = if self.is_modern { "dependentRequired" } else { "dependencies" };
-        self.maybe(&mut schema, place, key, &[json!({"a": ["b"]})]);
-        if self.decide(within(place, 22), 6) == 0 {
+        self.maybe(&mut schema, location, key, &[json!({"a": ["b"]})]);
+        if self.decide(within(location, 22), 6) == 0 {
             (schema["if"], schema["then"]) = (json!({"required": ["b"]}), json!({"required": ["c"]}));
         }
         schema
     }
 
-    fn array(&mut self, place: u64, depth: usize) -> Value {
+    fn array(&mut self, location: u64, depth: usize) -> Value {
         let mut schema = json!({"type": "array"});
-        let items = [23, 24, 25].map(|step| self.schema(within(place, step), depth - 1, true));
-        match self.decide(within(place, 26), 3) {
-            0 => self.maybe(&mut schema, place, "items", &items[..1]),
+        let items = [23, 24, 25].map(|step| self.schema(within(location, step), depth - 1, true));
+        match self.decide(within(location, 26), 3) {
+            0 => self.maybe(&mut schema, location, "items", &items[..1]),
             count => {
                 let (first, rest) =
                     if self.is_modern { ("prefixItems", "items") } else { ("items", "additionalItems") };
                 schema[first] = json!(items[..count]);
-                self.maybe(&mut schema, place, rest, &[json!(false), items[2].clone()]);
+                self.maybe(&mut schema, location, rest, &[json!(false), items[2].clone()]);
             }
         }
-        self.maybe(&mut schema, place, "minItems", &[json!(1), json!(2)]);
-        self.maybe(&mut schema, place, "uniqueItems", &[json!(true)]);
+        self.maybe(&mut schema, location, "minItems", &[json!(1), json!(2)]);
+        self.maybe(&mut schema, location, "uniqueItems", &[json!(true)]);
         schema
     }
 }
@@ -175,10 +175,14 @@ fn a_compatible_schema_accepts_the_documents_of_the_earlier_one() {
     let values: Vec<Json> = (0..600).map(|at| (&value(&mut random, 1 + at % 3)).into()).collect();
     let (mut pairs, mut documents) = (0, 0);
     for _ in 0..1_500 {
-        let mut generator =
-            Generator { seed: random.next(), changed: None, is_modern: random.one_in(2), places: Vec::new() };
+        let mut generator = Generator {
+            seed: random.next(),
+            changed: None,
+            is_modern: random.one_in(2),
+            locations: Vec::new(),
+        };
         let one = generator.root();
-        generator.changed = Some(generator.places[random.below(generator.places.len())]);
+        generator.changed = Some(generator.locations[random.below(generator.locations.len())]);
         let other = generator.root();
         assert!(is_compatible(Policy::Strict, &one, &one), "{}", one.root);
         for (writer, reader) in [(&one, &other), (&other, &one)] {

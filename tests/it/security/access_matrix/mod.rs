@@ -54,10 +54,10 @@ async fn create_topic(port: u16, options: &ConnectionOptions) -> Option<&'static
 /// Adds anna, who has ACLs, and bert, who has none.
 fn add_users(security: &Security) {
     let admin = |arguments: &[&str]| {
-        run(klamm().args(arguments).arg("-F").arg(security.folder.join("client.properties"))).succeeded()
+        run(klamm().args(arguments).arg("-F").arg(security.directory.join("client.properties"))).succeeded()
     };
     if security.mechanism == Mechanism::Scram {
-        let file = security.folder.join("password");
+        let file = security.directory.join("password");
         fs::write(&file, "secret").unwrap();
         for user in ["bert", "anna"] {
             admin(&[
@@ -109,8 +109,8 @@ fn check_socket(dir: &Path, is_standalone: bool) {
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
     assert_eq!(response, "refused using the socket requires write access to the directory\n");
-    let said = run(klamm().args(["topics", "create", "local", "-d"]).arg(dir));
-    assert_eq!(said.code == Some(0), is_standalone, "{said:?}");
+    let output = run(klamm().args(["topics", "create", "local", "-d"]).arg(dir));
+    assert_eq!(output.code == Some(0), is_standalone, "{output:?}");
 }
 
 async fn check(security: &Security, ports: &Ports) {
@@ -129,13 +129,18 @@ async fn check(security: &Security, ports: &Ports) {
 
 /// A standalone node, or a controller and a broker.
 async fn check_configured(mechanism: Mechanism, source: Source, is_standalone: bool) {
-    let folder = tempfile::tempdir().unwrap();
-    let security = Security::new(mechanism, folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let security = Security::new(mechanism, directory.path());
     let [client, internal, controller] = [(); 3].map(|()| free_port());
     let mut ports =
         Ports { kafka: vec![client, internal], registry: String::new(), metrics: vec![closed_port()] };
     let serve = |name: &str, own: &[(&str, &str)], flags: &[&str]| {
-        node::launch(&folder.path().join(name), source, &[security.settings(), settings(own)].concat(), flags)
+        node::launch(
+            &directory.path().join(name),
+            source,
+            &[security.settings(), settings(own)].concat(),
+            flags,
+        )
     };
     let voters = format!("1@127.0.0.1:{controller}");
     let quorum = [("controller.quorum.voters", voters.as_str()), ("controller.listener.names", "CONTROLLER")];
@@ -155,7 +160,7 @@ async fn check_configured(mechanism: Mechanism, source: Source, is_standalone: b
     ports.registry = broker.registry_url().to_owned();
     security.write_admin_file(&format!("127.0.0.1:{client}"));
     check(&security, &ports).await;
-    check_socket(&folder.path().join("broker"), is_standalone);
+    check_socket(&directory.path().join("broker"), is_standalone);
     if is_standalone
         && matches!(source, Source::Flags)
         && matches!(mechanism, Mechanism::Plain | Mechanism::OAuthBearer)
@@ -168,7 +173,7 @@ async fn check_configured(mechanism: Mechanism, source: Source, is_standalone: b
 async fn check_separate_registry(security: &Security) {
     let mut command = klamm();
     command.args(["registry", "--login", "--listen", "127.0.0.1:0", "--topic", "t", "-F"]);
-    let registry = Server::of(command.arg(security.folder.join("client.properties")));
+    let registry = Server::of(command.arg(security.directory.join("client.properties")));
     check_registry(security, registry.address()).await;
 }
 
@@ -200,17 +205,17 @@ cells! {
 
 #[tokio::test]
 async fn tls_and_user_secure_every_port_although_super_users_is_set() {
-    let folder = tempfile::tempdir().unwrap();
-    let security = Security::new(Mechanism::Scram, folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let security = Security::new(Mechanism::Scram, directory.path());
     let [clients, controllers] = [(); 2].map(|()| [free_port(), free_port()]);
     let quorum = format!("1@127.0.0.1:{},2@127.0.0.1:{}", controllers[0], controllers[1]);
-    let (tls, metrics) = (format!("--tls={}", folder.path().display()), [closed_port(), closed_port()]);
+    let (tls, metrics) = (format!("--tls={}", directory.path().display()), [closed_port(), closed_port()]);
     let nodes = [0, 1].map(|at| {
         let (id, listen) = ((at + 1).to_string(), format!("127.0.0.1:{}", clients[at]));
         let own = ["--node", &id, "--quorum", &quorum, "--listen", &listen, "--metrics", &metrics[at]];
         let flags = [&own[..], &[&tls, "--user", "root", "--registry", "127.0.0.1:0"]].concat();
         node::launch(
-            &folder.path().join(&id),
+            &directory.path().join(&id),
             Source::Flags,
             &settings(&[("super.users", "User:other")]),
             &flags,
@@ -222,15 +227,15 @@ async fn tls_and_user_secure_every_port_although_super_users_is_set() {
         &Ports { kafka: vec![clients[0]], registry: registry.clone(), metrics: metrics.to_vec() },
     )
     .await;
-    check_socket(&folder.path().join("1"), false);
+    check_socket(&directory.path().join("1"), false);
 
     // Controllers admit certificates, not passwords.
-    let authority = fs::read_to_string(folder.path().join("authority.pem")).unwrap();
+    let authority = fs::read_to_string(directory.path().join("authority.pem")).unwrap();
     let authority = klamm_net::tls::Authority::read(&authority).unwrap();
     let (password, http) = security.clients(Who::Authorized, &registry);
     let with_certificate = |name| {
         let certificate = authority.issue_to_client(name, crate::support::in_process::now_ms()).unwrap();
-        let tls = http.with_tls(&folder.path().join("ca.pem"), Some(certificate)).tls;
+        let tls = http.with_tls(&directory.path().join("ca.pem"), Some(certificate)).tls;
         ConnectionOptions { tls, login: None, ..password.clone() }
     };
     for port in controllers {

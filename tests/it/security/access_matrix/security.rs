@@ -15,7 +15,7 @@ use serde_json::json;
 use super::node::Settings;
 use crate::schemas::supervised_registry::Client;
 use crate::security::authentication::bearers::Issuer;
-use crate::security::authentication::door::{plain, scram};
+use crate::security::authentication::sasl_broker::{plain, scram};
 use crate::support::in_process::now_ms;
 
 const PLAIN_USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" \
@@ -40,24 +40,24 @@ pub enum Who {
 
 pub struct Security {
     pub mechanism: Mechanism,
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// The trusted one, and another.
     authorities: [Authority; 2],
     issuers: [Issuer; 2],
 }
 
 impl Security {
-    pub fn new(mechanism: Mechanism, folder: &Path) -> Self {
+    pub fn new(mechanism: Mechanism, directory: &Path) -> Self {
         let authorities = [(); 2].map(|()| Authority::generate(now_ms()).unwrap().0);
-        fs::write(folder.join("ca.pem"), authorities[0].certificate()).unwrap();
+        fs::write(directory.join("ca.pem"), authorities[0].certificate()).unwrap();
         let node = authorities[0].issue("node", &["127.0.0.1".to_owned()], now_ms()).unwrap();
-        fs::write(folder.join("node.pem"), node).unwrap();
-        let issuers = ["keys.json", "other.json"].map(|name| Issuer::new(&folder.join(name), "key"));
-        Self { mechanism, folder: folder.to_owned(), authorities, issuers }
+        fs::write(directory.join("node.pem"), node).unwrap();
+        let issuers = ["keys.json", "other.json"].map(|name| Issuer::new(&directory.join(name), "key"));
+        Self { mechanism, directory: directory.to_owned(), authorities, issuers }
     }
 
     fn path(&self, name: &str) -> String {
-        self.folder.join(name).display().to_string()
+        self.directory.join(name).display().to_string()
     }
 
     /// What secures the listeners CLIENT, INTERNAL and CONTROLLER. With SASL, the nodes themselves use PLAIN.
@@ -116,7 +116,7 @@ impl Security {
                 .to_owned(),
         };
         let text = format!("bootstrap.servers={address}\nssl.ca.location={}\n{login}\n", self.path("ca.pem"));
-        fs::write(self.folder.join("client.properties"), text).unwrap();
+        fs::write(self.directory.join("client.properties"), text).unwrap();
     }
 
     /// How `who` connects to a Kafka listener, and to the registry at `url`.
@@ -126,7 +126,7 @@ impl Security {
         let mechanism = Some(self.mechanism).filter(|_| who != Who::Anonymous);
         let certificate = (mechanism == Some(Mechanism::MutualTls))
             .then(|| self.authorities[signer].issue_to_client(user, now_ms()).unwrap());
-        let mut http = Client::of(url).with_tls(&self.folder.join("ca.pem"), certificate);
+        let mut http = Client::of(url).with_tls(&self.directory.join("ca.pem"), certificate);
         let login = match mechanism {
             None | Some(Mechanism::MutualTls) => None,
             Some(by @ (Mechanism::Plain | Mechanism::Scram)) => {

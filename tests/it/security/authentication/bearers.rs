@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
-use super::door::Door;
+use super::sasl_broker::SaslBroker;
 use super::{by, token};
 use crate::support::in_process::name_of;
 
@@ -45,18 +45,18 @@ impl Issuer {
 
     pub fn sign(&self, id: &str, claims: &Value) -> String {
         let header = json!({ "alg": "ES256", "kid": id });
-        let said = [&header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        let signature = self.0.sign(&SystemRandom::new(), said.as_bytes()).unwrap();
-        format!("{said}.{}", URL_SAFE_NO_PAD.encode(signature))
+        let message = [&header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        let signature = self.0.sign(&SystemRandom::new(), message.as_bytes()).unwrap();
+        format!("{message}.{}", URL_SAFE_NO_PAD.encode(signature))
     }
 }
 
 #[tokio::test]
 async fn a_token_counts_that_the_issuer_signed_for_this_cluster_and_new_keys_are_found() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("keys.json");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("keys.json");
     let issuer = Issuer::new(&file, "one");
-    let door = Door::start(&[
+    let broker = SaslBroker::start(&[
         ("sasl.enabled.mechanisms", "OAUTHBEARER"),
         ("sasl.oauthbearer.jwks.endpoint.url", &format!("file://{}", file.display())),
         ("sasl.oauthbearer.expected.audience", "kafka"),
@@ -64,19 +64,19 @@ async fn a_token_counts_that_the_issuer_signed_for_this_cluster_and_new_keys_are
         ("connection.failed.authentication.delay.ms", "0"),
     ])
     .await;
-    let now = door.clock.now_ms() / 1_000;
+    let now = broker.clock.now_ms() / 1_000;
     let claims = json!({ "sub": "anna", "aud": "kafka", "iss": "https://id", "iat": now, "exp": now + 60 });
-    door.log_in(issuer.token("one", &claims)).await.unwrap();
+    broker.log_in(issuer.token("one", &claims)).await.unwrap();
     let other = json!({ "sub": "anna", "aud": "other", "iss": "https://id", "iat": now, "exp": now + 60 });
-    let refused = door.log_in(issuer.token("one", &other)).await.err().unwrap().to_string();
+    let refused = broker.log_in(issuer.token("one", &other)).await.err().unwrap().to_string();
     assert!(refused.contains("invalid_token"), "{refused}");
 
     let next = Issuer::new(&file, "two");
-    door.log_in(next.token("two", &claims)).await.unwrap();
-    assert!(door.log_in(issuer.token("one", &claims)).await.is_err(), "its key is gone");
+    broker.log_in(next.token("two", &claims)).await.unwrap();
+    assert!(broker.log_in(issuer.token("one", &claims)).await.is_err(), "its key is gone");
     // The login ends with the token.
-    door.clock.advance(Duration::from_secs(120));
-    assert!(door.log_in(next.token("two", &claims)).await.is_err());
+    broker.clock.advance(Duration::from_secs(120));
+    assert!(broker.log_in(next.token("two", &claims)).await.is_err());
 }
 
 /// Serves what stands in a file at the time, to one after the other; where there is none, 503.
@@ -86,16 +86,16 @@ async fn provider(file: PathBuf) -> String {
     tokio::spawn(async move {
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();
-            let mut asked = Vec::new();
-            while !asked.ends_with(b"\r\n\r\n") {
-                asked.push(stream.read_u8().await.unwrap());
+            let mut requested = Vec::new();
+            while !requested.ends_with(b"\r\n\r\n") {
+                requested.push(stream.read_u8().await.unwrap());
             }
-            assert!(asked.starts_with(b"GET /keys?of=test HTTP/1.1\r\nHost: 127.0.0.1:"));
-            let answer = match fs::read_to_string(&file) {
+            assert!(requested.starts_with(b"GET /keys?of=test HTTP/1.1\r\nHost: 127.0.0.1:"));
+            let response = match fs::read_to_string(&file) {
                 Ok(keys) => format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{keys}", keys.len()),
                 Err(_) => "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n".to_owned(),
             };
-            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.write_all(response.as_bytes()).await.unwrap();
         }
     });
     url
@@ -103,10 +103,10 @@ async fn provider(file: PathBuf) -> String {
 
 #[tokio::test]
 async fn keys_come_from_an_address_and_stay_while_nobody_answers_there() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("keys.json");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("keys.json");
     let url = provider(file.clone()).await;
-    let door = Door::start(&[
+    let broker = SaslBroker::start(&[
         ("sasl.enabled.mechanisms", "OAUTHBEARER"),
         ("sasl.oauthbearer.jwks.endpoint.url", &url),
         ("sasl.oauthbearer.jwks.endpoint.refresh.ms", "60000"),
@@ -116,15 +116,15 @@ async fn keys_come_from_an_address_and_stay_while_nobody_answers_there() {
         ("connection.failed.authentication.delay.ms", "0"),
     ])
     .await;
-    let now = door.clock.now_ms() / 1_000;
+    let now = broker.clock.now_ms() / 1_000;
     let claims = json!({ "sub": "anna", "aud": "kafka", "iat": now, "exp": now + 86_400 });
     // Logs in once the keys are there that somebody fetches when it is time.
     let soon = async |login: Login, step: Duration| {
         for _ in 0..1_000 {
-            if door.log_in(login.clone()).await.is_ok() {
+            if broker.log_in(login.clone()).await.is_ok() {
                 return;
             }
-            door.clock.advance(step);
+            broker.clock.advance(step);
         }
         panic!("the keys have not come");
     };
@@ -133,11 +133,11 @@ async fn keys_come_from_an_address_and_stay_while_nobody_answers_there() {
     // A key that is not known is asked for before the next refresh.
     let two = Issuer::new(&file, "two");
     soon(two.token("two", &claims), Duration::from_millis(100)).await;
-    assert!(door.log_in(one.token("one", &claims)).await.is_err(), "its key is gone");
+    assert!(broker.log_in(one.token("one", &claims)).await.is_err(), "its key is gone");
     fs::remove_file(&file).unwrap();
     for _ in 0..10 {
-        door.clock.advance(Duration::from_secs(60));
-        door.log_in(two.token("two", &claims)).await.unwrap();
+        broker.clock.advance(Duration::from_secs(60));
+        broker.log_in(two.token("two", &claims)).await.unwrap();
     }
 }
 
@@ -145,7 +145,7 @@ async fn keys_come_from_an_address_and_stay_while_nobody_answers_there() {
 async fn tokens_that_nobody_signs_count_where_only_the_login_module_is_named() {
     let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
         unsecuredValidatorRequiredScope=write;";
-    let door = Door::start(&[
+    let broker = SaslBroker::start(&[
         ("sasl.enabled.mechanisms", "OAUTHBEARER"),
         ("sasl.jaas.config", module),
         ("connection.failed.authentication.delay.ms", "0"),
@@ -156,14 +156,14 @@ async fn tokens_that_nobody_signs_count_where_only_the_login_module_is_named() {
             [("sub", "anna"), ("scope", scope)].map(|(name, value)| (name.to_owned(), value.to_owned()));
         Login::Unsecured { claims: claims.into(), lifetime: Duration::from_secs(60), extensions: Vec::new() }
     };
-    door.log_in(unsecured("read write")).await.unwrap();
-    assert!(door.log_in(unsecured("read")).await.is_err());
+    broker.log_in(unsecured("read write")).await.unwrap();
+    assert!(broker.log_in(unsecured("read")).await.is_err());
 
     // Why a token is refused is told first; the client confirms, and then the login has failed.
-    let mut client = door.raw().await;
+    let mut client = broker.raw().await;
     client.call(1, &by("OAUTHBEARER")).await;
-    let told = client.call(2, &token(b"n,,\x01auth=Bearer a.b.c\x01\x01")).await;
-    assert_eq!((told.error_code, &told.auth_bytes[..]), (0, &br#"{"status":"invalid_token"}"#[..]));
+    let reported = client.call(2, &token(b"n,,\x01auth=Bearer a.b.c\x01\x01")).await;
+    assert_eq!((reported.error_code, &reported.auth_bytes[..]), (0, &br#"{"status":"invalid_token"}"#[..]));
     assert_eq!(name_of(client.call(2, &token(b"\x01")).await.error_code), "SASL_AUTHENTICATION_FAILED");
     assert!(client.is_closed().await);
 }

@@ -6,18 +6,18 @@ use crate::support::{CommandOutput, Server, klamm, run, run_with_input};
 
 /// A broker with a listener for friends and one with SCRAM; where the second one is.
 fn start() -> (Server, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let socket = folder.path().join("guarded");
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("guarded");
     let listeners = format!("PLAINTEXT://127.0.0.1:0,GUARDED://unix:{}", socket.display());
     let map = "PLAINTEXT:PLAINTEXT,GUARDED:SASL_PLAINTEXT";
     let [listeners, map] =
         [format!("listeners={listeners}"), format!("listener.security.protocol.map={map}")];
     let settings = ["--set", &listeners, "--set", &map, "--set", "sasl.enabled.mechanisms=SCRAM-SHA-512"];
-    (Server::configured(folder, &settings), format!("unix:{}", socket.display()))
+    (Server::configured(dir, &settings), format!("unix:{}", socket.display()))
 }
 
 /// Runs a command with this on its standard input.
-fn fed(broker: &Server, arguments: &[&str], input: &str) -> CommandOutput {
+fn with_input(broker: &Server, arguments: &[&str], input: &str) -> CommandOutput {
     run_with_input(klamm().args(arguments).args(["-b", broker.address()]), input)
 }
 
@@ -25,9 +25,11 @@ fn fed(broker: &Server, arguments: &[&str], input: &str) -> CommandOutput {
 fn users_are_added_changed_and_deleted_and_log_in_meanwhile() {
     let (broker, guarded) = start();
     broker.run(&["topics", "create", "t"]).succeeded();
-    fed(&broker, &["users", "add", "anna"], "open sesame\n").succeeded();
-    assert!(fed(&broker, &["users", "add", "anna"], "x\n").failed(1).contains("klamm users passwd anna"));
-    assert!(fed(&broker, &["users", "add", "bert"], "\n").failed(1).contains("empty"));
+    with_input(&broker, &["users", "add", "anna"], "open sesame\n").succeeded();
+    assert!(
+        with_input(&broker, &["users", "add", "anna"], "x\n").failed(1).contains("klamm users passwd anna")
+    );
+    assert!(with_input(&broker, &["users", "add", "bert"], "\n").failed(1).contains("empty"));
     assert_eq!(broker.run(&["users", "list"]).succeeded(), "anna\n");
     assert_eq!(broker.read(&["users", "list"]).succeeded(), "anna\n", "from the directory");
     let described = broker.run(&["users", "describe", "anna", "--json"]).json();
@@ -47,16 +49,16 @@ fn users_are_added_changed_and_deleted_and_log_in_meanwhile() {
     };
     assert_eq!(list("open sesame").succeeded(), "t\n");
 
-    let said = list("open barley").failed(1);
+    let message = list("open barley").failed(1);
     broker.wait_for_log("authentication failed");
     assert_eq!(broker.log().matches("authentication failed").count(), 1, "a wrong password is tried once");
     assert!(
-        said.contains("authentication failed at unix:") && said.contains("SASL_AUTHENTICATION_FAILED"),
-        "{said}"
+        message.contains("authentication failed at unix:") && message.contains("SASL_AUTHENTICATION_FAILED"),
+        "{message}"
     );
-    assert!(!said.contains("barley"), "{said}");
+    assert!(!message.contains("barley"), "{message}");
 
-    fed(&broker, &["users", "passwd", "anna"], "open barley\n").succeeded();
+    with_input(&broker, &["users", "passwd", "anna"], "open barley\n").succeeded();
     assert_eq!(list("open barley").succeeded(), "t\n");
     assert!(broker.run(&["users", "delete", "anna", "gert"]).failed(1).contains("gert does not exist"));
     broker.run(&["users", "delete", "anna", "--execute"]).succeeded();

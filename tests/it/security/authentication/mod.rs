@@ -2,9 +2,9 @@
 
 pub mod bearers;
 mod commands;
-pub mod door;
 mod nodes;
 mod own_users;
+pub mod sasl_broker;
 mod secrets;
 mod sessions;
 mod tokens;
@@ -15,13 +15,13 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
-use door::{Door, plain, scram, try_start};
 use klamm_net::outgoing::ConnectionError;
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_security::scram::Hash;
+use sasl_broker::{SaslBroker, plain, scram, try_start};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::support::in_process::{Client, name_of};
@@ -44,19 +44,19 @@ fn token(bytes: &'static [u8]) -> SaslAuthenticateRequest {
 
 #[tokio::test]
 async fn whoever_proves_a_password_is_let_in_by_each_mechanism() {
-    let door = Door::with_passwords(&[]).await;
-    assert_eq!(door.add("bert", Hash::Sha256, "berts", 4_096).await, "NONE");
-    assert_eq!(door.add("bert", Hash::Sha512, "berts", 8_192).await, "NONE");
-    door.log_in(plain("anna", "annas")).await.unwrap();
-    door.log_in(scram(Hash::Sha256, "bert", "berts")).await.unwrap();
-    door.log_in(scram(Hash::Sha512, "bert", "berts")).await.unwrap();
+    let broker = SaslBroker::with_passwords(&[]).await;
+    assert_eq!(broker.add("bert", Hash::Sha256, "berts", 4_096).await, "NONE");
+    assert_eq!(broker.add("bert", Hash::Sha512, "berts", 8_192).await, "NONE");
+    broker.log_in(plain("anna", "annas")).await.unwrap();
+    broker.log_in(scram(Hash::Sha256, "bert", "berts")).await.unwrap();
+    broker.log_in(scram(Hash::Sha512, "bert", "berts")).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_wrong_password_and_a_user_who_is_not_there_sound_alike_and_are_final() {
-    let door = Door::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
-    assert_eq!(door.add("bert", Hash::Sha256, "berts", 4_096).await, "NONE");
-    let mut said = Vec::new();
+    let broker = SaslBroker::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
+    assert_eq!(broker.add("bert", Hash::Sha256, "berts", 4_096).await, "NONE");
+    let mut message = Vec::new();
     for login in [
         plain("anna", "anna"),
         plain("anne", "annas"),
@@ -65,40 +65,40 @@ async fn a_wrong_password_and_a_user_who_is_not_there_sound_alike_and_are_final(
         // There is a password for the other mechanism alone.
         scram(Hash::Sha512, "bert", "berts"),
     ] {
-        let Err(error @ ConnectionError::Login { .. }) = door.log_in(login).await else { panic!("let in") };
+        let Err(error @ ConnectionError::Login { .. }) = broker.log_in(login).await else { panic!("let in") };
         assert!(!error.is_retriable());
         let ConnectionError::Login { why, .. } = error else { unreachable!() };
         assert!(why.contains("SASL_AUTHENTICATION_FAILED"), "{why}");
-        said.push(why);
+        message.push(why);
     }
-    assert_eq!((&said[0], &said[2]), (&said[1], &said[3]));
+    assert_eq!((&message[0], &message[2]), (&message[1], &message[3]));
 }
 
 #[tokio::test]
 async fn a_mechanism_that_is_not_there_is_answered_with_those_that_are() {
-    let door = Door::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
-    let mut client = door.raw().await;
-    let answer = client.call(1, &by("GSSAPI")).await;
-    assert_eq!(name_of(answer.error_code), "UNSUPPORTED_SASL_MECHANISM");
-    assert_eq!(answer.mechanisms, ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]);
+    let broker = SaslBroker::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
+    let mut client = broker.raw().await;
+    let response = client.call(1, &by("GSSAPI")).await;
+    assert_eq!(name_of(response.error_code), "UNSUPPORTED_SASL_MECHANISM");
+    assert_eq!(response.mechanisms, ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]);
     assert!(client.is_closed().await);
 }
 
 #[tokio::test]
 async fn failed_authentication_delay_holds_the_refusal_back() {
-    let door = Door::with_passwords(&[("connection.failed.authentication.delay.ms", "700")]).await;
-    let mut client = door.raw().await;
+    let broker = SaslBroker::with_passwords(&[("connection.failed.authentication.delay.ms", "700")]).await;
+    let mut client = broker.raw().await;
     client.call(1, &by("PLAIN")).await;
     client.send(2, &token(b"\0anna\0wrong")).await;
     // Whatever else it sends changes nothing.
     client.stream.write_all(&[0, 0, 0, 8, 0, 3, 0, 0, 0, 0, 0, 0]).await.unwrap();
     // Whoever is served now comes after it.
-    door.friend().await.call(&MetadataRequest::default()).await.unwrap();
-    door.clock.advance(Duration::from_millis(699));
-    door.friend().await.call(&MetadataRequest::default()).await.unwrap();
+    broker.friend().await.call(&MetadataRequest::default()).await.unwrap();
+    broker.clock.advance(Duration::from_millis(699));
+    broker.friend().await.call(&MetadataRequest::default()).await.unwrap();
     let early = client.stream.try_read(&mut [0]).unwrap_err();
     assert_eq!(early.kind(), ErrorKind::WouldBlock, "nothing is said before the delay is over");
-    door.clock.advance(Duration::from_millis(1));
+    broker.clock.advance(Duration::from_millis(1));
     let refused = client.receive::<SaslAuthenticateRequest>().await;
     assert_eq!(name_of(refused.error_code), "SASL_AUTHENTICATION_FAILED");
     assert!(!refused.error_message.unwrap().contains("anna"));
@@ -107,31 +107,31 @@ async fn failed_authentication_delay_holds_the_refusal_back() {
 
 #[tokio::test]
 async fn before_auth_nothing_is_served_but_api_versions_and_the_login() {
-    let door = Door::with_passwords(&[]).await;
-    let mut client = door.raw().await;
+    let broker = SaslBroker::with_passwords(&[]).await;
+    let mut client = broker.raw().await;
     let versions = client.call(3, &hello()).await;
     assert!(versions.api_keys.iter().any(|api| api.api_key == 36));
     client.send(9, &MetadataRequest::default()).await;
     assert!(client.is_closed().await);
 
     // Not between handshake and token either, and no token before the handshake.
-    let mut client = door.raw().await;
+    let mut client = broker.raw().await;
     client.call(1, &by("PLAIN")).await;
     client.send(3, &hello()).await;
     assert!(client.is_closed().await);
-    let mut client = door.raw().await;
+    let mut client = broker.raw().await;
     client.send(2, &token(b"\0anna\0annas")).await;
     assert!(client.is_closed().await);
 }
 
 #[tokio::test]
 async fn sasl_receive_size_ends_a_stranger_at_four_bytes() {
-    let door = Door::with_passwords(&[]).await;
-    let mut client = door.raw().await;
+    let broker = SaslBroker::with_passwords(&[]).await;
+    let mut client = broker.raw().await;
     client.stream.write_all(&(512_i32 * 1024 + 1).to_be_bytes()).await.unwrap();
     assert!(client.is_closed().await);
     // Whoever is in may send what everybody may.
-    let mut client = door.raw().await;
+    let mut client = broker.raw().await;
     client.call(1, &by("PLAIN")).await;
     assert_eq!(client.call(2, &token(b"\0anna\0annas")).await.error_code, 0);
     let mut frame = BytesMut::new();
@@ -145,10 +145,10 @@ async fn sasl_receive_size_ends_a_stranger_at_four_bytes() {
 
 #[tokio::test]
 async fn a_stranger_who_does_not_log_in_is_closed_after_a_while() {
-    let door = Door::with_passwords(&[]).await;
-    let mut client = door.raw().await;
+    let broker = SaslBroker::with_passwords(&[]).await;
+    let mut client = broker.raw().await;
     client.call(3, &hello()).await;
-    door.clock.advance(Duration::from_secs(31));
+    broker.clock.advance(Duration::from_secs(31));
     assert!(client.is_closed().await);
 }
 
@@ -160,14 +160,14 @@ async fn bare_tokens_follow_a_handshake_of_version_0() {
         client.stream.write_all(token).await.unwrap();
         client.receive_frame().await.to_vec()
     }
-    let door = Door::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
-    let mut client = door.raw().await;
+    let broker = SaslBroker::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
+    let mut client = broker.raw().await;
     assert_eq!(client.call(0, &by("PLAIN")).await.error_code, 0);
     // Shorter than any request.
     assert_eq!(bare(&mut client, b"\0x\0y").await, b"");
     assert!(!client.call(9, &MetadataRequest::default()).await.brokers.is_empty());
 
-    let mut client = door.raw().await;
+    let mut client = broker.raw().await;
     client.call(0, &by("PLAIN")).await;
     client.stream.write_all(b"\0\0\0\x04\0x\0z").await.unwrap();
     assert_eq!(client.stream.read(&mut [0]).await.unwrap(), 0, "the end says it");
@@ -198,8 +198,8 @@ async fn a_listener_that_nobody_could_log_in_at_does_not_open() {
         (&[oauth, keys, audience], &["sasl.oauthbearer.expected.issuer"]),
         (&[oauth, keys, audience, ("sasl.oauthbearer.expected.issuer", "i")], &["cannot read /nowhere"]),
     ] {
-        let said = try_start(settings).await.err().unwrap().to_string();
-        assert!(words.iter().all(|word| said.contains(word)), "{settings:?}: {said}");
-        assert!(!said.contains("secret"), "{said}");
+        let message = try_start(settings).await.err().unwrap().to_string();
+        assert!(words.iter().all(|word| message.contains(word)), "{settings:?}: {message}");
+        assert!(!message.contains("secret"), "{message}");
     }
 }

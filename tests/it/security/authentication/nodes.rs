@@ -6,11 +6,11 @@ const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,INSIDE:SASL_PLAINTEXT,CONTROLLER:SA
 
 /// Another node whose controllers ask for a login by PLAIN, and whose brokers for one by SCRAM.
 fn add(nodes: &mut Nodes, id: i32, role: &str, password: &str) -> usize {
-    let place = nodes.add_by_file(id, role);
-    let client = nodes.nodes[place].client;
+    let index = nodes.add_by_file(id, role);
+    let client = nodes.nodes[index].client;
     let mut listeners = format!("PLAINTEXT://127.0.0.1:{client},INSIDE://127.0.0.1:0");
     if role.contains("controller") {
-        listeners += &format!(",CONTROLLER://127.0.0.1:{}", nodes.controllers[place]);
+        listeners += &format!(",CONTROLLER://127.0.0.1:{}", nodes.controllers[index]);
     }
     let plain = format!(
         "org.apache.kafka.common.security.plain.PlainLoginModule required username=node password={password} \
@@ -30,9 +30,9 @@ fn add(nodes: &mut Nodes, id: i32, role: &str, password: &str) -> usize {
         ("sasl.mechanism.controller.protocol", "PLAIN"),
         ("listener.name.controller.plain.sasl.jaas.config", &plain),
     ] {
-        nodes.set(place, name, value);
+        nodes.set(index, name, value);
     }
-    place
+    index
 }
 
 #[tokio::test]
@@ -50,14 +50,14 @@ async fn brokers_and_controllers_log_in_to_each_other() {
 
     let stranger = add(&mut nodes, 4, "broker", "guessed-secret");
     nodes.nodes[stranger].stop_soon();
-    let said = nodes.fails(stranger).err;
-    assert!(said.contains("authentication failed at") && said.contains("as node by PLAIN"), "{said}");
+    let log = nodes.fails(stranger).err;
+    assert!(log.contains("authentication failed at") && log.contains("as node by PLAIN"), "{log}");
 
     let kerberos = add(&mut nodes, 5, "broker", "nodes-secret");
     nodes.set(kerberos, "sasl.mechanism.inter.broker.protocol", "GSSAPI");
-    let said = nodes.fails(kerberos).err;
-    assert!(said.contains("set sasl.mechanism.inter.broker.protocol"), "{said}");
-    for place in 0..nodes.nodes.len() {
-        assert!(!nodes.log(place).contains("-secret"), "{}", nodes.log(place));
+    let log = nodes.fails(kerberos).err;
+    assert!(log.contains("set sasl.mechanism.inter.broker.protocol"), "{log}");
+    for index in 0..nodes.nodes.len() {
+        assert!(!nodes.log(index).contains("-secret"), "{}", nodes.log(index));
     }
 }

@@ -14,9 +14,9 @@ fn by(file: &Path, arguments: &[&str]) -> CommandOutput {
 
 #[test]
 fn a_user_is_made_once_and_the_files_log_in() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("data");
-    let secret = folder.path().join("secret");
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("data");
+    let secret = root.path().join("secret");
     fs::write(&secret, "of \"bert\", \u{e4}\n").unwrap();
     let bert = format!("bert=file:{}", secret.display());
     let first = Server::at(&dir, &["--listen", "127.0.0.1:0", "--tls", "--user", "anna", "--user", &bert]);
@@ -35,22 +35,22 @@ fn a_user_is_made_once_and_the_files_log_in() {
     assert!(password.len() >= 32);
     // Without a login nobody is heard, and without rights nobody may do anything.
     let trust = made["client.properties"].0.lines().filter(|line| !line.starts_with("sasl."));
-    let stranger = folder.path().join("stranger");
+    let stranger = root.path().join("stranger");
     fs::write(&stranger, trust.collect::<Vec<_>>().join("\n").replace("SASL_SSL", "SSL")).unwrap();
-    let said = by(&stranger, &["topics", "list"]).failed(1);
+    let log = by(&stranger, &["topics", "list"]).failed(1);
     assert!(
-        said.contains("without credentials: the listener requires SASL and accepts SCRAM-SHA-256"),
-        "{said}"
+        log.contains("without credentials: the listener requires SASL and accepts SCRAM-SHA-256"),
+        "{log}"
     );
     let admin = dir.join("client.properties");
-    let carl = folder.path().join("carl");
+    let carl = root.path().join("carl");
     fs::write(&carl, "carls").unwrap();
     by(&admin, &["users", "add", "carl", "--password-file", carl.to_str().unwrap()]).succeeded();
     let login = made["librdkafka.properties"].0.replace("=anna\n", "=carl\n").replace(&password, "carls");
     fs::write(&carl, login).unwrap();
     assert_eq!(by(&carl, &["topics", "list"]).succeeded(), "");
-    let said = first.stop();
-    assert!(said.contains("TLS and credentials") && !said.contains(&password), "{said}");
+    let log = first.stop();
+    assert!(log.contains("TLS and credentials") && !log.contains(&password), "{log}");
 
     // The same line again changes nothing; nor does it need the first password any more.
     let second = Server::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
@@ -71,34 +71,34 @@ fn a_user_is_made_once_and_the_files_log_in() {
 
 #[test]
 fn without_tls_there_is_a_login_all_the_same() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("data");
-    let socket = format!("unix:{}", folder.path().join("socket").display());
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("data");
+    let socket = format!("unix:{}", root.path().join("socket").display());
     let broker = Server::at(&dir, &["--listen", &socket, "--listen", "0.0.0.0:0", "--user", "anna"]);
     let file = dir.join("client.properties");
     by(&file, &["topics", "create", "t"]).succeeded();
     assert_eq!(by(&file, &["topics", "list", "-b", &socket]).succeeded(), "t\n");
-    let said = run(klamm().args(["topics", "list", "-b", &socket])).failed(1);
-    assert!(said.contains("SASL_PLAINTEXT"), "{said}");
-    let said = broker.stop();
-    assert!(said.contains("has no TLS") && said.contains("these files configure them"), "{said}");
+    let log = run(klamm().args(["topics", "list", "-b", &socket])).failed(1);
+    assert!(log.contains("SASL_PLAINTEXT"), "{log}");
+    let log = broker.stop();
+    assert!(log.contains("has no TLS") && log.contains("these files configure them"), "{log}");
     // What does not work is not recommended.
     let arguments = ["--listen", &socket, "--user", "anna"];
     let broker = Server::at(&dir, &arguments);
-    let changed = folder.path().join("changed");
+    let changed = root.path().join("changed");
     fs::write(&changed, "changed").unwrap();
     by(&file, &["users", "passwd", "anna", "--password-file", changed.to_str().unwrap()]).succeeded();
     broker.stop();
-    let said = Server::at(&dir, &arguments).stop();
-    assert!(said.contains("a different password") && !said.contains("these files configure them"), "{said}");
+    let log = Server::at(&dir, &arguments).stop();
+    assert!(log.contains("a different password") && !log.contains("these files configure them"), "{log}");
 }
 
 #[test]
 fn three_nodes_with_one_line_each_log_in_to_each_other() {
-    let folder = tempfile::tempdir().unwrap();
-    let tls = format!("--tls={}", folder.path().display());
+    let dir = tempfile::tempdir().unwrap();
+    let tls = format!("--tls={}", dir.path().display());
     let mut nodes = Nodes::start_with(&[&tls, "--user", "anna"]);
-    let file = folder.path().join("client.properties").display().to_string();
+    let file = dir.path().join("client.properties").display().to_string();
     nodes.output_of(&["topics", "create", "t", "-p", "3", "-r", "3", "-F", &file], "");
     let input: String = (0..1000).map(|n| format!("{n}\n")).collect();
     nodes.output_of(&["produce", "t", "--acks", "all", "-F", &file], &input);
@@ -116,24 +116,24 @@ fn three_nodes_with_one_line_each_log_in_to_each_other() {
     nodes.kill(1);
     by(Path::new(&file), &["topics", "list"]).succeeded();
     nodes.start_all();
-    for place in 0..3 {
-        assert!(!nodes.log(place).contains("a different password"), "{}", nodes.log(place));
+    for index in 0..3 {
+        assert!(!nodes.log(index).contains("a different password"), "{}", nodes.log(index));
     }
     let alone = nodes.add(4, &["--user", "anna"]);
-    let said = nodes.fails(alone).failed(2);
-    assert!(said.contains("needs '--tls=DIR'"), "{said}");
+    let log = nodes.fails(alone).failed(2);
+    assert!(log.contains("needs '--tls=DIR'"), "{log}");
 }
 
 #[test]
 fn what_cannot_be_meant_is_refused_at_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("data").display().to_string();
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("data").display().to_string();
     let open = ["--set", "listeners=PLAINTEXT://127.0.0.1:0"];
     for (arguments, word) in
         [(&["--user", "anna=sesame"][..], "file:PATH"), (&["--user", "anna", open[0], open[1]], "--listen")]
     {
-        let said = run(klamm().args(["serve", "-d", &dir]).args(arguments)).failed(2);
-        assert!(said.contains(word) && !said.contains("sesame"), "{said}");
+        let message = run(klamm().args(["serve", "-d", &dir]).args(arguments)).failed(2);
+        assert!(message.contains(word) && !message.contains("sesame"), "{message}");
     }
     assert!(!Path::new(&dir).exists());
 }

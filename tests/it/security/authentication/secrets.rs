@@ -13,36 +13,36 @@ use crate::support::{Server, klamm, run};
 
 const FLAGS: [&str; 5] = ["--listen", "127.0.0.1:0", "--tls", "--user", "anna"];
 
-fn password_in(folder: &Path) -> String {
-    let text = fs::read_to_string(folder.join("librdkafka.properties")).unwrap();
+fn password_in(directory: &Path) -> String {
+    let text = fs::read_to_string(directory.join("librdkafka.properties")).unwrap();
     text.lines().find_map(|line| line.strip_prefix("sasl.password=")).unwrap().to_owned()
 }
 
 /// What earlier versions generated.
-fn derived_from_authority(folder: &Path, user: &str) -> String {
+fn derived_from_authority(directory: &Path, user: &str) -> String {
     let authority: String =
-        fs::read_to_string(folder.join("authority.pem")).unwrap().split_whitespace().collect();
+        fs::read_to_string(directory.join("authority.pem")).unwrap().split_whitespace().collect();
     Secret::new(authority).password_for(&format!("user {user}")).reveal().to_owned()
 }
 
-fn write_earlier_authority(folder: &Path) {
-    fs::write(folder.join("authority.pem"), Authority::generate(now_ms()).unwrap().1).unwrap();
+fn write_earlier_authority(directory: &Path) {
+    fs::write(directory.join("authority.pem"), Authority::generate(now_ms()).unwrap().1).unwrap();
 }
 
 /// Whether the password is accepted, at the addresses in the client file.
-fn logs_in(folder: &Path, user: &str, password: &str) -> bool {
+fn logs_in(directory: &Path, user: &str, password: &str) -> bool {
     let login = [format!("-Xsasl.username={user}"), format!("-Xsasl.password={password}")];
-    let said =
-        run(klamm().args(["topics", "list", "-F"]).arg(folder.join("librdkafka.properties")).args(login));
-    assert!(said.code == Some(0) || said.err.contains("authentication failed"), "{said:?}");
-    said.code == Some(0)
+    let output =
+        run(klamm().args(["topics", "list", "-F"]).arg(directory.join("librdkafka.properties")).args(login));
+    assert!(output.code == Some(0) || output.err.contains("authentication failed"), "{output:?}");
+    output.code == Some(0)
 }
 
 #[test]
 fn directories_with_the_same_authority_have_different_passwords() {
     for is_earlier in [false, true] {
-        let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let [first, second] = [folders[0].path(), folders[1].path()];
+        let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [first, second] = [directories[0].path(), directories[1].path()];
         if is_earlier {
             write_earlier_authority(first);
         }
@@ -58,8 +58,8 @@ fn directories_with_the_same_authority_have_different_passwords() {
 
 #[test]
 fn a_directory_keeps_a_derived_password_even_without_its_client_files() {
-    let (folder, file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
-    let dir = folder.path();
+    let (root, file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    let dir = root.path();
     run(klamm().args(["topics", "create", "t", "-d"]).arg(dir)).succeeded();
     write_earlier_authority(dir);
     let password = derived_from_authority(dir, "anna");
@@ -73,8 +73,8 @@ fn a_directory_keeps_a_derived_password_even_without_its_client_files() {
 
 #[test]
 fn a_cluster_keeps_the_derived_password_of_its_nodes_until_it_has_a_secret() {
-    let folder = tempfile::tempdir().unwrap();
-    let tls = folder.path();
+    let dir = tempfile::tempdir().unwrap();
+    let tls = dir.path();
     write_earlier_authority(tls);
     let mut nodes = Nodes::start_with(&[&format!("--tls={}", tls.display()), "--user", "anna"]);
     let derived = derived_from_authority(tls, "klamm-node");
@@ -96,19 +96,19 @@ fn a_cluster_keeps_the_derived_password_of_its_nodes_until_it_has_a_secret() {
 
 #[test]
 fn a_node_that_has_the_authority_without_its_secret_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    Server::at(folder.path(), &FLAGS).stop();
-    fs::remove_file(folder.path().join("cluster.secret")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    Server::at(dir.path(), &FLAGS).stop();
+    fs::remove_file(dir.path().join("cluster.secret")).unwrap();
     let mut nodes = Nodes::none();
-    let node = nodes.add(1, &[&format!("--tls={}", folder.path().display()), "--user", "anna"]);
-    let said = nodes.fails(node).err;
-    assert!(said.contains("cluster.secret is missing"), "{said}");
+    let node = nodes.add(1, &[&format!("--tls={}", dir.path().display()), "--user", "anna"]);
+    let log = nodes.fails(node).err;
+    assert!(log.contains("cluster.secret is missing"), "{log}");
 }
 
 #[test]
 fn users_add_and_passwd_write_client_files_that_log_in() {
-    let folder = tempfile::tempdir().unwrap();
-    let [dir, berts] = ["data", "bert"].map(|name| folder.path().join(name));
+    let root = tempfile::tempdir().unwrap();
+    let [dir, berts] = ["data", "bert"].map(|name| root.path().join(name));
     let server = Server::at(&dir, &FLAGS);
     let as_anna = |arguments: &[&str], files: &Path| {
         run(klamm()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_security::scram::Hash;
 
-use super::door::{Door, plain, scram};
+use super::sasl_broker::{SaslBroker, plain, scram};
 use super::{by, token};
 use crate::support::in_process::name_of;
 
@@ -13,21 +13,22 @@ const A_MINUTE: (&str, &str) = ("connections.max.reauth.ms", "60000");
 
 #[tokio::test]
 async fn whoever_does_not_prove_again_who_it_is_is_closed() {
-    let door = Door::with_passwords(&[A_MINUTE]).await;
-    let mut client = door.raw().await;
+    let broker = SaslBroker::with_passwords(&[A_MINUTE]).await;
+    let mut client = broker.raw().await;
     client.call(1, &by("PLAIN")).await;
     assert_eq!(client.call(2, &token(b"\0anna\0annas")).await.session_lifetime_ms, 60_000);
-    door.clock.advance(Duration::from_secs(60));
+    broker.clock.advance(Duration::from_secs(60));
     client.call(9, &MetadataRequest::default()).await;
-    door.clock.advance(Duration::from_millis(1));
+    broker.clock.advance(Duration::from_millis(1));
     client.send(9, &MetadataRequest::default()).await;
     assert!(client.is_closed().await);
 }
 
 #[tokio::test]
 async fn nobody_becomes_somebody_else_or_changes_the_mechanism_on_a_connection() {
-    let door = Door::with_passwords(&[A_MINUTE, ("connection.failed.authentication.delay.ms", "0")]).await;
-    let mut client = door.raw().await;
+    let broker =
+        SaslBroker::with_passwords(&[A_MINUTE, ("connection.failed.authentication.delay.ms", "0")]).await;
+    let mut client = broker.raw().await;
     client.call(1, &by("PLAIN")).await;
     client.call(2, &token(b"\0anna\0annas")).await;
     // The same once more is fine, but not all the time.
@@ -35,14 +36,14 @@ async fn nobody_becomes_somebody_else_or_changes_the_mechanism_on_a_connection()
     assert_eq!(client.call(2, &token(b"\0anna\0annas")).await.error_code, 0);
     assert_eq!(name_of(client.call(1, &by("PLAIN")).await.error_code), "ILLEGAL_SASL_STATE");
     assert_eq!(name_of(client.call(2, &token(b"\0anna\0annas")).await.error_code), "ILLEGAL_SASL_STATE");
-    door.clock.advance(Duration::from_secs(1));
+    broker.clock.advance(Duration::from_secs(1));
     client.call(1, &by("PLAIN")).await;
     let refused = client.call(2, &token(b"\0x\0y")).await;
     assert_eq!(name_of(refused.error_code), "SASL_AUTHENTICATION_FAILED");
     assert!(refused.error_message.unwrap().contains("re-authentication"));
     assert!(client.is_closed().await);
 
-    let mut client = door.raw().await;
+    let mut client = broker.raw().await;
     client.call(1, &by("PLAIN")).await;
     client.call(2, &token(b"\0anna\0annas")).await;
     let refused = client.call(1, &by("SCRAM-SHA-256")).await;
@@ -52,17 +53,17 @@ async fn nobody_becomes_somebody_else_or_changes_the_mechanism_on_a_connection()
 
 #[tokio::test]
 async fn klamms_own_connections_log_in_again_in_time_and_lose_no_request() {
-    let door = Door::with_passwords(&[A_MINUTE]).await;
-    door.add("bert", Hash::Sha256, "berts", 4_096).await;
+    let broker = SaslBroker::with_passwords(&[A_MINUTE]).await;
+    broker.add("bert", Hash::Sha256, "berts", 4_096).await;
     for login in [plain("anna", "annas"), scram(Hash::Sha256, "bert", "berts")] {
-        let connection = door.log_in(login).await.unwrap();
+        let connection = broker.log_in(login).await.unwrap();
         // Over three minutes, in steps that no request takes too long for.
         for _ in 0..50 {
-            door.clock.advance(Duration::from_secs(4));
+            broker.clock.advance(Duration::from_secs(4));
             let request = MetadataRequest::default();
             let requests = (0..10).map(|_| connection.call(&request));
-            for answer in join_all(requests).await {
-                answer.unwrap();
+            for response in join_all(requests).await {
+                response.unwrap();
             }
         }
     }

@@ -23,7 +23,7 @@ use klamm_security::client::ClientCredentials;
 use klamm_security::scram::Hash;
 use klamm_types::Clock as _;
 
-use super::door::{Door, plain};
+use super::sasl_broker::{SaslBroker, plain};
 use super::{by, token};
 use crate::support::eventually;
 use crate::support::in_process::name_of;
@@ -58,20 +58,20 @@ async fn seen(connection: &Connection, owners: Option<&[&str]>) -> Vec<String> {
     };
     let owners = owners.map(|owners| owners.iter().map(owner).collect());
     let request = DescribeDelegationTokenRequest { owners, ..Default::default() };
-    let answer = connection.call(&request).await.unwrap();
-    assert_eq!(name_of(answer.error_code), "NONE");
-    answer.tokens.iter().map(|token| token.token_id.to_string()).collect()
+    let response = connection.call(&request).await.unwrap();
+    assert_eq!(name_of(response.error_code), "NONE");
+    response.tokens.iter().map(|token| token.token_id.to_string()).collect()
 }
 
 #[tokio::test]
 async fn whoever_has_a_token_is_its_owner_and_makes_no_other() {
     let guard = [("authorizer.class.name", STANDARD_AUTHORIZER), ("super.users", "User:anna")];
-    let door = Door::with_passwords(&[&guard[..], &[KEY, AT_ONCE]].concat()).await;
-    let anna = door.log_in(plain("anna", "annas")).await.unwrap();
+    let broker = SaslBroker::with_passwords(&[&guard[..], &[KEY, AT_ONCE]].concat()).await;
+    let anna = broker.log_in(plain("anna", "annas")).await.unwrap();
     let made = make(&anna).await;
     assert_eq!((made.error_code, &*made.principal_name, made.hmac.len()), (0, "anna", 64));
     for hash in Hash::ALL {
-        let by_token = door.log_in(with(hash, &made.token_id, &made.hmac)).await.unwrap();
+        let by_token = broker.log_in(with(hash, &made.token_id, &made.hmac)).await.unwrap();
         let topic = CreatableTopic {
             name: format!("by-{hash:?}").into(),
             num_partitions: 1,
@@ -85,9 +85,9 @@ async fn whoever_has_a_token_is_its_owner_and_makes_no_other() {
         let refused = by_token.call(&DescribeDelegationTokenRequest::default()).await.unwrap();
         assert_eq!(name_of(refused.error_code), "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED");
     }
-    assert!(door.log_in(with(Hash::Sha256, &made.token_id, b"another")).await.is_err());
-    assert!(door.log_in(with(Hash::Sha256, "another", &made.hmac)).await.is_err());
-    let refused = make(&door.friend().await).await;
+    assert!(broker.log_in(with(Hash::Sha256, &made.token_id, b"another")).await.is_err());
+    assert!(broker.log_in(with(Hash::Sha256, "another", &made.hmac)).await.is_err());
+    let refused = make(&broker.friend().await).await;
     assert_eq!(name_of(refused.error_code), "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", "who has not logged in");
 }
 
@@ -98,22 +98,22 @@ async fn a_login_ends_with_its_token_and_an_expired_one_is_removed() {
         ("delegation.token.expiry.check.interval.ms", "7200000"),
         ("connections.max.idle.ms", "-1"),
     ];
-    let door = Door::with_passwords(&[&times[..], &[KEY, AT_ONCE]].concat()).await;
-    let anna = door.log_in(plain("anna", "annas")).await.unwrap();
+    let broker = SaslBroker::with_passwords(&[&times[..], &[KEY, AT_ONCE]].concat()).await;
+    let anna = broker.log_in(plain("anna", "annas")).await.unwrap();
     let made = make(&anna).await;
-    assert_eq!(made.expiry_timestamp_ms, door.clock.now_ms() + 5_400_000);
-    let by_token = door.log_in(of(&made)).await.unwrap();
-    door.clock.advance(HOUR);
+    assert_eq!(made.expiry_timestamp_ms, broker.clock.now_ms() + 5_400_000);
+    let by_token = broker.log_in(of(&made)).await.unwrap();
+    broker.clock.advance(HOUR);
     by_token.call(&MetadataRequest::default()).await.unwrap();
     assert_eq!(seen(&anna, None).await.len(), 1);
-    door.clock.advance(HOUR / 2 + Duration::from_millis(1));
+    broker.clock.advance(HOUR / 2 + Duration::from_millis(1));
     assert!(by_token.call(&MetadataRequest::default()).await.is_err());
-    assert!(door.log_in(of(&made)).await.is_err());
-    let anna = door.log_in(plain("anna", "annas")).await.unwrap();
+    assert!(broker.log_in(of(&made)).await.is_err());
+    let anna = broker.log_in(plain("anna", "annas")).await.unwrap();
     let renewal = RenewDelegationTokenRequest { hmac: made.hmac.clone(), ..Default::default() };
     let refused = anna.call(&renewal).await.unwrap();
     assert_eq!(name_of(refused.error_code), "DELEGATION_TOKEN_EXPIRED");
-    door.clock.advance(HOUR / 2);
+    broker.clock.advance(HOUR / 2);
     eventually("the tokens are gone", async || seen(&anna, None).await.is_empty()).await;
     assert_eq!(name_of(anna.call(&renewal).await.unwrap().error_code), "DELEGATION_TOKEN_NOT_FOUND");
 }
@@ -121,11 +121,11 @@ async fn a_login_ends_with_its_token_and_an_expired_one_is_removed() {
 #[tokio::test]
 async fn tokens_are_shown_to_their_owners_and_renewers_alone() {
     let guard = [("authorizer.class.name", STANDARD_AUTHORIZER), ("super.users", "User:ANONYMOUS")];
-    let door = Door::with_passwords(&[&guard[..], &[KEY]].concat()).await;
-    door.add("bert", Hash::Sha256, "berts", 4_096).await;
-    let [anna, x] = [plain("anna", "annas"), plain("x", "y")].map(|login| door.log_in(login));
+    let broker = SaslBroker::with_passwords(&[&guard[..], &[KEY]].concat()).await;
+    broker.add("bert", Hash::Sha256, "berts", 4_096).await;
+    let [anna, x] = [plain("anna", "annas"), plain("x", "y")].map(|login| broker.log_in(login));
     let (anna, x) = (anna.await.unwrap(), x.await.unwrap());
-    let bert = door.log_in(super::scram(Hash::Sha256, "bert", "berts")).await.unwrap();
+    let bert = broker.log_in(super::scram(Hash::Sha256, "bert", "berts")).await.unwrap();
     let id = make(&anna).await.token_id.to_string();
     for (connection, owners, expected) in [
         (&anna, None, true),
@@ -143,8 +143,8 @@ async fn tokens_are_shown_to_their_owners_and_renewers_alone() {
 
 #[tokio::test]
 async fn every_version_of_the_four_requests_is_served() {
-    let door = Door::with_passwords(&[KEY]).await;
-    let mut client = door.raw().await;
+    let broker = SaslBroker::with_passwords(&[KEY]).await;
+    let mut client = broker.raw().await;
     client.call(1, &by("PLAIN")).await;
     assert_eq!(client.call(2, &token(b"\0anna\0annas")).await.error_code, 0);
     for version in 1..=3 {
@@ -166,19 +166,19 @@ async fn every_version_of_the_four_requests_is_served() {
 
 #[tokio::test]
 async fn without_a_key_there_are_no_tokens_and_with_one_nobody_is_shown_it() {
-    let door = Door::with_passwords(&[AT_ONCE]).await;
-    let anna = door.log_in(plain("anna", "annas")).await.unwrap();
+    let sasl_broker = SaslBroker::with_passwords(&[AT_ONCE]).await;
+    let anna = sasl_broker.log_in(plain("anna", "annas")).await.unwrap();
     assert_eq!(name_of(make(&anna).await.error_code), "DELEGATION_TOKEN_AUTH_DISABLED");
     let described = anna.call(&DescribeDelegationTokenRequest::default()).await.unwrap();
     assert_eq!(name_of(described.error_code), "DELEGATION_TOKEN_AUTH_DISABLED");
-    assert!(door.log_in(with(Hash::Sha256, "id", b"hmac")).await.is_err());
+    assert!(sasl_broker.log_in(with(Hash::Sha256, "id", b"hmac")).await.is_err());
 
-    let door = Door::with_passwords(&[KEY]).await;
+    let sasl_broker = SaslBroker::with_passwords(&[KEY]).await;
     let broker =
         DescribeConfigsResource { resource_type: 4, resource_name: "1".into(), ..Default::default() };
     let request = DescribeConfigsRequest { resources: vec![broker], ..Default::default() };
-    let answer = door.friend().await.call(&request).await.unwrap();
-    let shown = answer.results[0].configs.iter().find(|config| &*config.name == KEY.0).unwrap();
+    let response = sasl_broker.friend().await.call(&request).await.unwrap();
+    let shown = response.results[0].configs.iter().find(|config| &*config.name == KEY.0).unwrap();
     assert!(shown.is_sensitive && shown.value.is_none());
-    assert!(!format!("{answer:?}").contains(KEY.1));
+    assert!(!format!("{response:?}").contains(KEY.1));
 }

@@ -8,7 +8,7 @@ use klamm_protocol::messages::describe_user_scram_credentials_request::{
 };
 use klamm_security::scram::Hash;
 
-use super::door::{Door, scram, try_start_on};
+use super::sasl_broker::{SaslBroker, scram, try_start_on};
 use crate::cluster::kafka_metadata::remove_guards;
 use crate::storage::adoption::{LOG, copy_of};
 use crate::support::in_process::name_of;
@@ -30,8 +30,8 @@ fn deletion(name: &str, mechanism: i8) -> ScramCredentialDeletion {
 
 #[tokio::test]
 async fn scram_iterations_and_everything_else_of_a_credential_are_checked_as_by_kafka() {
-    let door = Door::with_passwords(&[]).await;
-    let answers = door.alter(
+    let broker = SaslBroker::with_passwords(&[]).await;
+    let responses = broker.alter(
         vec![
             upsertion("few", 1, 4_095),
             upsertion("least", 1, 4_096),
@@ -46,7 +46,7 @@ async fn scram_iterations_and_everything_else_of_a_credential_are_checked_as_by_
         ],
         vec![deletion("both", 1), deletion("gone", 1)],
     );
-    let answers: Vec<(String, &str)> = answers.await;
+    let responses: Vec<(String, &str)> = responses.await;
     let expected = [
         ("", "UNACCEPTABLE_CREDENTIAL"),
         ("both", "DUPLICATE_RESOURCE"),
@@ -59,16 +59,16 @@ async fn scram_iterations_and_everything_else_of_a_credential_are_checked_as_by_
         ("negative", "UNACCEPTABLE_CREDENTIAL"),
         ("twice", "DUPLICATE_RESOURCE"),
     ];
-    assert_eq!(answers, expected.map(|(user, code)| (user.to_owned(), code)));
+    assert_eq!(responses, expected.map(|(user, code)| (user.to_owned(), code)));
 }
 
 #[tokio::test]
 async fn users_are_described_without_what_proves_their_passwords() {
-    let door = Door::with_passwords(&[]).await;
-    door.add("anna", Hash::Sha256, "annas", 4_096).await;
-    door.add("anna", Hash::Sha512, "annas", 5_000).await;
-    door.add("bert", Hash::Sha512, "berts", 4_096).await;
-    let friend = door.friend().await;
+    let broker = SaslBroker::with_passwords(&[]).await;
+    broker.add("anna", Hash::Sha256, "annas", 4_096).await;
+    broker.add("anna", Hash::Sha512, "annas", 5_000).await;
+    broker.add("bert", Hash::Sha512, "berts", 4_096).await;
+    let friend = broker.friend().await;
     let describe = async |request: DescribeUserScramCredentialsRequest| {
         let results = friend.call(&request).await.unwrap().results.into_iter();
         let of = results.map(|result| {
@@ -96,15 +96,15 @@ async fn users_are_described_without_what_proves_their_passwords() {
 
 #[tokio::test]
 async fn whoever_is_deleted_or_has_another_password_is_not_let_in_by_the_old_one() {
-    let door = Door::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
+    let broker = SaslBroker::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
     let old = || scram(Hash::Sha256, "anna", "old");
-    door.add("anna", Hash::Sha256, "old", 4_096).await;
-    door.log_in(old()).await.unwrap();
-    door.add("anna", Hash::Sha256, "new", 4_096).await;
-    assert!(door.log_in(old()).await.is_err());
-    door.log_in(scram(Hash::Sha256, "anna", "new")).await.unwrap();
-    assert_eq!(door.alter(vec![], vec![deletion("anna", 1)]).await[0].1, "NONE");
-    assert!(door.log_in(scram(Hash::Sha256, "anna", "new")).await.is_err());
+    broker.add("anna", Hash::Sha256, "old", 4_096).await;
+    broker.log_in(old()).await.unwrap();
+    broker.add("anna", Hash::Sha256, "new", 4_096).await;
+    assert!(broker.log_in(old()).await.is_err());
+    broker.log_in(scram(Hash::Sha256, "anna", "new")).await.unwrap();
+    assert_eq!(broker.alter(vec![], vec![deletion("anna", 1)]).await[0].1, "NONE");
+    assert!(broker.log_in(scram(Hash::Sha256, "anna", "new")).await.is_err());
 }
 
 #[tokio::test]
@@ -112,6 +112,6 @@ async fn users_of_a_kafka_directory_log_in_from_the_first_answer() {
     let copy = copy_of("clean");
     remove_guards(&copy.path().join(LOG));
     let data = copy.path().to_owned();
-    let door = try_start_on(copy, data, &[("sasl.enabled.mechanisms", "SCRAM-SHA-256")]).await.unwrap();
-    door.log_in(scram(Hash::Sha256, "alice", "alice-secret")).await.unwrap();
+    let broker = try_start_on(copy, data, &[("sasl.enabled.mechanisms", "SCRAM-SHA-256")]).await.unwrap();
+    broker.log_in(scram(Hash::Sha256, "alice", "alice-secret")).await.unwrap();
 }

@@ -45,10 +45,10 @@ fn security_settings_without_effect_are_reported() {
 
 #[test]
 fn listeners_that_the_flags_do_not_secure_are_named_and_the_password_is_saved() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let listeners = "listeners=SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://localhost:0";
-    let server = start(folder.path(), &format!("--tls --user anna --set {listeners}"));
-    command(folder.path(), "topics create t").succeeded();
+    let server = start(dir.path(), &format!("--tls --user anna --set {listeners}"));
+    command(dir.path(), "topics create t").succeeded();
     let log = server.stop();
     for words in [
         "--tls encrypts nothing",
@@ -62,39 +62,40 @@ fn listeners_that_the_flags_do_not_secure_are_named_and_the_password_is_saved() 
 
 #[test]
 fn the_name_of_the_nodes_gets_a_warning_and_a_wrong_password_names_their_secret() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path();
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path();
     let server = start(dir, &format!("{LISTEN} --tls --user anna"));
     for (user, is_super_user) in [("klamm-node", true), ("CN=klamm-node", true), ("bert", false)] {
-        let said = command(dir, &format!("users add {user} --generate --client-files others"));
-        assert_eq!((said.code, said.err.contains("super user")), (Some(0), is_super_user), "{said:?}");
+        let output = command(dir, &format!("users add {user} --generate --client-files others"));
+        assert_eq!((output.code, output.err.contains("super user")), (Some(0), is_super_user), "{output:?}");
     }
     let login = ["-Xsasl.username=klamm-node", "-Xsasl.password=other"];
-    let said = run(klamm().args(["topics", "list", "-F"]).arg(dir.join("librdkafka.properties")).args(login));
-    assert!(said.failed(1).contains("cluster.secret"));
+    let output =
+        run(klamm().args(["topics", "list", "-F"]).arg(dir.join("librdkafka.properties")).args(login));
+    assert!(output.failed(1).contains("cluster.secret"));
     assert!(server.stop().contains("the same cluster.secret"));
 }
 
 #[test]
 fn client_files_that_lack_a_required_certificate_get_a_warning() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let flags = format!("{LISTEN} --tls --user anna --set listener.name.sasl_ssl.ssl.client.auth=required");
-    let server = start(folder.path(), &flags);
+    let server = start(dir.path(), &flags);
     // The log directory has `client.pem`.
-    for (user, place, warns) in [("bert", "elsewhere", true), ("carl", ".", false)] {
-        let said = command(folder.path(), &format!("users add {user} --generate --client-files {place}"));
-        assert_eq!((said.code, said.err.contains("needs a certificate")), (Some(0), warns), "{said:?}");
+    for (user, location, warns) in [("bert", "elsewhere", true), ("carl", ".", false)] {
+        let output = command(dir.path(), &format!("users add {user} --generate --client-files {location}"));
+        assert_eq!((output.code, output.err.contains("needs a certificate")), (Some(0), warns), "{output:?}");
     }
     server.stop();
 }
 
 #[test]
 fn a_jaas_file_that_is_not_read_is_named_when_passwords_are_missing() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("jaas.conf"), "").unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("jaas.conf"), "").unwrap();
     let mut serve = klamm();
-    serve.current_dir(folder.path()).env("KAFKA_OPTS", "-Djava.security.auth.login.config=jaas.conf");
+    serve.current_dir(dir.path()).env("KAFKA_OPTS", "-Djava.security.auth.login.config=jaas.conf");
     serve.args(["serve", "-d", "data", "--set", "listeners=SASL_PLAINTEXT://127.0.0.1:0"]);
-    let said = run(serve.args(["--set", "sasl.enabled.mechanisms=PLAIN"]));
-    assert!(said.code != Some(0) && said.err.contains("KAFKA_OPTS is not read"), "{said:?}");
+    let output = run(serve.args(["--set", "sasl.enabled.mechanisms=PLAIN"]));
+    assert!(output.code != Some(0) && output.err.contains("KAFKA_OPTS is not read"), "{output:?}");
 }

@@ -11,10 +11,10 @@ use crate::support::{Server, eventually_blocking, klamm, run};
 const USERS: [&str; 2] = ["--user", "anna"];
 
 /// Adds a user without ACLs, whose files lie beside anna's.
-fn add_carl(folder: &Path) {
+fn add_carl(directory: &Path) {
     let mut command = klamm();
-    command.args(["users", "add", "carl", "--generate", "--client-files"]).arg(folder);
-    run(command.arg("-F").arg(folder.join("client.properties"))).succeeded();
+    command.args(["users", "add", "carl", "--generate", "--client-files"]).arg(directory);
+    run(command.arg("-F").arg(directory.join("client.properties"))).succeeded();
 }
 
 fn entries(text: &str) -> Vec<Value> {
@@ -23,8 +23,8 @@ fn entries(text: &str) -> Vec<Value> {
 
 #[test]
 fn a_file_has_a_line_for_each_request_that_was_denied() {
-    let folder = tempfile::tempdir().unwrap();
-    let (dir, log) = (folder.path().join("data"), folder.path().join("audit.json"));
+    let root = tempfile::tempdir().unwrap();
+    let (dir, log) = (root.path().join("data"), root.path().join("audit.json"));
     let arguments = [&USERS[..], &["--listen", "127.0.0.1:0", "--audit-log", log.to_str().unwrap()]].concat();
     let broker = Server::at(&dir, &arguments);
     add_carl(&dir);
@@ -49,12 +49,12 @@ fn a_file_has_a_line_for_each_request_that_was_denied() {
 
 #[test]
 fn a_topic_has_the_decisions_of_every_node_and_none_about_its_own_records() {
-    let folder = tempfile::tempdir().unwrap();
-    let tls = format!("--tls={}", folder.path().display());
+    let dir = tempfile::tempdir().unwrap();
+    let tls = format!("--tls={}", dir.path().display());
     let own = [&tls, "--audit-log", "topic:audit", "--audit-allowed"];
     let nodes = Nodes::start_with(&[&USERS[..], &own].concat());
-    add_carl(folder.path());
-    let file = |name: &str| folder.path().join(name).display().to_string();
+    add_carl(dir.path());
+    let file = |name: &str| dir.path().join(name).display().to_string();
     for node in &nodes.nodes {
         let address = format!("127.0.0.1:{}", node.client);
         let carl = file("client-carl.properties");

@@ -56,12 +56,12 @@ async fn pass_on_for<R: Request>(
         client_host_address: Bytes::from_static(&[10, 0, 0, 1]),
         ..Default::default()
     };
-    let answer = controller.call(&envelope).await.unwrap();
-    match ErrorCode::from_wire(answer.error_code) {
+    let response = controller.call(&envelope).await.unwrap();
+    match ErrorCode::from_wire(response.error_code) {
         ErrorCode::None => {}
         code => return Err(code),
     }
-    let mut decoder = Decoder::new(answer.response_data.unwrap());
+    let mut decoder = Decoder::new(response.response_data.unwrap());
     assert_eq!(ResponseHeader::decode(&mut decoder, R::KEY, version).unwrap().correlation_id, 3);
     Ok(R::Response::decode(&mut decoder, version).unwrap())
 }
@@ -83,16 +83,16 @@ async fn the_active_controller_decides_by_the_rights_of_the_client_that_a_broker
     };
     let request = CreateAclsRequest { creations: vec![entry], ..Default::default() };
     for index in 0..3 {
-        let answer = nodes.client(index).await.call(&request).await.unwrap();
-        assert_eq!(answer.results[0].error_code, 0, "{:?}", answer.results[0].error_message);
+        let response = nodes.client(index).await.call(&request).await.unwrap();
+        assert_eq!(response.results[0].error_code, 0, "{:?}", response.results[0].error_message);
     }
-    let leader = nodes.place(nodes.describe(0).await.leader_id);
+    let leader = nodes.index_of(nodes.describe(0).await.leader_id);
     let controller = connect(nodes.controllers[leader]).await;
     let topics = vec![DeleteTopicState { name: Some("t".into()), ..Default::default() }];
     let delete = DeleteTopicsRequest { topics, ..Default::default() };
     for (user, expected) in [("bob", "TOPIC_AUTHORIZATION_FAILED"), ("anna", "NONE")] {
-        let answer = pass_on(&controller, user, 6, &delete).await.unwrap();
-        assert_eq!(name_of(answer.responses[0].error_code), expected, "{user}");
+        let response = pass_on(&controller, user, 6, &delete).await.unwrap();
+        assert_eq!(name_of(response.responses[0].error_code), expected, "{user}");
     }
     let refused = pass_on(&controller, "anna", 2, &DescribeClusterRequest::default()).await;
     assert_eq!(refused.unwrap_err(), ErrorCode::InvalidRequest, "brokers answer this by themselves");
@@ -101,7 +101,7 @@ async fn the_active_controller_decides_by_the_rights_of_the_client_that_a_broker
 #[tokio::test]
 async fn whoever_came_in_by_a_token_is_known_as_such_to_the_active_controller() {
     let nodes = Nodes::start_with(&["--set", "delegation.token.secret.key=sesame"]);
-    let leader = nodes.place(nodes.describe(0).await.leader_id);
+    let leader = nodes.index_of(nodes.describe(0).await.leader_id);
     let controller = connect(nodes.controllers[leader]).await;
     let create = CreateDelegationTokenRequest::default();
     let made = pass_on_for(&controller, "anna", false, 3, &create).await.unwrap();
@@ -114,8 +114,8 @@ async fn whoever_came_in_by_a_token_is_known_as_such_to_the_active_controller() 
         ("anna", true, "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED"),
         ("anna", false, "NONE"),
     ] {
-        let answer = pass_on_for(&controller, user, by_token, 2, &renewal).await.unwrap();
-        assert_eq!(name_of(answer.error_code), expected, "{user}");
+        let response = pass_on_for(&controller, user, by_token, 2, &renewal).await.unwrap();
+        assert_eq!(name_of(response.error_code), expected, "{user}");
     }
 }
 

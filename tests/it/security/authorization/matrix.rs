@@ -115,14 +115,14 @@ const OPEN: &[ApiKey] = &[
     ApiKey::PushTelemetry,
 ];
 
-type Asking<'c> = Pin<Box<dyn Future<Output = i16> + 'c>>;
+type PendingCode<'c> = Pin<Box<dyn Future<Output = i16> + 'c>>;
 
 /// One request.
 struct Row {
     key: ApiKey,
     what: &'static str,
     /// Asks, and returns the code that says whether it was allowed.
-    ask: for<'c> fn(&'c mut Client) -> Asking<'c>,
+    call: for<'c> fn(&'c mut Client) -> PendingCode<'c>,
     /// All of these, in the order in which they are asked for …
     needs: &'static [Right],
     /// … or any one of these.
@@ -132,15 +132,15 @@ struct Row {
 }
 
 macro_rules! rows {
-    ($($request:ident $version:literal $what:literal {$($field:tt)*} => |$answer:ident| $code:expr,
+    ($($request:ident $version:literal $what:literal {$($field:tt)*} => |$response:ident| $code:expr,
         [$($needs:expr),* $(,)?] $(or [$($or:expr),*])? $(as $denied:ident)?;)*) => {
         vec![$(Row {
             key: <$request as Request>::KEY,
             what: $what,
-            ask: |client| Box::pin(async move {
+            call: |client| Box::pin(async move {
                 #[allow(clippy::needless_update, reason = "some requests have no other fields")]
                 let request = $request { $($field)* ..Default::default() };
-                let $answer = client.call($version, &request).await;
+                let $response = client.call($version, &request).await;
                 $code
             }),
             needs: &[$($needs),*],
@@ -414,7 +414,7 @@ fn code_of(resource_type: ResourceType) -> ErrorCode {
 
 impl Row {
     /// What somebody with these rights is refused with.
-    fn refusal(&self, given: &[Right]) -> Option<ErrorCode> {
+    fn rejection(&self, given: &[Right]) -> Option<ErrorCode> {
         let has = |needed: &Right| {
             given.iter().any(|it| (it.0, it.1) == (needed.0, needed.1) && does_for(it.2, needed.2))
         };
@@ -429,10 +429,10 @@ impl Row {
     fn cases(&self) -> Vec<Vec<Right>> {
         let mut cases = vec![self.needs.to_vec(), Vec::new()];
         cases.extend(self.or.iter().map(|right| vec![*right]));
-        for (place, needed) in self.needs.iter().enumerate() {
+        for (index, needed) in self.needs.iter().enumerate() {
             for operation in needed.0.operations().iter().chain(&[All]) {
                 let mut case = self.needs.to_vec();
-                case[place].2 = *operation;
+                case[index].2 = *operation;
                 cases.push(case);
             }
         }
@@ -440,7 +440,7 @@ impl Row {
     }
 }
 
-const REFUSALS: [ErrorCode; 5] = [
+const REJECTIONS: [ErrorCode; 5] = [
     ErrorCode::TopicAuthorizationFailed,
     ErrorCode::GroupAuthorizationFailed,
     ErrorCode::TransactionalIdAuthorizationFailed,
@@ -489,16 +489,16 @@ async fn every_api_is_served_to_whoever_has_its_rights_and_refused_to_all_others
         cases.push((row, "ANONYMOUS".to_owned(), Vec::new()));
     }
     // What is allowed may change what others would hear.
-    cases.sort_by_key(|(row, _, given)| row.refusal(given).is_none());
+    cases.sort_by_key(|(row, _, given)| row.rejection(given).is_none());
     let mut findings = Vec::new();
     for (row, user, given) in &cases {
-        let code = ErrorCode::from_wire((row.ask)(&mut connect(&broker, user)).await);
-        let is_as_expected = match row.refusal(given) {
-            Some(refusal) => code == refusal,
-            None => !REFUSALS.contains(&code),
+        let code = ErrorCode::from_wire((row.call)(&mut connect(&broker, user)).await);
+        let is_as_expected = match row.rejection(given) {
+            Some(rejection) => code == rejection,
+            None => !REJECTIONS.contains(&code),
         };
         if !is_as_expected {
-            let expected = row.refusal(given).map_or("no refusal", |code| name_of(code.code()));
+            let expected = row.rejection(given).map_or("no refusal", |code| name_of(code.code()));
             findings.push(format!(
                 "{} {} with {given:?}: {}, not {expected}",
                 row.key,
@@ -508,8 +508,8 @@ async fn every_api_is_served_to_whoever_has_its_rights_and_refused_to_all_others
         }
     }
     for row in &rows {
-        let code = ErrorCode::from_wire((row.ask)(&mut root).await);
-        if REFUSALS.contains(&code) {
+        let code = ErrorCode::from_wire((row.call)(&mut root).await);
+        if REJECTIONS.contains(&code) {
             findings.push(format!("{} {} by a super user: {}", row.key, row.what, code.name()));
         }
     }

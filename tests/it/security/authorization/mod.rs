@@ -46,8 +46,8 @@ async fn allow(broker: &TestBroker, rights: impl IntoIterator<Item = (String, Ri
     };
     let creations = rights.into_iter().map(creation).collect();
     let request = CreateAclsRequest { creations, ..CreateAclsRequest::default() };
-    let answer = connect(broker, "root").call(3, &request).await;
-    assert!(answer.results.iter().all(|result| result.error_code == 0), "{:?}", answer.results);
+    let response = connect(broker, "root").call(3, &request).await;
+    assert!(response.results.iter().all(|result| result.error_code == 0), "{:?}", response.results);
 }
 
 /// Waits until the coordinators of this type of key are loaded.

@@ -27,7 +27,7 @@ use crate::support::in_process::{Client, TestBroker, batch, name_of, produce_req
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 /// What answers have for operations that nobody asked for.
-const NOT_ASKED: i32 = i32::MIN;
+const NOT_REQUESTED: i32 = i32::MIN;
 
 async fn with_topics(settings: &[(&str, &str)]) -> TestBroker {
     let few = [("offsets.topic.num.partitions", "1"), ("transaction.state.log.num.partitions", "1")];
@@ -49,22 +49,26 @@ async fn all_topics_are_those_that_the_client_may_describe() {
         include_cluster_authorized_operations: true,
         ..MetadataRequest::default()
     };
-    let answer = anna.call(9, &request).await;
-    let names: Vec<_> = answer.topics.iter().map(|topic| topic.name.as_deref().unwrap()).collect();
+    let response = anna.call(9, &request).await;
+    let names: Vec<_> = response.topics.iter().map(|topic| topic.name.as_deref().unwrap()).collect();
     assert_eq!(names, ["open"]);
-    assert_eq!(answer.topics[0].topic_authorized_operations, 1 << 4 | 1 << 8, "to write, and so to describe");
-    assert_eq!(answer.cluster_authorized_operations, 0);
+    assert_eq!(
+        response.topics[0].topic_authorized_operations,
+        1 << 4 | 1 << 8,
+        "to write, and so to describe"
+    );
+    assert_eq!(response.cluster_authorized_operations, 0);
     let page = DescribeTopicPartitionsRequest { response_partition_limit: 9, ..Default::default() };
-    let answer = anna.call(0, &page).await;
-    assert_eq!(answer.topics.len(), 1);
-    assert_eq!(answer.topics[0].topic_authorized_operations, 1 << 4 | 1 << 8);
+    let response = anna.call(0, &page).await;
+    assert_eq!(response.topics.len(), 1);
+    assert_eq!(response.topics[0].topic_authorized_operations, 1 << 4 | 1 << 8);
     let request =
         DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
     assert_eq!(anna.call(0, &request).await.cluster_authorized_operations, 0);
     let all = connect(&broker, "root").call(0, &request).await.cluster_authorized_operations;
     assert_eq!(all, 0b1_1111_1010_0000);
     let quiet = DescribeClusterRequest::default();
-    assert_eq!(anna.call(0, &quiet).await.cluster_authorized_operations, NOT_ASKED);
+    assert_eq!(anna.call(0, &quiet).await.cluster_authorized_operations, NOT_REQUESTED);
 }
 
 #[tokio::test]
@@ -78,22 +82,22 @@ async fn a_topic_that_is_asked_for_by_its_id_keeps_its_name() {
     let known = MetadataRequest { topics: Some(named.clone()), ..MetadataRequest::default() };
     let id = connect(&broker, "root").call(12, &known).await.topics[0].topic_id;
     let mut anna = connect(&broker, "anna");
-    let answer = anna.call(12, &by_id(id)).await;
-    let topic = &answer.topics[0];
+    let response = anna.call(12, &by_id(id)).await;
+    let topic = &response.topics[0];
     assert_eq!((topic.error_code, topic.name.as_deref(), topic.topic_id), (DENIED.code(), None, id));
-    let answer = anna.call(12, &by_id(Uuid([9; 16]))).await;
-    assert_eq!(answer.topics[0].error_code, ErrorCode::UnknownTopicId.code());
-    let answer = anna.call(12, &known).await;
-    assert_eq!((answer.topics[0].error_code, answer.topics[0].topic_id), (DENIED.code(), Uuid::ZERO));
+    let response = anna.call(12, &by_id(Uuid([9; 16]))).await;
+    assert_eq!(response.topics[0].error_code, ErrorCode::UnknownTopicId.code());
+    let response = anna.call(12, &known).await;
+    assert_eq!((response.topics[0].error_code, response.topics[0].topic_id), (DENIED.code(), Uuid::ZERO));
 
     let partitions = vec![FetchPartition { partition_max_bytes: 1, ..Default::default() }];
     let topics = vec![FetchTopic { topic_id: id, partitions, ..Default::default() }];
-    let answer = anna.call(13, &FetchRequest { topics, ..Default::default() }).await;
-    assert_eq!(answer.responses[0].partitions[0].error_code, DENIED.code());
+    let response = anna.call(13, &FetchRequest { topics, ..Default::default() }).await;
+    assert_eq!(response.responses[0].partitions[0].error_code, DENIED.code());
     let mut request = produce_request("", 0, -1, batch([b"x".as_slice()]));
     request.topic_data[0].topic_id = id;
-    let answer = anna.call(13, &request).await;
-    assert_eq!(answer.responses[0].partition_responses[0].error_code, DENIED.code());
+    let response = anna.call(13, &request).await;
+    assert_eq!(response.responses[0].partition_responses[0].error_code, DENIED.code());
 }
 
 #[tokio::test]
@@ -127,8 +131,8 @@ async fn commit(client: &mut Client, group: &str, topics: &[&str]) -> Vec<i16> {
         topics: topics.iter().map(topic).collect(),
         ..Default::default()
     };
-    let answer = client.call(8, &request).await;
-    answer.topics.iter().map(|topic| topic.partitions[0].error_code).collect()
+    let response = client.call(8, &request).await;
+    response.topics.iter().map(|topic| topic.partitions[0].error_code).collect()
 }
 
 #[tokio::test]
@@ -155,8 +159,8 @@ async fn groups_and_their_topics_are_listed_to_whoever_may_describe_them() {
     let mut anna = connect(&broker, "anna");
     assert_eq!(commit(&mut anna, "mine", &["open", "secret"]).await, [0, DENIED.code()]);
     let all = OffsetFetchRequestGroup { group_id: "mine".into(), topics: None, ..Default::default() };
-    let answer = anna.call(8, &OffsetFetchRequest { groups: vec![all], ..Default::default() }).await;
-    let names: Vec<_> = answer.groups[0].topics.iter().map(|topic| &*topic.name).collect();
+    let response = anna.call(8, &OffsetFetchRequest { groups: vec![all], ..Default::default() }).await;
+    let names: Vec<_> = response.groups[0].topics.iter().map(|topic| &*topic.name).collect();
     assert_eq!(names, ["open"]);
 }
 
@@ -178,27 +182,27 @@ async fn a_pattern_finds_what_its_member_may_describe_and_a_group_with_a_hidden_
     };
     // The pattern is looked up behind the first heartbeat.
     let assignment = eventually("the member has partitions", async || {
-        let answer = anna.call(1, &request).await;
-        assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
+        let response = anna.call(1, &request).await;
+        assert_eq!(response.error_code, 0, "{:?}", response.error_message);
 
         request = ConsumerGroupHeartbeatRequest {
             group_id: "g".into(),
             member_id: "m".into(),
-            member_epoch: answer.member_epoch,
+            member_epoch: response.member_epoch,
             rebalance_timeout_ms: -1,
             ..Default::default()
         };
-        answer.assignment.filter(|assignment| !assignment.topic_partitions.is_empty())
+        response.assignment.filter(|assignment| !assignment.topic_partitions.is_empty())
     })
     .await;
     assert_eq!(assignment.topic_partitions.len(), 1);
     let describe = ConsumerGroupDescribeRequest { group_ids: vec!["g".into()], ..Default::default() };
-    let told = async |user: &str| {
+    let reported = async |user: &str| {
         let group = connect(&broker, user).call(1, &describe).await.groups.remove(0);
         (group.error_code, group.members.len())
     };
-    assert_eq!(told("anna").await, (0, 1));
-    assert_eq!(told("bob").await, (DENIED.code(), 0));
+    assert_eq!(reported("anna").await, (0, 1));
+    assert_eq!(reported("bob").await, (DENIED.code(), 0));
 }
 
 #[tokio::test]
@@ -206,10 +210,10 @@ async fn transactions_are_listed_to_whoever_may_describe_them_and_nobody_else_ha
     let broker = with_topics(&[]).await;
     let rights = [("anna", (TransactionalId, "mine", Write)), ("anna", (Group, "g", Read))];
     allow(&broker, rights.map(|(user, right)| (user.to_owned(), right))).await;
-    let asked =
+    let requested =
         FindCoordinatorRequest { key_type: 1, coordinator_keys: vec!["mine".into()], ..Default::default() };
-    let answer = connect(&broker, "nobody").call(4, &asked).await;
-    assert_eq!(answer.coordinators[0].error_code, ErrorCode::TransactionalIdAuthorizationFailed.code());
+    let response = connect(&broker, "nobody").call(4, &requested).await;
+    assert_eq!(response.coordinators[0].error_code, ErrorCode::TransactionalIdAuthorizationFailed.code());
     let all = MetadataRequest { topics: None, ..Default::default() };
     let mut root = connect(&broker, "root");
     assert_eq!(root.call(9, &all).await.topics.len(), 2, "a stranger makes nothing");
@@ -223,12 +227,12 @@ async fn transactions_are_listed_to_whoever_may_describe_them_and_nobody_else_ha
             producer_epoch: -1,
             ..Default::default()
         };
-        let answer = client.call(4, &request).await;
-        assert_eq!(answer.error_code, 0);
+        let response = client.call(4, &request).await;
+        assert_eq!(response.error_code, 0);
         let request = AddOffsetsToTxnRequest {
             transactional_id: id.into(),
-            producer_id: answer.producer_id,
-            producer_epoch: answer.producer_epoch,
+            producer_id: response.producer_id,
+            producer_epoch: response.producer_epoch,
             group_id: "g".into(),
             ..Default::default()
         };
@@ -256,8 +260,8 @@ async fn cve_2018_17196_transactional_batches_need_the_right_to_their_transactio
     ] {
         let mut request = produce_request("open", 0, -1, batch);
         request.transactional_id = id.map(Into::into);
-        let answer = anna.call(12, &request).await;
-        assert_eq!(answer.responses[0].partition_responses[0].error_code, expected.code(), "{id:?}");
+        let response = anna.call(12, &request).await;
+        assert_eq!(response.responses[0].partition_responses[0].error_code, expected.code(), "{id:?}");
     }
     let written = connect(&broker, "root").read_all("open", 0).await;
     assert_eq!(written.len(), 1, "nothing of a transaction");

@@ -23,11 +23,11 @@ async fn a_share_consumer_neither_fetches_nor_acknowledges_in_a_topic_that_it_ma
     request.share_session_epoch = 1;
     let accepted = AcknowledgementBatch { acknowledge_types: vec![1], ..Default::default() };
     request.topics[0].partitions[0].acknowledgement_batches.push(accepted);
-    let answer = anna.call(2, &request).await;
-    let data = &answer.responses[0].partitions[0];
+    let response = anna.call(2, &request).await;
+    let data = &response.responses[0].partitions[0];
     assert_eq!(
         [data.error_code, data.acknowledge_error_code].map(name_of),
         ["TOPIC_AUTHORIZATION_FAILED"; 2]
     );
-    assert!(!format!("{answer:?}").contains("secret"));
+    assert!(!format!("{response:?}").contains("secret"));
 }

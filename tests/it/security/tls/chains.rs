@@ -63,21 +63,21 @@ async fn handshake(server: TlsSettings, client: &TlsSettings) -> (String, String
 }
 
 /// Why a client and a broker that trust `trusted` refuse `chain`; empty if they accept it.
-async fn refusals(chain: &[&Holder], trusted: &Holder) -> [String; 2] {
+async fn rejections(chain: &[&Holder], trusted: &Holder) -> [String; 2] {
     let other = make("shop.example", None, no_authority);
     let (presenter, verifier) = (settings(chain, &other), settings(&[&other], trusted));
     [handshake(presenter.clone(), &verifier).await.1, handshake(verifier, &presenter).await.0]
 }
 
 async fn assert_refused(chain: &[&Holder], trusted: &Holder, word: &str) {
-    let said = refusals(chain, trusted).await;
-    assert!(said.iter().all(|why| why.contains(word)), "{word}: {said:?}");
+    let output = rejections(chain, trusted).await;
+    assert!(output.iter().all(|why| why.contains(word)), "{word}: {output:?}");
 }
 
 #[tokio::test]
 async fn a_peer_may_be_an_authority_but_keeps_the_limits_of_its_extensions() {
     let root = make("root", None, |_| ());
-    assert_eq!(refusals(&[&make("shop.example", Some(&root), |_| ())], &root).await, ["", ""]);
+    assert_eq!(rejections(&[&make("shop.example", Some(&root), |_| ())], &root).await, ["", ""]);
     let signs_certificates =
         make("shop.example", Some(&root), |it| it.key_usages = vec![KeyUsagePurpose::KeyCertSign]);
     assert_refused(&[&signs_certificates], &root, "digitalSignature").await;
@@ -95,7 +95,7 @@ async fn any_extended_key_usage_allows_both_roles_unless_an_issuer_forbids_them(
     let usage = |purpose| move |it: &mut CertificateParams| it.extended_key_usages = vec![purpose];
     let root = make("root", None, |_| ());
     let any = make("shop.example", Some(&root), usage(ExtendedKeyUsagePurpose::Any));
-    assert_eq!(refusals(&[&any], &root).await, ["", ""]);
+    assert_eq!(rejections(&[&any], &root).await, ["", ""]);
     let issuer = make("issuer", Some(&root), usage(ExtendedKeyUsagePurpose::CodeSigning));
     let any = make("shop.example", Some(&issuer), usage(ExtendedKeyUsagePurpose::Any));
     assert_refused(&[&any, &issuer], &root, "-extfile").await;
@@ -104,7 +104,7 @@ async fn any_extended_key_usage_allows_both_roles_unless_an_issuer_forbids_them(
 #[tokio::test]
 async fn a_wrong_host_is_reported_with_the_common_name() {
     let root = make("root", None, |_| ());
-    let [by_client, _] = refusals(&[&make("localhost", Some(&root), no_authority)], &root).await;
+    let [by_client, _] = rejections(&[&make("localhost", Some(&root), no_authority)], &root).await;
     assert!(by_client.contains("its common name \"localhost\""), "{by_client}");
 }
 
@@ -124,7 +124,7 @@ async fn name_constraints_apply_to_a_host_in_the_common_name() {
         let permitted_subtrees = vec![GeneralSubtree::DnsName(permitted.to_owned())];
         let constraints = NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() };
         let root = make("root", None, |it| it.name_constraints = Some(constraints));
-        let [by_client, _] = refusals(&[&make("shop.example", Some(&root), no_authority)], &root).await;
+        let [by_client, _] = rejections(&[&make("shop.example", Some(&root), no_authority)], &root).await;
         assert!(
             by_client.contains(word) && by_client.is_empty() == word.is_empty(),
             "{permitted}: {by_client}"

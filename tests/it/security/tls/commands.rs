@@ -9,7 +9,7 @@ use crate::support::{klamm, run};
 
 /// A broker on a TLS listener that asks for certificates, and files for its clients.
 struct World {
-    folder: TempDir,
+    directory: TempDir,
     node: RunningNode,
     address: String,
 }
@@ -20,12 +20,12 @@ impl World {
         let trusted = authority.pem();
         let more = [("ssl.client.auth", "required"), ("ssl.truststore.certificates", trusted.as_str())];
         let flags = settings(&authority.issue("broker", &["127.0.0.1"]), &more);
-        let folder = tempfile::tempdir().unwrap();
-        let layers = Layers { flags, dirs: vec![folder.path().join("data")], ..Layers::default() };
+        let directory = tempfile::tempdir().unwrap();
+        let layers = Layers { flags, dirs: vec![directory.path().join("data")], ..Layers::default() };
         let node = RunningNode::start(NodeOptions::new(BrokerConfig::load(layers).unwrap().0)).await.unwrap();
         let address = node.ready().listeners[0].to_string();
         let anna = authority.issue("anna", &[]);
-        let world = Self { folder, node, address };
+        let world = Self { directory, node, address };
         world.write("ca.pem", &trusted);
         world.write("anna.crt", &anna.certificate);
         world.write("anna.key", &anna.key);
@@ -34,11 +34,11 @@ impl World {
     }
 
     fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.folder.path().join(name), text).unwrap();
+        std::fs::write(self.directory.path().join(name), text).unwrap();
     }
 
     fn path(&self, name: &str) -> String {
-        self.folder.path().join(name).display().to_string()
+        self.directory.path().join(name).display().to_string()
     }
 }
 
@@ -80,23 +80,27 @@ async fn what_keeps_a_client_from_tls_is_said_at_once_with_the_setting() {
     ] {
         let mut command = klamm();
         command.args(["topics", "list", "--timeout", "300ms", "-b", &world.address]);
-        let said = run(command.args(properties.iter().map(|property| format!("-X{property}")))).failed(code);
-        assert!(said.contains(word), "{properties:?}: {said}");
+        let message =
+            run(command.args(properties.iter().map(|property| format!("-X{property}")))).failed(code);
+        assert!(message.contains(word), "{properties:?}: {message}");
     }
     // The name that was connected to is none of the certificate's.
     let (_, port) = world.address.rsplit_once(':').unwrap();
     let mut command = klamm();
     command.args(["topics", "list", "-b", &format!("localhost:{port}"), "-X", tls, "-X", &trusting]);
-    let said = run(&mut command).failed(1);
-    assert!(said.contains("localhost") && !said.contains("ssl.endpoint.identification.algorithm"), "{said}");
+    let message = run(&mut command).failed(1);
+    assert!(
+        message.contains("localhost") && !message.contains("ssl.endpoint.identification.algorithm"),
+        "{message}"
+    );
     world.node.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn check_names_what_is_wrong_with_a_certificate() {
     let authority = Authority::new("authority");
-    let folder = tempfile::tempdir().unwrap();
-    let trusted = folder.path().join("ca.pem");
+    let directory = tempfile::tempdir().unwrap();
+    let trusted = directory.path().join("ca.pem");
     std::fs::write(&trusted, authority.pem()).unwrap();
     let good = authority.issue("broker", &["127.0.0.1"]);
     let expired = authority.issue_expired("broker", &["127.0.0.1"]);
@@ -106,14 +110,14 @@ async fn check_names_what_is_wrong_with_a_certificate() {
         ("expired", expired, 4, "expired"),
         ("elsewhere", elsewhere, 4, "kafka.example.org"),
     ] {
-        let dirs = vec![folder.path().join(name)];
+        let dirs = vec![directory.path().join(name)];
         let layers = Layers { flags: settings(&certificate, &[]), dirs, ..Layers::default() };
         let node = RunningNode::start(NodeOptions::new(BrokerConfig::load(layers).unwrap().0)).await.unwrap();
         let mut command = klamm();
         command.args(["check", "-b", &node.ready().listeners[0].to_string(), "-X", "security.protocol=SSL"]);
-        let said = run(command.args(["-X", &format!("ssl.ca.location={}", trusted.display())]));
-        let line = said.out.lines().find(|line| line.split_whitespace().nth(1) == Some("tls")).unwrap();
-        assert!(said.code == Some(code) && line.contains(word), "{name}: {said:?}");
+        let output = run(command.args(["-X", &format!("ssl.ca.location={}", trusted.display())]));
+        let line = output.out.lines().find(|line| line.split_whitespace().nth(1) == Some("tls")).unwrap();
+        assert!(output.code == Some(code) && line.contains(word), "{name}: {output:?}");
         node.shutdown().await.unwrap();
     }
 }

@@ -68,9 +68,9 @@ pub fn speaking(mut stream: TlsStream<TcpStream>) -> Client {
 #[tokio::test(flavor = "multi_thread")]
 async fn records_pass_through_tls_as_they_are() {
     let authority = Authority::new("authority");
-    let folder = tempfile::tempdir().unwrap();
+    let root = tempfile::tempdir().unwrap();
     let flags = settings(&authority.issue("broker", HOSTS), &[]);
-    let layers = Layers { flags, dirs: vec![folder.path().to_owned()], ..Layers::default() };
+    let layers = Layers { flags, dirs: vec![root.path().to_owned()], ..Layers::default() };
     let node = RunningNode::start(NodeOptions::new(BrokerConfig::load(layers).unwrap().0)).await.unwrap();
     let address = node.ready().listeners[0].to_string();
     for (topic, version) in [("old", &rustls::version::TLS12), ("new", &rustls::version::TLS13)] {
@@ -164,16 +164,16 @@ async fn only_the_versions_that_are_enabled_are_spoken() {
 }
 
 /// What the log says of a client that sends `bytes` and no more.
-async fn said_of(tls: &TlsServer, bytes: &[u8]) -> String {
+async fn handshake_error(tls: &TlsServer, bytes: &[u8]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     client.write_all(bytes).await.unwrap();
     client.shutdown().await.unwrap();
     let refused = tls.greet(listener.accept().await.unwrap().0).await.unwrap_err();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     // A reset is no answer either.
-    let _ = client.read_to_end(&mut answer).await;
-    assert!(answer.is_empty(), "a client that speaks no TLS would take it for a size");
+    let _ = client.read_to_end(&mut response).await;
+    assert!(response.is_empty(), "a client that speaks no TLS would take it for a size");
     refused.to_string()
 }
 
@@ -190,8 +190,8 @@ async fn a_client_without_tls_is_named_as_such() {
         (b"", "before the TLS handshake"),
         (b"\x16\x03\x01", "in the middle of the TLS handshake"),
     ] {
-        let said = said_of(&tls, bytes).await;
-        assert!(said.contains(word), "{bytes:?}: {said}");
+        let message = handshake_error(&tls, bytes).await;
+        assert!(message.contains(word), "{bytes:?}: {message}");
     }
 }
 
@@ -238,22 +238,22 @@ async fn a_listener_whose_certificate_cannot_be_used_does_not_start() {
     let authority = Authority::new("authority");
     let (broker, other) = (authority.issue("broker", HOSTS), authority.issue("other", HOSTS));
     let mixed = Issued { certificate: broker.certificate, key: other.key };
-    let folder = tempfile::tempdir().unwrap();
+    let root = tempfile::tempdir().unwrap();
     let start = async |flags: Vec<(String, String)>| {
-        let layers = Layers { flags, dirs: vec![folder.path().to_owned()], ..Layers::default() };
+        let layers = Layers { flags, dirs: vec![root.path().to_owned()], ..Layers::default() };
         let started = RunningNode::start(NodeOptions::new(BrokerConfig::load(layers).unwrap().0)).await;
         started.err().unwrap().to_string()
     };
-    let said = start(settings(&mixed, &[])).await;
-    assert!(said.contains("listener SSL") && said.contains("does not belong"), "{said}");
+    let message = start(settings(&mixed, &[])).await;
+    assert!(message.contains("listener SSL") && message.contains("does not belong"), "{message}");
     let testdata = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("testdata/tls");
     for (file, word) in [("keytool.jks", "ssl.key.password"), ("ed448.pem", "its key is Ed448")] {
         let path = testdata.join(file).display().to_string();
         let flags = [("listeners", "SSL://127.0.0.1:0"), ("ssl.keystore.location", &path)];
-        let said = start(flags.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec()).await;
-        assert!(said.contains(word), "{file}: {said}");
+        let message = start(flags.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec()).await;
+        assert!(message.contains(word), "{file}: {message}");
     }
-    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "nothing was written");
+    assert_eq!(std::fs::read_dir(root.path()).unwrap().count(), 0, "nothing was written");
 }
 
 #[tokio::test]

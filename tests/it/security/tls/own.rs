@@ -13,9 +13,9 @@ fn serve_tls(dir: &Path, more: &[&str]) -> Server {
 }
 
 /// The files that are about TLS: what is in them, and who may read them.
-pub fn files(folder: &Path) -> io::Result<BTreeMap<String, (String, u32)>> {
+pub fn files(directory: &Path) -> io::Result<BTreeMap<String, (String, u32)>> {
     let mut files = BTreeMap::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let name = entry.file_name().into_string().unwrap();
         if name.ends_with(".pem") || name.ends_with("client.properties") || name.starts_with("librdkafka") {
@@ -28,8 +28,8 @@ pub fn files(folder: &Path) -> io::Result<BTreeMap<String, (String, u32)>> {
 
 #[test]
 fn one_flag_makes_everything_once_and_a_second_start_changes_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("data");
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("data");
     let first = serve_tls(&dir, &["--listen", "127.0.0.1:0"]);
     let made = files(&dir).unwrap();
     let modes: Vec<(&str, u32)> = made.iter().map(|(name, (_, mode))| (name.as_str(), *mode)).collect();
@@ -51,8 +51,8 @@ fn one_flag_makes_everything_once_and_a_second_start_changes_nothing() {
     let mode = fs::metadata(&dir).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode, 0o700, "the metadata log has what users log in by");
     let address = first.address().to_owned();
-    let said = first.stop();
-    assert!(said.contains("--command-config") && !said.contains("PRIVATE KEY"), "{said}");
+    let log = first.stop();
+    assert!(log.contains("--command-config") && !log.contains("PRIVATE KEY"), "{log}");
     serve_tls(&dir, &["--listen", &address]).stop();
     assert_eq!(files(&dir).unwrap(), made);
     // Another name for clients: the authority stays, the certificate has the name from now on.
@@ -68,8 +68,8 @@ fn one_flag_makes_everything_once_and_a_second_start_changes_nothing() {
 
 #[test]
 fn the_files_have_a_certificate_where_the_listener_asks_for_one() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("data");
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("data");
     let listen = ["--listen", "127.0.0.1:0"];
     serve_tls(&dir, &listen).stop();
     // Files that are there get it, too.
@@ -90,26 +90,26 @@ fn nodes_with_authorities_of_their_own_say_so_and_do_not_fill_the_log() {
     nodes.launch();
     let last = nodes.add(3, &["--tls"]);
     nodes.nodes[last].stop_soon();
-    let said = nodes.fails(last).err;
-    assert!(said.contains("is creating its own certificate authority"), "{said}");
-    assert!(said.matches("connection closed").count() <= 2, "{said}");
+    let log = nodes.fails(last).err;
+    assert!(log.contains("is creating its own certificate authority"), "{log}");
+    assert!(log.matches("connection closed").count() <= 2, "{log}");
 }
 
 #[test]
 fn a_listener_for_other_machines_without_tls_or_login_is_said_at_the_start() {
-    let folder = tempfile::tempdir().unwrap();
-    let tls = serve_tls(&folder.path().join("tls"), &["--listen", "0.0.0.0:0"]).stop();
+    let dir = tempfile::tempdir().unwrap();
+    let tls = serve_tls(&dir.path().join("tls"), &["--listen", "0.0.0.0:0"]).stop();
     assert!(!tls.contains("neither TLS nor authentication"), "{tls}");
-    let said = Server::at(&folder.path().join("plain"), &["--listen", "0.0.0.0:0"]).stop();
-    assert!(said.contains("listener PLAINTEXT (0.0.0.0:0) has neither TLS nor authentication"), "{said}");
+    let log = Server::at(&dir.path().join("plain"), &["--listen", "0.0.0.0:0"]).stop();
+    assert!(log.contains("listener PLAINTEXT (0.0.0.0:0) has neither TLS nor authentication"), "{log}");
 }
 
 #[test]
 fn three_nodes_speak_tls_on_every_connection() {
-    let folder = tempfile::tempdir().unwrap();
-    let tls = format!("--tls={}", folder.path().display());
+    let dir = tempfile::tempdir().unwrap();
+    let tls = format!("--tls={}", dir.path().display());
     let mut nodes = Nodes::start_with(&[&tls]);
-    let file = folder.path().join("client.properties").display().to_string();
+    let file = dir.path().join("client.properties").display().to_string();
     nodes.output_of(&["topics", "create", "t", "-p", "3", "-r", "3", "-F", &file], "");
     let input: String = (0..1000).map(|n| format!("{n}\n")).collect();
     nodes.output_of(&["produce", "t", "-F", &file], &input);

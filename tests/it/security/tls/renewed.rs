@@ -18,7 +18,7 @@ use crate::support::in_process::{Client, name_of};
 const HOSTS: &[&str] = &["localhost", "127.0.0.1"];
 
 struct World {
-    folder: TempDir,
+    directory: TempDir,
     authority: Authority,
     node: RunningNode,
     address: String,
@@ -26,17 +26,17 @@ struct World {
 
 impl World {
     async fn new() -> Self {
-        let (folder, authority) = (tempfile::tempdir().unwrap(), Authority::new("authority"));
-        save(&folder, "node.pem", &authority.issue("node", HOSTS));
+        let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new("authority"));
+        save(&directory, "node.pem", &authority.issue("node", HOSTS));
         let settings = [
             ("listeners", "SSL://127.0.0.1:0".to_owned()),
-            ("ssl.keystore.location", folder.path().join("node.pem").display().to_string()),
+            ("ssl.keystore.location", directory.path().join("node.pem").display().to_string()),
         ];
         let flags = settings.map(|(key, value)| (key.to_owned(), value)).to_vec();
-        let layers = Layers { flags, dirs: vec![folder.path().join("data")], ..Layers::default() };
+        let layers = Layers { flags, dirs: vec![directory.path().join("data")], ..Layers::default() };
         let node = RunningNode::start(NodeOptions::new(BrokerConfig::load(layers).unwrap().0)).await.unwrap();
         let address = node.ready().listeners[0].to_string();
-        Self { folder, authority, node, address }
+        Self { directory, authority, node, address }
     }
 
     /// The certificate that somebody new is shown.
@@ -50,8 +50,8 @@ impl World {
     }
 }
 
-fn save(folder: &TempDir, name: &str, Issued { certificate, key }: &Issued) {
-    fs::write(folder.path().join(name), format!("{key}{certificate}")).unwrap();
+fn save(directory: &TempDir, name: &str, Issued { certificate, key }: &Issued) {
+    fs::write(directory.path().join(name), format!("{key}{certificate}")).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -60,7 +60,7 @@ async fn new_certificates_are_taken_where_they_fit_and_connections_go_on() {
     let mut before = world.client().await;
     before.create_topic("t", 1, &[]).await;
     let first = world.shown().await;
-    save(&world.folder, "node.pem", &world.authority.issue("node", HOSTS));
+    save(&world.directory, "node.pem", &world.authority.issue("node", HOSTS));
     assert!(world.node.renew_certificates());
     let second = world.shown().await;
     assert!(first != second);
@@ -73,7 +73,7 @@ async fn new_certificates_are_taken_where_they_fit_and_connections_go_on() {
     for (what, issued) in
         [("another name", &other), ("fewer hosts", &fewer), ("another key", &mixed), ("nothing", &nothing)]
     {
-        save(&world.folder, "node.pem", issued);
+        save(&world.directory, "node.pem", issued);
         world.node.renew_certificates();
         assert!(world.shown().await == second, "{what}");
     }
@@ -91,8 +91,8 @@ async fn alter(client: &mut Client, name: &str, value: &str) -> (&'static str, S
         ..Default::default()
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = client.call_latest(&request).await.responses.remove(0);
-    (name_of(answer.error_code), answer.error_message.map(|words| words.to_string()).unwrap_or_default())
+    let response = client.call_latest(&request).await.responses.remove(0);
+    (name_of(response.error_code), response.error_message.map(|words| words.to_string()).unwrap_or_default())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,9 +101,9 @@ async fn a_listeners_keystore_changes_by_its_configuration() {
     let world = World::new().await;
     let mut client = world.client().await;
     let first = world.shown().await;
-    save(&world.folder, "new.pem", &world.authority.issue("node", HOSTS));
-    save(&world.folder, "other.pem", &world.authority.issue("other", HOSTS));
-    let path = |name: &str| world.folder.path().join(name).display().to_string();
+    save(&world.directory, "new.pem", &world.authority.issue("node", HOSTS));
+    save(&world.directory, "other.pem", &world.authority.issue("other", HOSTS));
+    let path = |name: &str| world.directory.path().join(name).display().to_string();
     for (key, value, word) in [
         (KEY, path("none.pem"), "none.pem"),
         (KEY, path("other.pem"), "ssl.allow.dn.changes"),

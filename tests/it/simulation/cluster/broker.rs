@@ -17,7 +17,7 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::flaw::Flaw;
 use super::node::Life;
 use super::queue::Event;
-use super::replica::{Asked, Body, Replica, Role};
+use super::replica::{Body, PendingFetch, Replica, Role};
 use super::world::{LAG_MAX_MS, PARTITIONS, TOPIC, World};
 
 /// How long a fetch is waited for.
@@ -28,8 +28,8 @@ const RECORDS_MAX_PURSUED: i64 = 3;
 /// How long an answer of the controller is waited for.
 const ISR_TIMEOUT_MS: i64 = 400;
 
-fn standing_of(standings: &[Option<BrokerStatus>], id: i32) -> Option<BrokerStatus> {
-    standings.get(id as usize).copied().flatten()
+fn status_of(statuses: &[Option<BrokerStatus>], id: i32) -> Option<BrokerStatus> {
+    statuses.get(id as usize).copied().flatten()
 }
 
 impl World {
@@ -88,21 +88,23 @@ impl World {
     pub fn replied(&mut self, node: usize, number: u64, reply: Option<Reply>) {
         let state = &mut self.nodes[node];
         match reply {
-            Some(Reply::Registered(answer)) if answer.error_code == 0 && state.life == Life::Registering => {
-                state.life = Life::Registered(answer.broker_epoch);
+            Some(Reply::Registered(response))
+                if response.error_code == 0 && state.life == Life::Registering =>
+            {
+                state.life = Life::Registered(response.broker_epoch);
                 self.apply(node);
             }
-            Some(Reply::Beaten(answer)) if state.broker_epoch().is_some() => {
-                let code = ErrorCode::from_wire(answer.error_code);
+            Some(Reply::Beaten(response)) if state.broker_epoch().is_some() => {
+                let code = ErrorCode::from_wire(response.error_code);
                 if matches!(code, ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered) {
                     state.previous_epoch =
                         state.applied.broker(node as i32 + 1).map_or(-1, |broker| broker.epoch);
                     state.life = Life::Registering;
-                } else if answer.should_shut_down && state.wants_stop {
+                } else if response.should_shut_down && state.wants_stop {
                     self.stop_cleanly(node);
                 }
             }
-            Some(Reply::Altered(answer)) if number == state.isr_number => self.altered(node, &answer),
+            Some(Reply::Altered(response)) if number == state.isr_number => self.altered(node, &response),
             None if number == state.isr_number => self.altered(
                 node,
                 &AlterPartitionResponse {
@@ -120,11 +122,11 @@ impl World {
         state.is_applying = false;
         state.applied = Arc::clone(&state.image);
         let image = Arc::clone(&state.applied);
-        state.standings.clear();
+        state.statuses.clear();
         for (id, broker) in image.brokers() {
             let is_active = !broker.fenced && !broker.in_controlled_shutdown;
-            state.standings.resize(*id as usize + 1, None);
-            state.standings[*id as usize] = Some(BrokerStatus { epoch: broker.epoch, is_active });
+            state.statuses.resize(*id as usize + 1, None);
+            state.statuses[*id as usize] = Some(BrokerStatus { epoch: broker.epoch, is_active });
         }
         if let Life::Registered(epoch) = state.life
             && image.broker(node as i32 + 1).is_some_and(|broker| broker.epoch == epoch)
@@ -219,7 +221,7 @@ impl World {
             log_start_offset: Offset(0),
         };
         let last_epoch = replica.last_fetched_epoch(flaw);
-        let asked = Asked {
+        let pending = PendingFetch {
             partition,
             topic: replica.topic,
             fetch,
@@ -237,31 +239,31 @@ impl World {
         let delay = self.delay(node, to);
         if self.comes_twice() {
             let again = delay + 20 * self.delay(node, to);
-            self.push(again, Event::Fetch { from: node, to, asked });
+            self.push(again, Event::Fetch { from: node, to, pending });
         }
-        self.push(delay, Event::Fetch { from: node, to, asked });
+        self.push(delay, Event::Fetch { from: node, to, pending });
     }
 
     /// A leader answers a follower, and counts what it says.
-    pub fn serve(&mut self, from: usize, to: usize, asked: Asked) {
+    pub fn serve(&mut self, from: usize, to: usize, pending: PendingFetch) {
         let (now_ms, flaw) = (self.local_time(to), self.flaw);
         let state = &mut self.nodes[to];
-        let (standings, partition) = (&state.standings, asked.partition);
-        let standings = |id| standing_of(standings, id);
+        let (statuses, partition) = (&state.statuses, pending.partition);
+        let statuses = |id| status_of(statuses, id);
         let Some(replica) = &mut state.replicas[partition] else { return };
-        let mut body = replica.serve(&asked, &standings, now_ms, flaw);
+        let mut body = replica.serve(&pending, &statuses, now_ms, flaw);
         if let Body::Records { high_watermark, .. } = &mut body {
             let offsets = replica.offsets();
             let mixes = flaw == Some(Flaw::MixesReplicaStates);
             if let (Role::Leader(leader), false) = (&mut replica.role, mixes)
-                && leader.maybe_expand_isr(asked.fetch.replica, &offsets, &standings)
+                && leader.maybe_expand_isr(pending.fetch.replica, &offsets, &statuses)
             {
                 self.wants(to, partition);
             } else if mixes {
                 let life = state.life_number;
                 // A thread may have to wait that long.
                 let after = 1 + self.random.below(1_500) as i64;
-                self.push(after, Event::Judge { node: to, life, asked });
+                self.push(after, Event::Judge { node: to, life, pending });
             }
             *high_watermark = self.advance(to, partition);
         }
@@ -270,27 +272,27 @@ impl World {
         }
         let delay = self.delay(to, from);
         let from_life = self.nodes[to].life_number;
-        let (life, number) = (asked.life, asked.number);
+        let (life, number) = (pending.life, pending.number);
         self.push(delay, Event::Fetched { from: to, from_life, to: from, life, partition, number, body });
     }
 
     /// The mistake of two steps: the life of a broker is read later than its fetch.
-    pub fn judge(&mut self, node: usize, asked: &Asked) {
+    pub fn judge(&mut self, node: usize, pending: &PendingFetch) {
         let now_ms = self.local_time(node);
         let state = &mut self.nodes[node];
-        let standings = |id| standing_of(&state.standings, id);
-        let Some(replica) = &mut state.replicas[asked.partition] else { return };
+        let statuses = |id| status_of(&state.statuses, id);
+        let Some(replica) = &mut state.replicas[pending.partition] else { return };
         let offsets = replica.offsets();
-        let (Role::Leader(leader), Some(standing)) = (&mut replica.role, standings(asked.fetch.replica))
+        let (Role::Leader(leader), Some(status)) = (&mut replica.role, statuses(pending.fetch.replica))
         else {
             return;
         };
-        let forged = ReplicaFetch { broker_epoch: standing.epoch, ..asked.fetch };
-        let _ = leader.update_follower_fetch_state(&forged, &offsets, now_ms, &standings);
-        if leader.maybe_expand_isr(asked.fetch.replica, &offsets, &standings) {
-            self.wants(node, asked.partition);
+        let forged = ReplicaFetch { broker_epoch: status.epoch, ..pending.fetch };
+        let _ = leader.update_follower_fetch_state(&forged, &offsets, now_ms, &statuses);
+        if leader.maybe_expand_isr(pending.fetch.replica, &offsets, &statuses) {
+            self.wants(node, pending.partition);
         }
-        self.advance(node, asked.partition);
+        self.advance(node, pending.partition);
     }
 
     /// What a leader has sent arrives. The bytes leave its page cache when they are sent, not when they were promised.
@@ -335,9 +337,9 @@ impl World {
     fn advance(&mut self, node: usize, partition: usize) -> i64 {
         let (terms, flaw) = (self.terms(node), self.flaw);
         let state = &mut self.nodes[node];
-        let standings = |id| standing_of(&state.standings, id);
+        let statuses = |id| status_of(&state.statuses, id);
         let Some(replica) = &mut state.replicas[partition] else { return 0 };
-        let before = replica.advance(&terms, &standings, flaw);
+        let before = replica.advance(&terms, &statuses, flaw);
         let now = replica.high_watermark;
         if now == before {
             return now;
@@ -439,13 +441,13 @@ impl World {
         for (partition, _) in state.proposed.drain(..) {
             state.proposing |= 1 << partition;
         }
-        let wanted = std::mem::take(&mut state.proposing);
+        let expected = std::mem::take(&mut state.proposing);
         let broker_epoch = state.applied.broker(node as i32 + 1).map_or(-1, |broker| broker.epoch);
         let mut partitions = Vec::new();
-        for partition in (0..PARTITIONS).filter(|partition| wanted & (1 << partition) != 0) {
+        for partition in (0..PARTITIONS).filter(|partition| expected & (1 << partition) != 0) {
             let Some(replica) = &state.replicas[partition] else { continue };
             let Role::Leader(leader) = &replica.role else { continue };
-            let Some(proposal) = leader.proposal(&|id| standing_of(&state.standings, id)) else { continue };
+            let Some(proposal) = leader.proposal(&|id| status_of(&state.statuses, id)) else { continue };
             let blind = flaw == Some(Flaw::IgnoresBrokerEpochs);
             let member = |(broker_id, broker_epoch): &(i32, i64)| BrokerState {
                 broker_id: *broker_id,
@@ -487,23 +489,23 @@ impl World {
     }
 
     /// What the controller has made of the proposals.
-    fn altered(&mut self, node: usize, answer: &AlterPartitionResponse) {
+    fn altered(&mut self, node: usize, response: &AlterPartitionResponse) {
         let state = &mut self.nodes[node];
         state.isr_number = 0;
         let life = state.life_number;
-        if answer.error_code != 0 {
+        if response.error_code != 0 {
             // Sent again a little later.
             self.push(50, Event::Propose { node, life, number: 0 });
             return;
         }
         let proposed = std::mem::take(&mut state.proposed);
-        let answers = answer
+        let responses = response
             .topics
             .iter()
-            .flat_map(|topic| topic.partitions.iter().map(move |answer| (topic.topic_id, answer)));
-        for (topic_id, answer) in answers {
-            let partition = answer.partition_index as usize;
-            let Some((_, proposal)) = proposed.iter().find(|(asked, _)| *asked == partition) else {
+            .flat_map(|topic| topic.partitions.iter().map(move |response| (topic.topic_id, response)));
+        for (topic_id, response) in responses {
+            let partition = response.partition_index as usize;
+            let Some((_, proposal)) = proposed.iter().find(|(pending, _)| *pending == partition) else {
                 continue;
             };
             let Some(replica) = &mut self.nodes[node].replicas[partition] else { continue };
@@ -513,11 +515,11 @@ impl World {
             if !is_of_topic || leader.epoch() != proposal.leader_epoch {
                 continue;
             }
-            let after = match ErrorCode::from_wire(answer.error_code) {
+            let after = match ErrorCode::from_wire(response.error_code) {
                 ErrorCode::None => leader.on_isr_committed(CommittedIsr {
-                    leader_epoch: LeaderEpoch(answer.leader_epoch),
-                    partition_epoch: answer.partition_epoch,
-                    isr: answer.isr.clone(),
+                    leader_epoch: LeaderEpoch(response.leader_epoch),
+                    partition_epoch: response.partition_epoch,
+                    isr: response.isr.clone(),
                 }),
                 code => leader.on_isr_rejected(proposal.partition_epoch, code),
             };

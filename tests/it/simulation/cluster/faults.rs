@@ -75,7 +75,7 @@ impl World {
             0..=2 => self.kill(node),
             3..=5 | 24 if self.without_power.is_none() => self.cut_power(node, false),
             6 | 25 if self.without_power.is_none() => self.cut_power(node, true),
-            7 | 8 => self.ask_to_stop(node),
+            7 | 8 => self.request_stop(node),
             9 | 10 => {
                 let pause = 1 + self.random.below(2_500) as i64;
                 self.nodes[node].paused_until = self.now + pause;
@@ -249,7 +249,7 @@ impl World {
     }
 
     /// The process is told to stop: it hands over what it leads first.
-    fn ask_to_stop(&mut self, node: usize) {
+    fn request_stop(&mut self, node: usize) {
         if self.nodes[node].broker_epoch().is_some() {
             self.note(|| format!("node {} is asked to stop", node + 1));
             self.nodes[node].wants_stop = true;

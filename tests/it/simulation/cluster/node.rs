@@ -67,7 +67,7 @@ pub struct Node {
     pub incarnation: Uuid,
     pub previous_epoch: i64,
     pub applied: Arc<Image>,
-    pub standings: Vec<Option<BrokerStatus>>,
+    pub statuses: Vec<Option<BrokerStatus>>,
     pub is_applying: bool,
     /// Its replicas are open.
     pub is_open: bool,
@@ -104,7 +104,7 @@ impl Node {
             incarnation: Uuid::ZERO,
             previous_epoch: -1,
             applied: Arc::default(),
-            standings: Vec::new(),
+            statuses: Vec::new(),
             is_applying: false,
             is_open: false,
             wants_stop: false,

@@ -6,7 +6,7 @@ use std::collections::BinaryHeap;
 use klamm_controller::quorum::{CallFailure, Request, Response};
 use klamm_controller::{ControllerOperation, Reply};
 
-use super::replica::{Asked, Body};
+use super::replica::{Body, PendingFetch};
 
 /// Something that happens at a node, or to the world.
 pub enum Event {
@@ -37,13 +37,13 @@ pub enum Event {
     /// A follower fetches, if it is still its turn.
     Turn { node: usize, life: u32, partition: usize, turn: u32 },
     /// Its fetch arrives at the leader.
-    Fetch { from: usize, to: usize, asked: Asked },
+    Fetch { from: usize, to: usize, pending: PendingFetch },
     /// And the answer at the follower.
     Fetched { from: usize, from_life: u32, to: usize, life: u32, partition: usize, number: u64, body: Body },
     /// A client writes to whoever leads.
     Produce { partition: usize },
     /// The controller looks whether a follower that fetched should come in (a mistake of two steps).
-    Judge { node: usize, life: u32, asked: Asked },
+    Judge { node: usize, life: u32, pending: PendingFetch },
     /// Somebody's process is gone, and the active controller hears of it.
     Lost { node: usize },
     /// A process begins again.

@@ -29,7 +29,7 @@ pub enum Role {
 
 /// What a follower asks.
 #[derive(Clone, Copy, Debug)]
-pub struct Asked {
+pub struct PendingFetch {
     pub partition: usize,
     /// Which topic of that name.
     pub topic: usize,
@@ -68,7 +68,7 @@ pub struct Replica {
     pub fetching: u64,
     pub turn: u32,
     /// Of the leader's epoch: it has looked once (the mistake that looks no more).
-    has_asked: bool,
+    has_requested: bool,
 }
 
 pub fn chain(before: u64, epoch: i32, value: u64) -> u64 {
@@ -91,7 +91,7 @@ impl Replica {
             unanswered: VecDeque::new(),
             fetching: 0,
             turn: 0,
-            has_asked: false,
+            has_requested: false,
         }
     }
 
@@ -161,7 +161,7 @@ impl Replica {
         }
         self.leader_epoch = partition.leader_epoch;
         self.unanswered.clear();
-        self.has_asked = false;
+        self.has_requested = false;
         self.turn += 1;
         self.fetching = 0;
         if partition.leader == node {
@@ -187,7 +187,7 @@ impl Replica {
     pub fn last_fetched_epoch(&self, flaw: Option<Flaw>) -> i32 {
         let is_blind = match flaw {
             Some(Flaw::TruncatesToHighWatermark) => true,
-            Some(Flaw::AsksOnce) => self.has_asked,
+            Some(Flaw::AsksOnce) => self.has_requested,
             _ => false,
         };
         if is_blind { -1 } else { self.epochs.latest().map_or(-1, |epoch| epoch.0) }
@@ -196,22 +196,22 @@ impl Replica {
     /// Answers a follower's fetch, and counts it.
     pub fn serve(
         &mut self,
-        asked: &Asked,
-        standings: &dyn Fn(i32) -> Option<BrokerStatus>,
+        pending: &PendingFetch,
+        statuses: &dyn Fn(i32) -> Option<BrokerStatus>,
         now_ms: i64,
         flaw: Option<Flaw>,
     ) -> Body {
         let offsets = self.offsets();
-        let fetch = &asked.fetch;
-        let known = self.end_of(LeaderEpoch(asked.last_epoch));
+        let fetch = &pending.fetch;
+        let known = self.end_of(LeaderEpoch(pending.last_epoch));
         let Role::Leader(leader) = &mut self.role else { return Body::Refused };
-        let is_same_epoch = leader.epoch().0 == asked.leader_epoch;
-        if asked.topic != self.topic || !(is_same_epoch || flaw == Some(Flaw::IgnoresLeaderEpochs)) {
+        let is_same_epoch = leader.epoch().0 == pending.leader_epoch;
+        if pending.topic != self.topic || !(is_same_epoch || flaw == Some(Flaw::IgnoresLeaderEpochs)) {
             return Body::Refused;
         }
         let out_of_range = Body::OutOfRange { start: 0, end: offsets.end.0 };
-        if asked.last_epoch >= 0 && flaw != Some(Flaw::IgnoresLeaderEpochs) {
-            match relation((fetch.fetch_offset, LeaderEpoch(asked.last_epoch)), known, offsets.start) {
+        if pending.last_epoch >= 0 && flaw != Some(Flaw::IgnoresLeaderEpochs) {
+            match relation((fetch.fetch_offset, LeaderEpoch(pending.last_epoch)), known, offsets.start) {
                 Relation::Prefix => {}
                 Relation::Diverged(end) => return Body::Diverging(end),
                 Relation::OutOfRange => return out_of_range,
@@ -220,11 +220,11 @@ impl Replica {
         if fetch.fetch_offset > offsets.end {
             return out_of_range;
         }
-        if leader.update_follower_fetch_state(fetch, &offsets, now_ms, standings).is_err() {
+        if leader.update_follower_fetch_state(fetch, &offsets, now_ms, statuses).is_err() {
             return Body::Refused;
         }
         let from = fetch.fetch_offset.0;
-        let end = offsets.end.0.min(from + asked.records_max);
+        let end = offsets.end.0.min(from + pending.records_max);
         Body::Records { from, end, high_watermark: self.high_watermark }
     }
 
@@ -232,7 +232,7 @@ impl Replica {
     pub fn advance(
         &mut self,
         terms: &IsrParams,
-        standings: &dyn Fn(i32) -> Option<BrokerStatus>,
+        statuses: &dyn Fn(i32) -> Option<BrokerStatus>,
         flaw: Option<Flaw>,
     ) -> i64 {
         let offsets = self.offsets();
@@ -244,9 +244,9 @@ impl Replica {
             };
             self.high_watermark = match flaw {
                 Some(Flaw::ShrinksAlone) => {
-                    counting_the_proposal(leader, standings).high_watermark(&offsets, &terms, standings).0
+                    counting_the_proposal(leader, statuses).high_watermark(&offsets, &terms, statuses).0
                 }
-                _ => leader.high_watermark(&offsets, &terms, standings).0,
+                _ => leader.high_watermark(&offsets, &terms, statuses).0,
             };
         }
         before
@@ -264,7 +264,7 @@ impl Replica {
         match body {
             Body::Refused => {}
             Body::Diverging(leaders) => {
-                self.has_asked = true;
+                self.has_requested = true;
                 let own = self.end_of(leaders.epoch);
                 let point = truncation_point(leaders, own, Offset(self.end())).max(Offset(0));
                 let point = if flaw == Some(Flaw::BeginsAnewWhenAhead) { Offset(0) } else { point };
@@ -276,7 +276,7 @@ impl Replica {
                 }
             }
             Body::Records { from, end, high_watermark } => {
-                self.has_asked = true;
+                self.has_requested = true;
                 if from != self.end() {
                     return Ok(());
                 }
@@ -322,9 +322,9 @@ impl Replica {
 }
 
 /// A leader that takes its proposal for decided.
-fn counting_the_proposal(leader: &Leader, standings: &dyn Fn(i32) -> Option<BrokerStatus>) -> Leader {
+fn counting_the_proposal(leader: &Leader, statuses: &dyn Fn(i32) -> Option<BrokerStatus>) -> Leader {
     let mut decided = leader.clone();
-    if let Some(proposal) = leader.proposal(standings) {
+    if let Some(proposal) = leader.proposal(statuses) {
         decided.on_isr_committed(CommittedIsr {
             leader_epoch: leader.epoch(),
             partition_epoch: leader.partition_epoch(),

@@ -17,16 +17,16 @@ impl World {
         }
         self.calm_down();
         let last = self.steps + RECOVERY_STEPS;
-        while !(self.is_excused || self.steps.is_multiple_of(64) && self.is_well()) {
+        while !(self.is_excused || self.steps.is_multiple_of(64) && self.is_healthy()) {
             if self.steps > last {
-                self.broken(&format!("the replicas do not come together: {}", self.standing()));
+                self.broken(&format!("the replicas do not come together: {}", self.summary()));
             }
             self.step();
         }
     }
 
     /// All replicas hold the same, in sync, and committed but for what is being written.
-    fn is_well(&self) -> bool {
+    fn is_healthy(&self) -> bool {
         let image = self.agreed.newest();
         let Some(topic) = image.topic(TOPIC) else { return false };
         topic.partitions.iter().all(|(index, partition)| {
@@ -54,7 +54,7 @@ impl World {
         })
     }
 
-    fn standing(&self) -> String {
+    fn summary(&self) -> String {
         let image = self.agreed.newest();
         let partitions = image.topic(TOPIC).map(|topic| topic.partitions.clone());
         let replica = |replica: &Option<super::replica::Replica>| {
@@ -86,11 +86,11 @@ impl World {
     fn step(&mut self) {
         let Some((at, event)) = self.queue.pop() else { self.broken("nothing will ever happen") };
         self.now = self.now.max(at);
-        let (node, is_there) = match event.place() {
-            Place::World => (None, true),
-            Place::Node(node) => (Some(node), true),
-            Place::Process(node, life) => (Some(node), self.nodes[node].life_number == life),
-            Place::Quorum(node, life) => (Some(node), self.nodes[node].quorum_life == life),
+        let (node, is_there) = match event.location() {
+            Location::World => (None, true),
+            Location::Node(node) => (Some(node), true),
+            Location::Process(node, life) => (Some(node), self.nodes[node].life_number == life),
+            Location::Quorum(node, life) => (Some(node), self.nodes[node].quorum_life == life),
         };
         let Some(node) = node else { return self.happen(event) };
         if !is_there || !self.nodes[node].is_up() {
@@ -121,9 +121,9 @@ impl World {
                 if !matches!(*request, klamm_controller::quorum::Request::Fetch(_)) {
                     self.note(|| format!("{} -> {}: {request:?}", from + 1, to + 1));
                 }
-                self.asked(from, from_life, to, call, *request);
+                self.on_request(from, from_life, to, call, *request);
             }
-            Event::Answer { to, call, response, .. } => self.answered(to, call, *response),
+            Event::Answer { to, call, response, .. } => self.on_response(to, call, *response),
             Event::ControllerOperation { from, from_life, to, number, question } => {
                 self.consider(from, from_life, to, number, &question);
             }
@@ -139,12 +139,12 @@ impl World {
                     self.steps -= 1;
                 }
             }
-            Event::Fetch { from, to, asked } => self.serve(from, to, asked),
+            Event::Fetch { from, to, pending } => self.serve(from, to, pending),
             Event::Fetched { from, from_life, to, partition, number, body, .. } => {
                 self.fetched(from, from_life, to, partition, number, body);
             }
             Event::Produce { partition } => self.produce(partition),
-            Event::Judge { node, asked, .. } => self.judge(node, &asked),
+            Event::Judge { node, pending, .. } => self.judge(node, &pending),
             Event::Lost { node } => {
                 if let Some(active) = self.in_office().filter(|active| self.cut[*active] == 0) {
                     self.decide(active, &ControllerOperation::ConnectionLost(node as i32 + 1), None);
@@ -213,7 +213,7 @@ impl World {
 }
 
 /// Where an event happens.
-enum Place {
+enum Location {
     World,
     Node(usize),
     /// One life of a process.
@@ -223,20 +223,20 @@ enum Place {
 }
 
 impl Event {
-    fn place(&self) -> Place {
+    fn location(&self) -> Location {
         match self {
-            Self::Tick { node, life } => Place::Quorum(*node, *life),
-            Self::Ask { to, to_life, .. } => Place::Quorum(*to, *to_life),
-            Self::Answer { to, life, .. } => Place::Quorum(*to, *life),
+            Self::Tick { node, life } => Location::Quorum(*node, *life),
+            Self::Ask { to, to_life, .. } => Location::Quorum(*to, *to_life),
+            Self::Answer { to, life, .. } => Location::Quorum(*to, *life),
             Self::Beat { node, life }
             | Self::Apply { node, life }
             | Self::Look { node, life }
             | Self::Propose { node, life, .. }
             | Self::Turn { node, life, .. }
             | Self::Judge { node, life, .. }
-            | Self::Flush { node, life } => Place::Process(*node, *life),
-            Self::Reply { to, life, .. } | Self::Fetched { to, life, .. } => Place::Process(*to, *life),
-            Self::Fetch { to, .. } | Self::ControllerOperation { to, .. } => Place::Node(*to),
+            | Self::Flush { node, life } => Location::Process(*node, *life),
+            Self::Reply { to, life, .. } | Self::Fetched { to, life, .. } => Location::Process(*to, *life),
+            Self::Fetch { to, .. } | Self::ControllerOperation { to, .. } => Location::Node(*to),
             Self::Restart { .. }
             | Self::FailStart { .. }
             | Self::Pursue { .. }
@@ -244,7 +244,7 @@ impl Event {
             | Self::Lost { .. }
             | Self::Produce { .. }
             | Self::Admin
-            | Self::Fault => Place::World,
+            | Self::Fault => Location::World,
         }
     }
 }

@@ -201,7 +201,7 @@ impl World {
         (state.is_applying, state.is_open, state.wants_stop) = (false, false, false);
         (state.proposing, state.isr_number) = (0, 0);
         state.proposed.clear();
-        state.standings.clear();
+        state.statuses.clear();
         let life = state.life_number;
         self.note(|| format!("node {} starts, life {life}", node + 1));
         if self.open_quorum(node) {
@@ -522,7 +522,7 @@ impl World {
     }
 
     /// The answer that a request of the quorum waits for.
-    pub fn asked(
+    pub fn on_request(
         &mut self,
         from: usize,
         from_life: u32,
@@ -535,7 +535,7 @@ impl World {
         self.act(to, |quorum, now| quorum.request(now, token, request));
     }
 
-    pub fn answered(&mut self, to: usize, call: u64, response: Result<Response, CallFailure>) {
+    pub fn on_response(&mut self, to: usize, call: u64, response: Result<Response, CallFailure>) {
         self.act(to, |quorum, now| quorum.response(now, call, response));
     }
 }

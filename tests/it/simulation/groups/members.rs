@@ -13,13 +13,13 @@ use klamm_protocol::messages::offset_commit_request::{
 use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 use klamm_protocol::{ErrorCode, Str};
 
-use super::{HEARTBEAT_MS, Member, Phase, Place, REBALANCE_MS, SESSION_MS, World};
+use super::{HEARTBEAT_MS, Member, Partition, Phase, REBALANCE_MS, SESSION_MS, World};
 
 impl World {
     pub(super) fn act(&mut self, number: u64) {
         let Some(member) = self.members.get_mut(&number) else { return };
-        if let Some(answer) = member.mailbox.pop_front() {
-            return self.read(number, answer);
+        if let Some(response) = member.mailbox.pop_front() {
+            return self.read(number, response);
         }
         match member.phase {
             Phase::Out => self.join(number),
@@ -46,7 +46,7 @@ impl World {
             ..JoinGroupRequest::default()
         };
         let version = if member.instance.is_some() { 5 + self.pick(5) as i16 } else { self.pick(10) as i16 };
-        let token = self.ask(number, version, Request::JoinGroup(request));
+        let token = self.send(number, version, Request::JoinGroup(request));
         self.wait(number, Phase::Joining(token));
     }
 
@@ -79,7 +79,7 @@ impl World {
             ..HeartbeatRequest::default()
         };
         let beats_at_ms = self.now.timer_ms + HEARTBEAT_MS;
-        self.ask(number, 4, Request::Heartbeat(request));
+        self.send(number, 4, Request::Heartbeat(request));
         if let Some(member) = self.members.get_mut(&number) {
             member.beats_at_ms = beats_at_ms;
         }
@@ -92,7 +92,7 @@ impl World {
         let Some((topic, partition)) = member.owned.first().cloned() else { return };
         let generation = member.generation - i32::from(stale);
         let group_id = member.group.clone();
-        let asked = OffsetCommitRequestPartition {
+        let pending = OffsetCommitRequestPartition {
             partition_index: partition,
             committed_offset: offset,
             ..OffsetCommitRequestPartition::default()
@@ -104,7 +104,7 @@ impl World {
             group_instance_id: member.instance.clone(),
             topics: vec![OffsetCommitRequestTopic {
                 name: topic.clone(),
-                partitions: vec![asked],
+                partitions: vec![pending],
                 ..OffsetCommitRequestTopic::default()
             }],
             ..OffsetCommitRequest::default()
@@ -115,10 +115,10 @@ impl World {
         }
         let before =
             self.classic(&group_id).map(|group| (group.generation, group.members.contains_key(&member_id)));
-        self.ask(number, 9, Request::OffsetCommit(request));
-        let answer = self.members.get(&number).and_then(|member| member.mailbox.back().cloned());
-        let Some(Response::OffsetCommit(answer)) = answer else { panic!("a commit is answered at once") };
-        if answer.topics[0].partitions[0].error_code == 0 {
+        self.send(number, 9, Request::OffsetCommit(request));
+        let response = self.members.get(&number).and_then(|member| member.mailbox.back().cloned());
+        let Some(Response::OffsetCommit(response)) = response else { panic!("a commit is answered at once") };
+        if response.topics[0].partitions[0].error_code == 0 {
             assert_eq!(before, Some((generation, true)), "seed {}: an old commit was taken", self.seed);
             self.committed.insert((group_id, topic, partition), offset);
             self.tally.taken += 1;
@@ -144,15 +144,15 @@ impl World {
         self.image.topic(topic).map_or(0, |topic| topic.partitions.len() as i32)
     }
 
-    fn read(&mut self, number: u64, answer: Response) {
-        match answer {
+    fn read(&mut self, number: u64, response: Response) {
+        match response {
             Response::JoinGroup(joined) => self.joined(number, joined),
             Response::SyncGroup(synced) => {
                 let Some(member) = self.members.get_mut(&number) else { return };
                 match ErrorCode::from_wire(synced.error_code) {
                     ErrorCode::None => {
                         member.phase = Phase::In;
-                        let (generation, owned) = places(&synced.assignment);
+                        let (generation, owned) = assigned(&synced.assignment);
                         let seed = self.seed;
                         assert_eq!(
                             generation.unwrap_or(member.generation),
@@ -169,8 +169,8 @@ impl World {
                 ErrorCode::None => {}
                 code => self.start_again(number, code),
             },
-            Response::OffsetCommit(answer) => {
-                match ErrorCode::from_wire(answer.topics[0].partitions[0].error_code) {
+            Response::OffsetCommit(response) => {
+                match ErrorCode::from_wire(response.topics[0].partitions[0].error_code) {
                     // A stale commit was sent on purpose.
                     ErrorCode::None | ErrorCode::IllegalGeneration => {}
                     code => self.start_again(number, code),
@@ -184,12 +184,12 @@ impl World {
     fn note(&mut self, number: u64) {
         let member = &self.members[&number];
         let who = member.instance.clone().unwrap_or_else(|| member.id.clone()).to_string();
-        for place in &member.owned {
-            let key = (member.group.clone(), member.generation, place.clone());
+        for topic_partition in &member.owned {
+            let key = (member.group.clone(), member.generation, topic_partition.clone());
             let before = self.given.insert(key, who.clone());
             assert!(
                 before.is_none() || before.as_ref() == Some(&who),
-                "seed {}: {place:?} was given to {before:?} and to {who} in generation {}",
+                "seed {}: {topic_partition:?} was given to {before:?} and to {who} in generation {}",
                 self.seed,
                 member.generation
             );
@@ -254,7 +254,7 @@ impl World {
             assignments,
             ..SyncGroupRequest::default()
         };
-        let token = self.ask(number, 5, Request::SyncGroup(request));
+        let token = self.send(number, 5, Request::SyncGroup(request));
         self.wait(number, Phase::Syncing(token));
     }
 
@@ -270,8 +270,9 @@ impl World {
                 reads.iter().filter(|(_, topics)| topics.contains(topic)).map(|(id, _)| id).collect();
             for partition in 0..self.partitions_of(topic) {
                 let to = readers[turn % readers.len()];
-                let places = given.entry(to.clone()).or_insert_with(|| format!("{} ", joined.generation_id));
-                places.push_str(&format!("{topic}:{partition} "));
+                let assigned =
+                    given.entry(to.clone()).or_insert_with(|| format!("{} ", joined.generation_id));
+                assigned.push_str(&format!("{topic}:{partition} "));
                 turn += 1;
             }
         }
@@ -281,9 +282,9 @@ impl World {
         }
         given
             .into_iter()
-            .map(|(member_id, places)| SyncGroupRequestAssignment {
+            .map(|(member_id, assigned)| SyncGroupRequestAssignment {
                 member_id,
-                assignment: Bytes::from(places),
+                assignment: Bytes::from(assigned),
                 ..SyncGroupRequestAssignment::default()
             })
             .collect()
@@ -314,13 +315,13 @@ fn topics_of(subscription: &[u8]) -> Vec<Str> {
 }
 
 /// The generation that an assignment was made for, and its partitions: `7 a:0 b:1`. Nothing is for any.
-fn places(assignment: &[u8]) -> (Option<i32>, Vec<Place>) {
+fn assigned(assignment: &[u8]) -> (Option<i32>, Vec<Partition>) {
     let text = std::str::from_utf8(assignment).unwrap();
     let mut words = text.split_whitespace();
     let generation = words.next().map(|generation| generation.parse().unwrap());
-    let place = |place: &str| {
-        let (topic, partition) = place.split_once(':').unwrap();
+    let topic_partition = |topic_partition: &str| {
+        let (topic, partition) = topic_partition.split_once(':').unwrap();
         (Str::from(topic), partition.parse().unwrap())
     };
-    (generation, words.map(place).collect())
+    (generation, words.map(topic_partition).collect())
 }

@@ -84,8 +84,8 @@ impl World {
         }
         match self.mistake {
             Some(Mistake::HidesRebalances) => {
-                for (_, answer) in &mut effects.responses {
-                    if let Response::Heartbeat(beat) = answer
+                for (_, response) in &mut effects.responses {
+                    if let Response::Heartbeat(beat) = response
                         && beat.error_code == ErrorCode::RebalanceInProgress.code()
                     {
                         beat.error_code = 0;
@@ -93,7 +93,7 @@ impl World {
                 }
             }
             Some(Mistake::GivesAnAssignmentTwice) => {
-                let mut given = effects.responses.iter_mut().filter_map(|(_, answer)| match answer {
+                let mut given = effects.responses.iter_mut().filter_map(|(_, response)| match response {
                     Response::SyncGroup(synced) if synced.error_code == 0 => Some(synced),
                     _ => None,
                 });
@@ -123,8 +123,8 @@ impl World {
         }
         for beat in beats {
             let request = Request::Heartbeat(beat);
-            let asked = ClientRequest { token: Token(0), client: Client::default(), version: 4, request };
-            self.call(|shard: &mut Shard, around| shard.handle(around, asked));
+            let pending = ClientRequest { token: Token(0), client: Client::default(), version: 4, request };
+            self.call(|shard: &mut Shard, around| shard.handle(around, pending));
         }
     }
 }

@@ -39,7 +39,7 @@ const TOPICS: [&str; 3] = ["a", "b", "c"];
 const GROUPS: [&str; 2] = ["one", "two"];
 
 /// A partition of a topic that was made for the nth time: one deleted and made again is another.
-type Place = (Str, i32);
+type Partition = (Str, i32);
 
 /// A client of a group, as a consumer behaves.
 struct Member {
@@ -53,7 +53,7 @@ struct Member {
     phase: Phase,
     /// What has come for it and it has not looked at.
     mailbox: VecDeque<Response>,
-    owned: Vec<Place>,
+    owned: Vec<Partition>,
     /// As its leader, how many partitions each topic had when it assigned, or came back and was told not to.
     seen: Option<BTreeMap<Str, i32>>,
     /// It leads with the assignment that was there when it came back.
@@ -86,9 +86,9 @@ struct World {
     members: BTreeMap<u64, Member>,
     next_member: u64,
     /// Whose request a token is.
-    asked: HashMap<Token, u64>,
+    pending: HashMap<Token, u64>,
     /// Who was given a partition in a generation.
-    given: HashMap<(Str, i32, Place), String>,
+    given: HashMap<(Str, i32, Partition), String>,
     /// The offsets whose commits were taken.
     committed: HashMap<(Str, Str, i32), i64>,
     tally: Tally,
@@ -124,7 +124,7 @@ impl World {
             next_id: 0,
             members: BTreeMap::new(),
             next_member: 0,
-            asked: HashMap::new(),
+            pending: HashMap::new(),
             given: HashMap::new(),
             committed: HashMap::new(),
             tally: Tally::default(),
@@ -165,29 +165,29 @@ impl World {
             self.log_end = klamm_record::BatchHeader::parse(&batch).unwrap().next_offset().0;
             self.log.push(batch.into());
         }
-        for (token, answer) in effects.responses {
-            let Some(number) = self.asked.remove(&token) else { continue };
+        for (token, response) in effects.responses {
+            let Some(number) = self.pending.remove(&token) else { continue };
             if let Some(member) = self.members.get_mut(&number) {
-                member.mailbox.push_back(answer);
+                member.mailbox.push_back(response);
             }
         }
     }
 
-    fn ask(&mut self, number: u64, version: i16, request: Request) -> Token {
+    fn send(&mut self, number: u64, version: i16, request: Request) -> Token {
         let request = self.mistaken_request(request);
         let answers_early = self.answers_early(&request);
         self.next_token += 1;
         let token = Token(self.next_token);
-        self.asked.insert(token, number);
+        self.pending.insert(token, number);
         let client = Client {
             id: Str::from("sim"),
             host: Str::from("/127.0.0.1"),
             authorization: klamm_metadata::Authorization::ALL,
         };
-        let asked = ClientRequest { token, client, version, request };
-        let effects = self.call(|shard, around| shard.handle(around, asked));
+        let pending = ClientRequest { token, client, version, request };
+        let effects = self.call(|shard, around| shard.handle(around, pending));
         self.see_to(effects);
-        if answers_early && self.asked.contains_key(&token) {
+        if answers_early && self.pending.contains_key(&token) {
             let responses = vec![(token, Response::SyncGroup(SyncGroupResponse::default()))];
             self.see_to(Effects { responses, ..Effects::default() });
         }
@@ -259,12 +259,12 @@ impl World {
             members: vec![identity],
             ..LeaveGroupRequest::default()
         };
-        self.ask(number, 5, Request::LeaveGroup(request));
+        self.send(number, 5, Request::LeaveGroup(request));
     }
 
     /// The coordinator forgets everything and reads its log.
     fn reload(&mut self) {
-        for (_, number) in std::mem::take(&mut self.asked) {
+        for (_, number) in std::mem::take(&mut self.pending) {
             if let Some(member) = self.members.get_mut(&number) {
                 member.mailbox.clear();
                 (member.phase, member.generation) = (Phase::Out, -1);
@@ -508,7 +508,7 @@ impl World {
                 "seed {seed}: the members of {group_id} are not the live ones"
             );
             let mut owned = BTreeSet::new();
-            let mut wanted = BTreeSet::new();
+            let mut requested = BTreeSet::new();
             let mut instances = BTreeSet::new();
             for member in &living {
                 let is_alone = member.instance.as_ref().is_none_or(|id| instances.insert(id));
@@ -518,11 +518,14 @@ impl World {
                     (Phase::In, group.generation),
                     "seed {seed}: a member is not in the current generation"
                 );
-                for place in &member.owned {
-                    assert!(owned.insert(place.clone()), "seed {seed}: {place:?} has two owners");
+                for topic_partition in &member.owned {
+                    assert!(
+                        owned.insert(topic_partition.clone()),
+                        "seed {seed}: {topic_partition:?} has two owners"
+                    );
                 }
                 for topic in &member.topics {
-                    wanted.extend((0..self.partitions_of(topic)).map(|at| (Str::from(*topic), at)));
+                    requested.extend((0..self.partitions_of(topic)).map(|at| (Str::from(*topic), at)));
                 }
             }
             // A static leader that came back to its place by a version before 9 was not told that it leads: nobody
@@ -530,11 +533,11 @@ impl World {
             // what changed while it was away it takes for what it assigned, as Kafka's clients do.
             let leader = living.iter().find(|member| Some(&member.id) == group.leader.as_ref());
             if leader.is_none_or(|leader| leader.seen.is_some() && !leader.has_inherited) {
-                assert_eq!(owned, wanted, "seed {seed}: {group_id}: every partition has an owner");
+                assert_eq!(owned, requested, "seed {seed}: {group_id}: every partition has an owner");
             }
         }
         assert!(
-            self.asked.values().all(|number| !self.members.contains_key(number)),
+            self.pending.values().all(|number| !self.members.contains_key(number)),
             "seed {seed}: nobody waits"
         );
         self.compare(&self.loaded());
@@ -631,8 +634,8 @@ fn who_joins_and_never_syncs_is_put_out_and_the_others_go_on() {
     }
     let (others, silent) = ([1, 2], 3);
     let has_joined = |world: &World| {
-        let told = world.members[&silent].mailbox.front();
-        matches!(told, Some(Response::JoinGroup(joined)) if joined.error_code == 0)
+        let reported = world.members[&silent].mailbox.front();
+        matches!(reported, Some(Response::JoinGroup(joined)) if joined.error_code == 0)
     };
     while !has_joined(&world) {
         for number in others {

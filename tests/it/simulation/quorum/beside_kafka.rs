@@ -84,11 +84,11 @@ fn a_new_voter_asks_voters_without_pre_vote_for_the_leader_with_a_fetch() {
 fn the_leader_is_called_and_named_on_the_listener_in_use() {
     let (quorum, (_, endpoint, _)) = follower();
     assert_eq!(endpoint, endpoints(2)[1]);
-    for (listener, place) in [("OTHER", 0), ("CONTROLLER", 1)] {
+    for (listener, location) in [("OTHER", 0), ("CONTROLLER", 1)] {
         let mut response = Response::BeginEpoch { error: ErrorCode::None, leadership: quorum.leadership() };
         quorum.address_for(listener, &mut response);
         let Response::BeginEpoch { leadership, .. } = response else { unreachable!() };
-        assert_eq!(leadership.endpoint.as_ref(), Some(&endpoints(2)[place]));
+        assert_eq!(leadership.endpoint.as_ref(), Some(&endpoints(2)[location]));
     }
 }
 
@@ -102,12 +102,11 @@ fn a_static_voter_describes_itself_until_the_leader_has_taken_note_or_cannot() {
         log_start_offset: Offset::ZERO,
         content: Content::Records(Default::default()),
     };
-    let answer = |error| Ok(Response::UpdateVoter { error, leadership: leadership.clone() });
-    for last in
-        [answer(ErrorCode::None), answer(ErrorCode::UnsupportedVersion), Err(CallFailure::Unsupported)]
+    let reply = |error| Ok(Response::UpdateVoter { error, leadership: leadership.clone() });
+    for last in [reply(ErrorCode::None), reply(ErrorCode::UnsupportedVersion), Err(CallFailure::Unsupported)]
     {
         let (mut quorum, mut next) = follower();
-        let mut answers = vec![last, answer(ErrorCode::RequestTimedOut)];
+        let mut responses = vec![last, reply(ErrorCode::RequestTimedOut)];
         for now_ms in (500..20_000).step_by(500) {
             let response = match &next.2 {
                 Request::UpdateVoter(update) => {
@@ -115,14 +114,14 @@ fn a_static_voter_describes_itself_until_the_leader_has_taken_note_or_cannot() {
                         update.voter,
                         Voter { key: key(1), endpoints: endpoints(1), kraft_versions: (0, 1) }
                     );
-                    answers.pop().expect("it asks no more")
+                    responses.pop().expect("it asks no more")
                 }
                 _ => Ok(Response::Fetch(nothing_new.clone())),
             };
             quorum.response(now_ms, next.0, response).unwrap();
             next = sent(&mut quorum).remove(0);
         }
-        assert!(answers.is_empty());
+        assert!(responses.is_empty());
     }
 }
 

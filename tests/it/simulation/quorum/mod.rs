@@ -185,7 +185,7 @@ fn a_stranger_who_claims_to_lead_or_to_stand_is_not_heard() {
         ];
         for node in 0..3 {
             for request in &requests {
-                world.hear(node, request.clone());
+                world.deliver(node, request.clone());
             }
         }
         world.run_for(5_000);

@@ -37,11 +37,11 @@ pub struct Broker {
     pub view: usize,
     pub role: Role,
     /// Appended here with acks=all and not answered: offset and value.
-    pub unanswered: Vec<(i64, u64)>,
+    pub pending: Vec<(i64, u64)>,
     /// The fetch whose answer is waited for.
     pub fetching: Option<u64>,
     /// Of the leader's epoch: it has looked once (the mistake that looks no more).
-    has_asked: bool,
+    has_requested: bool,
     pub sent_proposal: Option<i32>,
 }
 
@@ -67,9 +67,9 @@ impl Broker {
             high_watermark: 0,
             view: 0,
             role: Role::None,
-            unanswered: Vec::new(),
+            pending: Vec::new(),
             fetching: None,
-            has_asked: false,
+            has_requested: false,
             sent_proposal: None,
         }
     }
@@ -124,10 +124,10 @@ impl Broker {
             }
             return Ok(());
         }
-        self.unanswered.clear();
+        self.pending.clear();
         self.fetching = None;
         self.sent_proposal = None;
-        self.has_asked = false;
+        self.has_requested = false;
         if partition.leader == self.id {
             let start = self.end();
             if flaw != Some(Flaw::NotesNoEpochStart) {
@@ -147,7 +147,7 @@ impl Broker {
     pub fn last_fetched_epoch(&self, flaw: Option<Flaw>) -> i32 {
         let is_blind = match flaw {
             Some(Flaw::TruncatesToHighWatermark) => true,
-            Some(Flaw::AsksOnce) => self.has_asked,
+            Some(Flaw::AsksOnce) => self.has_requested,
             _ => false,
         };
         if is_blind { -1 } else { self.epochs.latest().map_or(-1, |epoch| epoch.0) }
@@ -213,7 +213,7 @@ impl Broker {
         match body {
             Body::Refused => {}
             Body::Diverging(leaders) => {
-                self.has_asked = true;
+                self.has_requested = true;
                 let own = self.end_of(leaders.epoch);
                 let point = truncation_point(leaders, own, Offset(self.end()));
                 let point = if flaw == Some(Flaw::BeginsAnewWhenAhead) { Offset(0) } else { point };
@@ -229,7 +229,7 @@ impl Broker {
                 }
             }
             Body::Records { from, high_watermark, .. } => {
-                self.has_asked = true;
+                self.has_requested = true;
                 if from != self.end() {
                     return Ok(());
                 }
@@ -252,7 +252,7 @@ impl Broker {
         self.flushed = self.flushed.min(keep);
         self.high_watermark = self.high_watermark.min(self.end());
         self.role = Role::None;
-        self.unanswered.clear();
+        self.pending.clear();
         self.fetching = None;
         // What is in the batches is known again; an epoch in which nothing was written is not.
         self.epochs = LeaderEpochs::default();

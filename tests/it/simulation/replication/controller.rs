@@ -34,8 +34,8 @@ impl Controller {
             leader: 1,
             ..PartitionRegistration::default()
         };
-        let standing = |id: &i32| (*id, BrokerStatus { epoch: i64::from(*id), is_active: true });
-        let now = View { partition, brokers: ids.iter().map(standing).collect() };
+        let status = |id: &i32| (*id, BrokerStatus { epoch: i64::from(*id), is_active: true });
+        let now = View { partition, brokers: ids.iter().map(status).collect() };
         Self {
             views: vec![Rc::new(now.clone())],
             now,
@@ -104,9 +104,9 @@ impl Controller {
             return Err(ErrorCode::InvalidUpdateVersion);
         }
         for (id, epoch) in &proposal.isr {
-            let standing = self.now.brokers[id];
-            let is_same = *epoch == -1 || *epoch == standing.epoch || self.ignores_broker_epochs;
-            if !standing.is_active || !is_same {
+            let status = self.now.brokers[id];
+            let is_same = *epoch == -1 || *epoch == status.epoch || self.ignores_broker_epochs;
+            if !status.is_active || !is_same {
                 return Err(ErrorCode::IneligibleReplica);
             }
         }

@@ -24,7 +24,7 @@ struct Replica {
     node: i32,
     partition: Arc<Partition>,
     surroundings: Arc<ReplicaContext>,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 fn registration(leader: i32, leader_epoch: i32, isr: &[i32]) -> PartitionRegistration {
@@ -48,15 +48,15 @@ fn batch(values: &[&str]) -> Bytes {
 
 impl Replica {
     fn new(node: i32) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let id = TopicPartition::from_dir_name("t-0").unwrap();
         let home = LogDirContext::new(RealDisk::new());
-        let (path, options) = (folder.path().join("t-0"), LogOptions::default());
+        let (path, options) = (dir.path().join("t-0"), LogOptions::default());
         let log = Log::create(&home, &path, id.clone(), None, options, NOW_MS).unwrap();
         let surroundings = Arc::new(ReplicaContext::new(BrokerId(node), ManualClock::new(NOW_MS)));
         let config = Arc::new(TopicConfig { min_insync_replicas: 2, ..TopicConfig::default() });
         let partition = Partition::new(id, Uuid([1; 16]), Arc::clone(&surroundings), config, log);
-        Self { node, partition, surroundings, folder }
+        Self { node, partition, surroundings, dir }
     }
 
     fn append(&self, values: &[&str]) -> Result<Accepted, PartitionError> {
@@ -68,7 +68,7 @@ impl Replica {
     }
 
     /// Asks `leader` once; what it answered.
-    fn ask(&self, leader: &Replica) -> Result<ReadOutcome, PartitionError> {
+    fn fetch_from(&self, leader: &Replica) -> Result<ReadOutcome, PartitionError> {
         let at = self.position();
         let spec = ReadSpec {
             from: at.fetch_offset,
@@ -90,13 +90,13 @@ impl Replica {
 
     /// One round of fetching: asks, and stores or cuts as the answer says.
     fn fetch(&self, leader: &Replica) {
-        let asked = self.position();
-        let outcome = self.ask(leader).unwrap();
+        let position = self.position();
+        let outcome = self.fetch_from(leader).unwrap();
         if let Some((epoch, end_offset)) = outcome.diverging {
-            self.partition.truncate_diverging(&asked, EpochEnd { epoch, end_offset }, NOW_MS).unwrap();
+            self.partition.truncate_diverging(&position, EpochEnd { epoch, end_offset }, NOW_MS).unwrap();
             return;
         }
-        self.partition.append_fetched(&asked, &sent(&bytes_of(&outcome), &outcome), NOW_MS).unwrap();
+        self.partition.append_fetched(&position, &sent(&bytes_of(&outcome), &outcome), NOW_MS).unwrap();
     }
 
     fn end(&self) -> i64 {
@@ -242,9 +242,9 @@ fn a_change_of_who_is_in_sync_counts_once_whether_the_answer_or_the_image_comes_
 fn kip_320_who_asks_with_another_leader_epoch_is_told() {
     let (leader, follower) = pair();
     leader.partition.become_leader_or_follower(&registration(1, 3, &[1, 2]));
-    assert!(matches!(follower.ask(&leader), Err(PartitionError::FencedLeaderEpoch { .. })));
+    assert!(matches!(follower.fetch_from(&leader), Err(PartitionError::FencedLeaderEpoch { .. })));
     follower.partition.become_leader_or_follower(&registration(1, 4, &[1, 2]));
-    assert!(matches!(follower.ask(&leader), Err(PartitionError::UnknownLeaderEpoch { .. })));
+    assert!(matches!(follower.fetch_from(&leader), Err(PartitionError::UnknownLeaderEpoch { .. })));
     assert!(
         !leader.partition.become_leader_or_follower(&registration(2, 2, &[1, 2])),
         "an older registration changes nothing"
@@ -281,12 +281,12 @@ fn kafka_18723_corrupt_bytes_are_refused_and_never_stored() {
     let (leader, follower) = pair();
     leader.append(&["whole"]).unwrap();
     leader.append(&["to be damaged"]).unwrap();
-    let asked = follower.position();
-    let outcome = follower.ask(&leader).unwrap();
+    let position = follower.position();
+    let outcome = follower.fetch_from(&leader).unwrap();
     let mut bytes = bytes_of(&outcome).to_vec();
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
-    let refused = follower.partition.append_fetched(&asked, &sent(&bytes, &outcome), NOW_MS);
+    let refused = follower.partition.append_fetched(&position, &sent(&bytes, &outcome), NOW_MS);
     assert!(matches!(refused, Err(PartitionError::Append(_))), "{refused:?}");
     assert!(follower.end() <= 1);
     while follower.end() < 2 {
@@ -296,10 +296,10 @@ fn kafka_18723_corrupt_bytes_are_refused_and_never_stored() {
     // What is of a younger epoch than the leader's is not this leader's.
     leader.partition.become_leader_or_follower(&registration(1, 2, &[1, 2]));
     leader.append(&["younger"]).unwrap();
-    let asked = follower.position();
+    let position = follower.position();
     let younger = leader.bytes().slice(follower.bytes().len()..);
     let outcome = ReadOutcome { high_watermark: Offset(2), ..outcome };
-    let taken = follower.partition.append_fetched(&asked, &sent(&younger, &outcome), NOW_MS).unwrap();
+    let taken = follower.partition.append_fetched(&position, &sent(&younger, &outcome), NOW_MS).unwrap();
     assert_eq!((taken, follower.end()), (FollowerAppend::Done { bytes: 0, must_flush: false }, 2));
 }
 
@@ -321,12 +321,12 @@ fn bit_flips_and_truncation_in_the_leaders_files_never_spread() {
             let at = random.below(3) * size + COVERED_FROM + random.below(size - COVERED_FROM);
             damaged[at] ^= 1 << random.below(8);
         }
-        std::fs::write(leader.folder.path().join("t-0/00000000000000000000.log"), damaged).unwrap();
+        std::fs::write(leader.dir.path().join("t-0/00000000000000000000.log"), damaged).unwrap();
         for _ in 0..4 {
-            let asked = follower.position();
-            let Ok(outcome) = follower.ask(&leader) else { break };
+            let position = follower.position();
+            let Ok(outcome) = follower.fetch_from(&leader) else { break };
             let Some(Ok(bytes)) = outcome.region.as_ref().map(|region| region.read()) else { break };
-            let _ = follower.partition.append_fetched(&asked, &sent(&bytes, &outcome), NOW_MS);
+            let _ = follower.partition.append_fetched(&position, &sent(&bytes, &outcome), NOW_MS);
         }
         assert!(follower.end() < 3 && whole.starts_with(&follower.bytes()), "seed {seed}");
     }
@@ -336,13 +336,13 @@ fn bit_flips_and_truncation_in_the_leaders_files_never_spread() {
 fn an_answer_of_an_earlier_leader_does_nothing() {
     let (leader, follower) = pair();
     leader.append(&["a"]).unwrap();
-    let asked = follower.position();
-    let outcome = follower.ask(&leader).unwrap();
+    let position = follower.position();
+    let outcome = follower.fetch_from(&leader).unwrap();
     follower.partition.become_leader_or_follower(&registration(1, 2, &[1, 2]));
-    let taken = follower.partition.append_fetched(&asked, &sent(&bytes_of(&outcome), &outcome), NOW_MS);
+    let taken = follower.partition.append_fetched(&position, &sent(&bytes_of(&outcome), &outcome), NOW_MS);
     assert_eq!((taken.unwrap(), follower.end()), (FollowerAppend::Ignored, 0));
     let nothing = EpochEnd { epoch: LeaderEpoch(0), end_offset: Offset(0) };
-    assert_eq!(follower.partition.truncate_diverging(&asked, nothing, NOW_MS).unwrap(), None);
+    assert_eq!(follower.partition.truncate_diverging(&position, nothing, NOW_MS).unwrap(), None);
 }
 
 #[test]
@@ -355,15 +355,15 @@ fn a_new_follower_begins_in_the_middle_of_a_batch_where_the_leaders_log_starts_t
     assert_eq!(leader.partition.low_watermark().unwrap(), Some(Offset(2)), "nobody is known to be alive");
     let fresh = Replica::new(2);
     fresh.partition.become_leader_or_follower(&registration(1, 1, &[1, 2]));
-    assert!(fresh.ask(&leader).is_err(), "it has nothing that the leader still has");
-    let asked = fresh.position();
+    assert!(fresh.fetch_from(&leader).is_err(), "it has nothing that the leader still has");
+    let position = fresh.position();
     let offsets = klamm_replication::LogOffsets {
         start: Offset(2),
         end: Offset(3),
         held: Offset(3),
         high_watermark: Offset(3),
     };
-    fresh.partition.resume_within(&asked, &offsets, NOW_MS).unwrap();
+    fresh.partition.resume_within(&position, &offsets, NOW_MS).unwrap();
     fresh.fetch(&leader);
     fresh.fetch(&leader);
     assert_eq!(fresh.bytes(), leader.bytes());

@@ -35,7 +35,7 @@ enum Message {
     Fetch { to: i32, fetch: ReplicaFetch, number: u64, leader_epoch: i32, last_epoch: i32 },
     Answer { from: i32, to: i32, number: u64, body: Body },
     Alter { from: i32, epoch: i64, proposal: IsrProposal },
-    Altered { to: i32, epoch: i64, partition_epoch: i32, answer: Result<CommittedIsr, ErrorCode> },
+    Altered { to: i32, epoch: i64, partition_epoch: i32, response: Result<CommittedIsr, ErrorCode> },
 }
 
 pub struct World {
@@ -224,11 +224,11 @@ impl World {
         let Role::Leader(leader) = &broker.role else { return };
         let may_acknowledge = leader.may_acknowledge(&terms);
         let high_watermark = broker.high_watermark;
-        let all = broker.unanswered.len();
-        broker.unanswered.retain(|(offset, _)| *offset >= high_watermark);
+        let all = broker.pending.len();
+        broker.pending.retain(|(offset, _)| *offset >= high_watermark);
         if may_acknowledge {
-            let answered = (all - broker.unanswered.len()) as u64;
-            self.acknowledged += answered;
+            let responded = (all - broker.pending.len()) as u64;
+            self.acknowledged += responded;
         }
     }
 
@@ -263,7 +263,7 @@ impl World {
             return;
         }
         let epoch = leader.epoch().0;
-        broker.unanswered.push((broker.end(), value));
+        broker.pending.push((broker.end(), value));
         broker.append(Record { epoch, value, is_whole: true });
         self.note(|| format!("{id} appends {value} in epoch {epoch}"));
         self.advance(id);
@@ -325,16 +325,16 @@ impl World {
             }
             Message::Answer { from, to, number, body } => self.take(from, to, number, body),
             Message::Alter { from, epoch, proposal } => {
-                let answer = self.controller.alter(from, &proposal);
+                let response = self.controller.alter(from, &proposal);
                 let partition_epoch = proposal.partition_epoch;
-                self.messages.push(Message::Altered { to: from, epoch, partition_epoch, answer });
+                self.messages.push(Message::Altered { to: from, epoch, partition_epoch, response });
             }
-            Message::Altered { to, epoch, partition_epoch, answer } => {
+            Message::Altered { to, epoch, partition_epoch, response } => {
                 let broker = self.at(to);
                 if broker.epoch == epoch
                     && let Role::Leader(leader) = &mut broker.role
                 {
-                    let after = match answer {
+                    let after = match response {
                         Ok(granted) => leader.on_isr_committed(granted),
                         Err(code) => leader.on_isr_rejected(partition_epoch, code),
                     };

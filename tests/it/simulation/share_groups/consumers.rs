@@ -71,8 +71,8 @@ impl World {
             subscribed_topic_names: (member_epoch == 0).then(|| vec![TOPIC.into()]),
             ..Default::default()
         });
-        let hear = move |world: &mut Self, answer| {
-            let Response::ShareGroupHeartbeat(response) = answer else { panic!("{answer:?}") };
+        let hear = move |world: &mut Self, reply| {
+            let Response::ShareGroupHeartbeat(response) = reply else { panic!("{reply:?}") };
             let member = &mut world.consumers[consumer];
             if member.heartbeats != heartbeats {
                 return;
@@ -85,7 +85,7 @@ impl World {
                     assignment.topic_partitions.into_iter().flat_map(|topic| topic.partitions).collect();
             }
         };
-        self.send_for(consumer, move |world| world.ask_groups(1, request, hear));
+        self.send_for(consumer, move |world| world.call_groups(1, request, hear));
         self.after(100, move |world| world.heartbeat(consumer));
     }
 
@@ -119,12 +119,12 @@ impl World {
                 _ if world.random.one_in(3) => (offset, world.verdict()),
                 _ => (offset, usual),
             };
-            let said: Vec<_> = offsets.into_iter().map(verdict).collect();
-            let kept = said.iter().filter(|it| it.1 == AcknowledgeType::Renew).map(|it| it.0).collect();
+            let message: Vec<_> = offsets.into_iter().map(verdict).collect();
+            let kept = message.iter().filter(|it| it.1 == AcknowledgeType::Renew).map(|it| it.0).collect();
             world.process(consumer, epoch, kept);
             // Some clients take their acknowledgements to the next leader.
             let to = if world.fails(3) { world.successor_of(epoch) } else { epoch };
-            world.send_for(consumer, move |world| world.acknowledge(to, consumer, &said));
+            world.send_for(consumer, move |world| world.acknowledge(to, consumer, &message));
         });
     }
 

@@ -137,7 +137,7 @@ impl World {
     }
 
     /// Asks the share coordinator. A copy of the request may arrive much later, on a connection that was given up.
-    pub fn ask_states(
+    pub fn call_states(
         &mut self,
         request: state::Request,
         hear: impl FnOnce(&mut Self, state::Response) + 'static,
@@ -147,8 +147,8 @@ impl World {
             self.within(600, |world| drop(world.decide_state(copy)));
         }
         self.send(|world| {
-            let answer = world.decide_state(request);
-            let respond = |world: &mut Self| world.send(|world| hear(world, answer));
+            let response = world.decide_state(request);
+            let respond = |world: &mut Self| world.send(|world| hear(world, response));
             if world.has(Flaw::AnswersBeforeCommit) {
                 respond(world);
             } else {
@@ -168,9 +168,9 @@ impl World {
             _ if self.has(Flaw::NumbersNoWrites) => request.state.sequence = None,
             _ => {}
         }
-        let answer = self.step_states(|shard, around| shard.handle(around, request));
-        self.count("overtaken writes", answer == Err(StateError::StaleWrite));
-        answer
+        let response = self.step_states(|shard, around| shard.handle(around, request));
+        self.count("overtaken writes", response == Err(StateError::StaleWrite));
+        response
     }
 
     pub fn elect_group_coordinator(&mut self) {
@@ -182,7 +182,7 @@ impl World {
     }
 
     /// A request has arrived at the group's coordinator.
-    pub fn ask_groups(
+    pub fn call_groups(
         &mut self,
         version: i16,
         request: group::Request,
@@ -192,8 +192,8 @@ impl World {
         self.coordinators.waiting.insert(token.0, Box::new(hear));
         let client =
             group::Client { authorization: klamm_metadata::Authorization::ALL, ..Default::default() };
-        let asked = group::ClientRequest { token, client, version, request };
-        self.step_groups(|shard, around| shard.handle(around, asked));
+        let client_request = group::ClientRequest { token, client, version, request };
+        self.step_groups(|shard, around| shard.handle(around, client_request));
     }
 
     fn step_groups(
@@ -210,27 +210,28 @@ impl World {
         let effects = step(&mut self.coordinators.groups, around);
         self.append(GROUPS, effects.batches(self.now.wall_ms, Compression::NONE, RECORD_BYTES_MAX).unwrap());
         self.when_committed(GROUPS, move |world| {
-            for (token, answer) in effects.responses {
+            for (token, response) in effects.responses {
                 let hear = world.coordinators.waiting.remove(&token.0).unwrap();
-                world.send(|world| hear(world, answer));
+                world.send(|world| hear(world, response));
             }
-            effects.state_tasks.iter().for_each(|errand| world.run_errand(errand));
+            effects.state_tasks.iter().for_each(|task| world.run_task(task));
         });
     }
 
-    fn run_errand(&mut self, errand: &StateTask) {
-        let report = Rc::new(RefCell::new(errand.report()));
-        for (&place, change) in &errand.changes {
+    fn run_task(&mut self, task: &StateTask) {
+        let report = Rc::new(RefCell::new(task.report()));
+        for (&topic_partition, change) in &task.changes {
             let StateChange::Initialize(start_offset) = *change else {
-                panic!("nobody has asked for {errand:?}")
+                panic!("nobody has asked for {task:?}")
             };
-            let (key, state) = (key_of(place.1 as usize), State::initial(errand.state_epoch, start_offset));
+            let (key, state) =
+                (key_of(topic_partition.1 as usize), State::initial(task.state_epoch, start_offset));
             let report = Rc::clone(&report);
-            self.ask_states(
+            self.call_states(
                 state::Request { operation: Operation::Initialize, key, state },
-                move |_, answer| {
-                    if answer.is_ok() {
-                        report.borrow_mut().failures.remove(&place);
+                move |_, response| {
+                    if response.is_ok() {
+                        report.borrow_mut().failures.remove(&topic_partition);
                     }
                 },
             );
@@ -255,8 +256,8 @@ impl World {
             topics: vec![topic],
             ..Default::default()
         };
-        self.ask_groups(0, group::Request::AlterShareGroupOffsets(request), move |world, answer| {
-            let group::Response::AlterShareGroupOffsets(response) = answer else { panic!("{answer:?}") };
+        self.call_groups(0, group::Request::AlterShareGroupOffsets(request), move |world, reply| {
+            let group::Response::AlterShareGroupOffsets(response) = reply else { panic!("{reply:?}") };
             if response.error_code == 0
                 && response.responses[0].partitions.iter().all(|it| it.error_code == 0)
             {

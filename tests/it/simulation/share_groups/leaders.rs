@@ -107,20 +107,20 @@ impl World {
         leader.under_way = Some(std::mem::take(&mut leader.receipts));
         let (key, sequence) = (key_of(leader.partition), leader.sequence);
         let state = State { leader_epoch: epoch as i32, sequence: Some(sequence), progress };
-        self.ask_states(Request { operation, key, state }, move |world, answer| {
-            world.persisted(epoch, sequence, answer);
+        self.call_states(Request { operation, key, state }, move |world, response| {
+            world.persisted(epoch, sequence, response);
         });
         let silence = Err(StateError::Code(ErrorCode::CoordinatorNotAvailable));
         self.after(PATIENCE_MS, move |world| world.persisted(epoch, sequence, silence));
     }
 
-    fn persisted(&mut self, epoch: usize, sequence: i64, answer: Response) {
-        let is_stored = answer.is_ok() || self.has(Flaw::ForgetsFailedWrites);
+    fn persisted(&mut self, epoch: usize, sequence: i64, response: Response) {
+        let is_stored = response.is_ok() || self.has(Flaw::ForgetsFailedWrites);
         let leader = &mut self.leaders[epoch];
         let Some(receipts) = leader.under_way.take_if(|_| leader.sequence == sequence) else { return };
         (leader.is_confirmed, leader.asleep_until_ms) = (is_stored, 0);
         leader.share.iter_mut().for_each(|share| share.end_write(is_stored));
-        match answer.map_err(StateError::code) {
+        match response.map_err(StateError::code) {
             Ok(state) if leader.share.is_none() => self.resume(epoch, state),
             Ok(_) => receipts.into_iter().for_each(|confirm| confirm(self)),
             Err(ErrorCode::CoordinatorNotAvailable) => {}
@@ -186,13 +186,13 @@ impl World {
 
     fn acquire(&mut self, epoch: usize, consumer: usize) -> Option<Vec<i64>> {
         let (records_max, is_strict) = (1 + self.random.below(16) as i64, self.random.one_in(2));
-        let wanted =
+        let expected =
             AcquireRequest { member: &name_of(consumer).into(), records_max, batch_size: 4, is_strict };
         let (room, is_readable) = (1 + self.random.below(8), !self.fails(20));
         let reads = if is_readable { usize::MAX } else { self.random.below(6) };
         let (was_written, acquisition, sent) = self.step(epoch, |share, terms, reading| {
             let mut reading = Reading { room, reads, ..reading };
-            (share.is_written(), share.acquire(&mut reading, wanted, terms), reading.sent)
+            (share.is_written(), share.acquire(&mut reading, expected, terms), reading.sent)
         })?;
         let (leader, now_ms) = (&mut self.leaders[epoch], self.now.wall_ms);
         if sent.is_empty() && is_readable {
@@ -229,8 +229,8 @@ impl World {
     }
 
     /// A ShareAcknowledge has arrived.
-    pub fn acknowledge(&mut self, epoch: usize, consumer: usize, said: &[(i64, AcknowledgeType)]) {
-        let ranges = said.chunk_by(|one, next| (one.0 + 1, one.1) == *next);
+    pub fn acknowledge(&mut self, epoch: usize, consumer: usize, message: &[(i64, AcknowledgeType)]) {
+        let ranges = message.chunk_by(|one, next| (one.0 + 1, one.1) == *next);
         let ranges = ranges.map(|same| Acknowledgement {
             first: same[0].0,
             last: same[same.len() - 1].0,
@@ -246,12 +246,12 @@ impl World {
         if let Err(error) = outcome {
             let holder = |offset| self.leaders[epoch].locks.holder(offset, self.now.timer_ms);
             return assert!(
-                said.iter().any(|it| holder(it.0) != Some(consumer)),
+                message.iter().any(|it| holder(it.0) != Some(consumer)),
                 "a holder is refused: {error}"
             );
         }
         let holder = (consumer, self.lock_end_ms());
-        for &(offset, verdict) in said {
+        for &(offset, verdict) in message {
             // Below the start offset a leader says yes to anything, as in Kafka.
             let mut count = None;
             if offset >= start {

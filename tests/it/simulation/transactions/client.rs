@@ -48,7 +48,7 @@ pub struct Call {
 
 /// What comes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Said {
+pub enum Reply {
     Done,
     Producer(Producer),
     Position(i64),
@@ -246,33 +246,33 @@ impl World {
         let may_give_up = matches!(process.current, Some(Request::Write { .. } | Request::Commit(_)));
         if may_give_up && !self.is_calm && self.random.one_in(4) {
             let Some(request) = self.processes[number].current.take() else { return };
-            return self.hear_no(number, request, ErrorCode::RequestTimedOut);
+            return self.on_error(number, request, ErrorCode::RequestTimedOut);
         }
         self.send(number);
     }
 
-    pub fn hear(&mut self, number: usize, step: u64, said: Said) {
+    pub fn receive(&mut self, number: usize, step: u64, reply: Reply) {
         let process = &mut self.processes[number];
         if process.step != step || matches!(process.phase, Phase::Dead | Phase::Done) {
             return;
         }
         let Some(request) = process.current.take() else { return };
-        match said {
-            Said::Refused(code) => self.hear_no(number, request, code),
-            said => self.hear_yes(number, &request, said),
+        match reply {
+            Reply::Refused(code) => self.on_error(number, request, code),
+            reply => self.on_success(number, &request, reply),
         }
     }
 
-    fn hear_yes(&mut self, number: usize, request: &Request, said: Said) {
+    fn on_success(&mut self, number: usize, request: &Request, reply: Reply) {
         let process = &mut self.processes[number];
-        match (request, said) {
-            (Request::Init(_), Said::Producer(producer)) => {
+        match (request, reply) {
+            (Request::Init(_), Reply::Producer(producer)) => {
                 process.producer = producer;
                 process.sequences.clear();
             }
-            (Request::Position, Said::Position(position)) => process.position = position,
-            (Request::End(commits), said) => {
-                if let Said::Producer(next) = said {
+            (Request::Position, Reply::Position(position)) => process.position = position,
+            (Request::End(commits), reply) => {
+                if let Reply::Producer(next) = reply {
                     process.producer = next;
                     process.sequences.clear();
                 }
@@ -301,7 +301,7 @@ impl World {
         self.proceed(number);
     }
 
-    fn hear_no(&mut self, number: usize, request: Request, code: ErrorCode) {
+    fn on_error(&mut self, number: usize, request: Request, code: ErrorCode) {
         let process = &mut self.processes[number];
         let has_taken = self.takers[process.program] == Some(number);
         let is_first_protocol = !process.bumps_epochs;
@@ -323,7 +323,7 @@ impl World {
             }
             // Nothing had begun.
             (Request::End(false), ErrorCode::InvalidTxnState) if is_first_protocol => {
-                self.hear_yes(number, &Request::End(false), Said::Done);
+                self.on_success(number, &Request::End(false), Reply::Done);
             }
             (
                 Request::Write { .. } | Request::Commit(_),

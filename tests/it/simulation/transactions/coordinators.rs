@@ -18,7 +18,7 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_storage::AppendOrigin;
 use klamm_types::{Offset, ProducerId};
 
-use super::client::{Call, Request, Said};
+use super::client::{Call, Reply, Request};
 use super::flaw::Flaw;
 use super::world::{COORDINATORS, DATA, DATA_PARTITIONS, Event, OFFSETS, Then, Verification, World};
 
@@ -108,7 +108,7 @@ impl World {
             }
             other => self.broken(&format!("{other:?} is nothing for a transaction's coordinator")),
         };
-        self.ask(coordinator_of(call.program), version, request, Waiting::Call(call));
+        self.call_coordinator(coordinator_of(call.program), version, request, Waiting::Call(call));
     }
 
     /// A partition's leader asks whether a transaction is open; in the second protocol it adds the partition.
@@ -123,15 +123,21 @@ impl World {
                 return self.push(1, Event::Verified(verification, ErrorCode::None));
             }
         }
-        self.ask(coordinator, 5, request, Waiting::Verification(verification));
+        self.call_coordinator(coordinator, 5, request, Waiting::Verification(verification));
     }
 
-    fn ask(&mut self, coordinator: usize, version: i16, request: transactions::Request, waiting: Waiting) {
+    fn call_coordinator(
+        &mut self,
+        coordinator: usize,
+        version: i16,
+        request: transactions::Request,
+        waiting: Waiting,
+    ) {
         self.next_token += 1;
         let token = Token(self.next_token);
         self.transactions[coordinator].waiting.insert(token, waiting);
-        let asked = ClientRequest { token, client: Client::default(), version, request };
-        self.decide(coordinator, |shard, around| shard.handle(around, asked));
+        let client_request = ClientRequest { token, client: Client::default(), version, request };
+        self.decide(coordinator, |shard, around| shard.handle(around, client_request));
     }
 
     fn decide(&mut self, coordinator: usize, act: impl FnOnce(&mut Shard, StepContext<'_>) -> Effects) {
@@ -161,14 +167,14 @@ impl World {
             at.log.append_as_leader(&batch, at.epoch, AppendOrigin::Coordinator, self.now).unwrap();
             self.replicate(partition);
         }
-        for (token, answer) in effects.responses {
+        for (token, response) in effects.responses {
             let Some(waiting) = self.transactions[coordinator].waiting.remove(&token) else { continue };
             let then = match waiting {
                 Waiting::Call(call) => {
-                    let said = self.said(&call, &answer);
-                    Then::Respond { process: call.process, step: call.step, said }
+                    let reply = self.reply(&call, &response);
+                    Then::Respond { process: call.process, step: call.step, reply }
                 }
-                Waiting::Verification(verification) => Then::Verified(verification, code_of(&answer)),
+                Waiting::Verification(verification) => Then::Verified(verification, code_of(&response)),
             };
             self.once_committed(partition, then);
         }
@@ -176,21 +182,21 @@ impl World {
             self.transactions[coordinator].markers.insert(marker.transactional_id.clone(), marker.id);
             self.once_committed(partition, Then::Mark(marker));
         }
-        for asked in effects.deferred {
-            self.decide(coordinator, |shard, around| shard.handle(around, asked));
+        for requested in effects.deferred {
+            self.decide(coordinator, |shard, around| shard.handle(around, requested));
         }
     }
 
-    fn said(&self, call: &Call, answer: &Response) -> Said {
-        let refused = |code: i16| Said::Refused(ErrorCode::from_wire(code));
-        match answer {
-            Response::InitProducerId(answer) if answer.error_code == 0 => {
-                Said::Producer((answer.producer_id, answer.producer_epoch))
+    fn reply(&self, call: &Call, response: &Response) -> Reply {
+        let refused = |code: i16| Reply::Refused(ErrorCode::from_wire(code));
+        match response {
+            Response::InitProducerId(response) if response.error_code == 0 => {
+                Reply::Producer((response.producer_id, response.producer_epoch))
             }
-            Response::InitProducerId(answer) => refused(answer.error_code),
-            Response::EndTxn(answer) if answer.error_code != 0 => refused(answer.error_code),
-            Response::EndTxn(answer) if call.bumps_epochs => {
-                let next = (answer.producer_id, answer.producer_epoch);
+            Response::InitProducerId(response) => refused(response.error_code),
+            Response::EndTxn(response) if response.error_code != 0 => refused(response.error_code),
+            Response::EndTxn(response) if call.bumps_epochs => {
+                let next = (response.producer_id, response.producer_epoch);
                 let tells_old =
                     self.flaw == Some(Flaw::TellsOldEpoch) && matches!(call.request, Request::End(false));
                 let is_empty = tells_old
@@ -198,11 +204,11 @@ impl World {
                         .shard
                         .transaction(&name_of(call.program))
                         .is_some_and(|known| !known.status.is_prepared());
-                Said::Producer(if is_empty { call.producer } else { next })
+                Reply::Producer(if is_empty { call.producer } else { next })
             }
-            answer => match code_of(answer) {
-                ErrorCode::None => Said::Done,
-                code => Said::Refused(code),
+            response => match code_of(response) {
+                ErrorCode::None => Reply::Done,
+                code => Reply::Refused(code),
             },
         }
     }
@@ -281,7 +287,7 @@ impl World {
                 Transactions { shard, life: before.life + 1, ..Transactions::default() };
             for waiting in before.waiting.into_values() {
                 match waiting {
-                    Waiting::Call(call) => self.respond(&call, Said::Refused(ErrorCode::NotCoordinator)),
+                    Waiting::Call(call) => self.respond(&call, Reply::Refused(ErrorCode::NotCoordinator)),
                     Waiting::Verification(verification) => {
                         self.push(1, Event::Verified(verification, ErrorCode::NotCoordinator));
                     }
@@ -312,14 +318,14 @@ fn added(call: &Call, topic: &str, partitions: &[i32], verify_only: bool) -> tra
     transactions::Request::AddPartitions { transaction, unauthorized: Vec::new() }
 }
 
-fn code_of(answer: &Response) -> ErrorCode {
-    ErrorCode::from_wire(match answer {
+fn code_of(response: &Response) -> ErrorCode {
+    ErrorCode::from_wire(match response {
         Response::AddPartitions(result) => {
             let results = result.topic_results.iter().flat_map(|topic| &topic.results_by_partition);
             results.map(|result| result.partition_error_code).find(|code| *code != 0).unwrap_or(0)
         }
-        Response::AddOffsets(answer) => answer.error_code,
-        Response::EndTxn(answer) => answer.error_code,
+        Response::AddOffsets(response) => response.error_code,
+        Response::EndTxn(response) => response.error_code,
         _ => 0,
     })
 }

@@ -25,7 +25,7 @@ impl World {
     }
 
     /// Who is not at rest.
-    pub fn standing(&self) -> String {
+    pub fn summary(&self) -> String {
         let open: Vec<String> = self
             .partitions
             .iter()
@@ -77,8 +77,10 @@ impl World {
             let committed = self.groups[coordinator_of(program)].shard.committed(&name, DATA, 0);
             let position = committed.map_or(0, |committed| committed.offset);
             if position < self.acknowledged[program] {
-                let told = self.acknowledged[program];
-                self.broken(&format!("{name} was told that {told} are committed; the group has {position}"));
+                let reported = self.acknowledged[program];
+                self.broken(&format!(
+                    "{name} was told that {reported} are committed; the group has {position}"
+                ));
             }
             for partition in 0..DATA_PARTITIONS {
                 let seen = self.partitions[partition as usize].committed(Offset(0));

@@ -13,7 +13,7 @@ use klamm_record::{BatchBuilder, Compression, ProducerState};
 use klamm_storage::{AppendError, AppendOrigin, VerificationGuard, VerificationRequest};
 use klamm_types::{ProducerEpoch, ProducerId, Uuid};
 
-use super::client::{Call, Request, Said};
+use super::client::{Call, Reply, Request};
 use super::coordinators::{coordinator_of, is_offsets, name_of, offsets_partition};
 use super::flaw::Flaw;
 use super::partition::Copied;
@@ -23,7 +23,7 @@ impl World {
     /// A request arrives.
     pub fn serve(&mut self, call: Call) {
         match &call.request {
-            Request::Position => self.tell_position(&call),
+            Request::Position => self.report_position(&call),
             Request::Write { partition, sequence, .. } => {
                 let (partition, sequence) = (*partition as usize, *sequence);
                 self.open(call, partition, sequence);
@@ -44,7 +44,7 @@ impl World {
         let opening = opening(&call, sequence);
         let at = &mut self.partitions[partition];
         match at.log.begin_verification(&opening, self.now) {
-            Err(error) => self.respond(&call, Said::Refused(code_of(&error))),
+            Err(error) => self.respond(&call, Reply::Refused(code_of(&error))),
             Ok(None) => self.append(&call, partition, None),
             Ok(Some(guard)) => {
                 let epoch = at.epoch;
@@ -72,11 +72,11 @@ impl World {
     pub fn verified(&mut self, verification: Verification, code: ErrorCode) {
         let Verification { call, partition, epoch, guard } = verification;
         if self.partitions[partition].epoch != epoch {
-            return self.respond(&call, Said::Refused(ErrorCode::NotLeaderOrFollower));
+            return self.respond(&call, Reply::Refused(ErrorCode::NotLeaderOrFollower));
         }
         match code {
             ErrorCode::None => self.append(&call, partition, Some(guard)),
-            code => self.respond(&call, Said::Refused(code)),
+            code => self.respond(&call, Reply::Refused(code)),
         }
     }
 
@@ -90,12 +90,12 @@ impl World {
             other => self.broken(&format!("{other:?} is nothing for a partition")),
         };
         if let Err(error) = appended {
-            return self.respond(call, Said::Refused(code_of(&error)));
+            return self.respond(call, Reply::Refused(code_of(&error)));
         }
         self.replicate(partition);
         self.once_committed(
             partition,
-            Then::Respond { process: call.process, step: call.step, said: Said::Done },
+            Then::Respond { process: call.process, step: call.step, reply: Reply::Done },
         );
     }
 
@@ -165,7 +165,7 @@ impl World {
             ..OffsetCommitRequest::default()
         };
         let commit = TransactionalCommit { producer_id, producer_epoch, request };
-        let effects = self.ask_group(partition, 5, GroupRequest::TxnOffsetCommit(commit));
+        let effects = self.request_group(partition, 5, GroupRequest::TxnOffsetCommit(commit));
         for batch in effects.batches(self.now, Compression::NONE, 1 << 20).unwrap() {
             let at = &mut self.partitions[partition];
             if let Err(error) = at.log.append_as_leader(&batch, at.epoch, AppendOrigin::Coordinator, self.now)
@@ -177,7 +177,7 @@ impl World {
         Ok(())
     }
 
-    fn ask_group(
+    fn request_group(
         &mut self,
         partition: usize,
         version: i16,
@@ -191,12 +191,12 @@ impl World {
             record_bytes_max: 1 << 20,
             generate_id: &mut || Uuid::ZERO,
         };
-        let asked =
+        let requested =
             ClientRequest { token: Token(self.next_token), client: Client::default(), version, request };
-        self.groups[partition - offsets_partition(0)].shard.handle(around, asked)
+        self.groups[partition - offsets_partition(0)].shard.handle(around, requested)
     }
 
-    fn tell_position(&mut self, call: &Call) {
+    fn report_position(&mut self, call: &Call) {
         let partition = offsets_partition(coordinator_of(call.program));
         let topic = OffsetFetchRequestTopics {
             name: DATA.into(),
@@ -208,16 +208,17 @@ impl World {
             topics: Some(vec![topic]),
             ..OffsetFetchRequestGroup::default()
         };
-        let effects = self.ask_group(partition, 9, GroupRequest::OffsetFetch { group, require_stable: true });
-        let Some((_, Response::OffsetFetch(answer))) = effects.responses.into_iter().next() else {
+        let effects =
+            self.request_group(partition, 9, GroupRequest::OffsetFetch { group, require_stable: true });
+        let Some((_, Response::OffsetFetch(response))) = effects.responses.into_iter().next() else {
             self.broken("a group does not answer");
         };
-        let found = answer.topics.first().and_then(|topic| topic.partitions.first());
-        let said = match found {
-            Some(found) if found.error_code != 0 => Said::Refused(ErrorCode::from_wire(found.error_code)),
-            found => Said::Position(found.map_or(0, |found| found.committed_offset.max(0))),
+        let found = response.topics.first().and_then(|topic| topic.partitions.first());
+        let reply = match found {
+            Some(found) if found.error_code != 0 => Reply::Refused(ErrorCode::from_wire(found.error_code)),
+            found => Reply::Position(found.map_or(0, |found| found.committed_offset.max(0))),
         };
-        self.once_committed(partition, Then::Respond { process: call.process, step: call.step, said });
+        self.once_committed(partition, Then::Respond { process: call.process, step: call.step, reply });
     }
 
     /// A marker arrives.
@@ -259,10 +260,10 @@ impl World {
     /// Something is committed, and what waited for it happens.
     pub fn happen(&mut self, partition: usize, then: Then) {
         match then {
-            Then::Respond { process, step, said } => {
+            Then::Respond { process, step, reply } => {
                 if !self.loses() {
                     let after = self.delay();
-                    self.push(after, Event::Response { process, step, said });
+                    self.push(after, Event::Response { process, step, reply });
                 }
             }
             Then::Verified(verification, code) => {
@@ -285,8 +286,8 @@ impl World {
     pub fn abandon(&mut self, then: Then) {
         match then {
             Then::Respond { process, step, .. } => {
-                let said = Said::Refused(ErrorCode::NotLeaderOrFollower);
-                self.push(1, Event::Response { process, step, said });
+                let reply = Reply::Refused(ErrorCode::NotLeaderOrFollower);
+                self.push(1, Event::Response { process, step, reply });
             }
             Then::Verified(verification, _) => {
                 self.push(1, Event::Verified(verification, ErrorCode::NotCoordinator));

@@ -22,7 +22,7 @@ pub struct Partition {
     /// What may happen once the log is committed up to an offset.
     pub waiting: VecDeque<(Offset, Then)>,
     home: LogDirContext,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 /// A record as a reader of committed records sees it.
@@ -60,9 +60,9 @@ impl Partition {
     pub fn new(disk: &Arc<FaultyDisk>, topic: &str, index: i32) -> Self {
         let name = TopicPartition::new(TopicName::new(topic).unwrap(), index);
         let home = LogDirContext::new(Arc::<FaultyDisk>::clone(disk));
-        let folder = PathBuf::from(format!("/data/{name}"));
-        let log = Log::create(&home, &folder, name.clone(), None, OPTIONS(), 0).unwrap();
-        Self { name, log, epoch: LeaderEpoch(0), waiting: VecDeque::new(), home, folder }
+        let directory = PathBuf::from(format!("/data/{name}"));
+        let log = Log::create(&home, &directory, name.clone(), None, OPTIONS(), 0).unwrap();
+        Self { name, log, epoch: LeaderEpoch(0), waiting: VecDeque::new(), home, directory }
     }
 
     /// Another replica leads, which has everything that is committed and some of the rest. Gives what waited.
@@ -71,7 +71,7 @@ impl Partition {
         self.log.truncate_to(end.max(committed), now_ms).unwrap();
         let hints = OpenHints { high_watermark: Some(committed), ..OpenHints::default() };
         let (log, _) =
-            Log::open(&self.home, &self.folder, self.name.clone(), OPTIONS(), hints, now_ms).unwrap();
+            Log::open(&self.home, &self.directory, self.name.clone(), OPTIONS(), hints, now_ms).unwrap();
         self.log = log;
         self.epoch = LeaderEpoch(self.epoch.0 + 1);
         std::mem::take(&mut self.waiting)

@@ -17,7 +17,7 @@ use klamm_storage::VerificationGuard;
 use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{LeaderEpoch, Offset, ProducerId, Uuid};
 
-use super::client::{Call, Process, Said};
+use super::client::{Call, Process, Reply};
 use super::coordinators::{Groups, Transactions};
 use super::flaw::Flaw;
 use super::partition::Partition;
@@ -41,7 +41,7 @@ pub enum Event {
     /// A request arrives at whoever serves it.
     Request(Call),
     /// Its answer arrives.
-    Response { process: usize, step: u64, said: Said },
+    Response { process: usize, step: u64, reply: Reply },
     /// A partition's leader asks a transaction's coordinator.
     Verify(Verification),
     /// And is answered.
@@ -72,7 +72,7 @@ pub struct Verification {
 
 /// What may happen once something is committed.
 pub enum Then {
-    Respond { process: usize, step: u64, said: Said },
+    Respond { process: usize, step: u64, reply: Reply },
     Verified(Verification, ErrorCode),
     Mark(Marker),
     MarkerResponse { marker: Marker, partition: PartitionName, to: (usize, u64) },
@@ -211,10 +211,10 @@ impl World {
         !self.is_calm && self.random.one_in(40)
     }
 
-    pub fn respond(&mut self, call: &Call, said: Said) {
+    pub fn respond(&mut self, call: &Call, reply: Reply) {
         if !self.loses() {
             let after = self.delay();
-            self.push(after, Event::Response { process: call.process, step: call.step, said });
+            self.push(after, Event::Response { process: call.process, step: call.step, reply });
         }
     }
 
@@ -228,7 +228,7 @@ impl World {
         let deadline = self.now + 120_000;
         while !self.is_at_rest() {
             if self.now > deadline {
-                self.broken(&format!("something hangs: {}", self.standing()));
+                self.broken(&format!("something hangs: {}", self.summary()));
             }
             self.step();
         }
@@ -242,7 +242,7 @@ impl World {
             Event::Start { process } => self.proceed(process),
             Event::Impatient { process, attempt } => self.lose_patience(process, attempt),
             Event::Request(call) => self.serve(call),
-            Event::Response { process, step, said } => self.hear(process, step, said),
+            Event::Response { process, step, reply } => self.receive(process, step, reply),
             Event::Verify(verification) => self.verify(verification),
             Event::Verified(verification, code) => self.verified(verification, code),
             Event::Marker { marker, partition, from } => self.write_marker(&marker, partition, from),

@@ -156,9 +156,10 @@ fn cleaned_up_to(dir: &Path, topic: &str) -> Option<i64> {
 }
 
 /// The base offset of a partition's active segment.
-fn active_base(folder: &Path) -> i64 {
-    let names =
-        std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+fn active_base(partition_dir: &Path) -> i64 {
+    let names = std::fs::read_dir(partition_dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap());
     names.filter_map(|name| name.strip_suffix(".log")?.parse().ok()).max().unwrap()
 }
 

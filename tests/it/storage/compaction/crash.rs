@@ -10,8 +10,8 @@ use klamm_test_support::faulty_disk::{CrashPoint, Failure, FaultyDisk, Survival}
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
-    Entry, START_MS, append, batch, clean_with, create, entries, folder, last_values, limits, marker, names,
-    open, read_committed, rules, seeds,
+    Entry, START_MS, append, batch, clean_with, create, entries, last_values, limits, marker, names, open,
+    partition_dir, read_committed, rules, seeds,
 };
 
 fn options() -> LogOptions {
@@ -166,7 +166,7 @@ fn a_reader_of_the_directory_misses_no_key_whatever_moment_it_looks() {
     let (expected, moments) = recorded();
     let newest = last_values(&expected.records);
     for moment in moments {
-        let reader = LogReader::in_dir(moment.restart(Survival::Everything), &folder());
+        let reader = LogReader::in_dir(moment.restart(Survival::Everything), &partition_dir());
         for from in [0, 40, 90] {
             let read = read_directory(&mut reader.cursor(Offset(from)));
             assert!(read.windows(2).all(|pair| pair[0].offset < pair[1].offset), "{moment:?}");
@@ -186,7 +186,7 @@ fn a_reader_of_the_directory_goes_on_after_the_segments_were_put_together() {
         let mut log = create(&disk, options());
         write(&mut log);
         let newest = last_values(&seen(&log));
-        let reader = LogReader::in_dir(Arc::<FaultyDisk>::clone(&disk), &folder());
+        let reader = LogReader::in_dir(Arc::<FaultyDisk>::clone(&disk), &partition_dir());
         let mut cursor = reader.cursor(Offset::ZERO);
         for _ in 0..batches_read {
             cursor.read(1, Offset(i64::MAX)).unwrap();

@@ -11,7 +11,8 @@ use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
-    EPOCH, START_MS, append, batch, clean_with, create, folder, limits, marker, names, open, read_all, rules,
+    EPOCH, START_MS, append, batch, clean_with, create, limits, marker, names, open, partition_dir, read_all,
+    rules,
 };
 
 /// What happens to a log while it is cleaned.
@@ -90,9 +91,9 @@ fn kafka_13194_the_cleaner_stops_at_the_high_watermark_and_the_last_stable_offse
 fn kafka_6264_a_segment_whose_offsets_span_more_than_2_to_the_31_is_split() {
     const FAR: i64 = 3_000_000_000;
     let disk = FaultyDisk::new();
-    disk.create_dir(&folder()).unwrap();
+    disk.create_dir(&partition_dir()).unwrap();
     let put = |name: &str, bytes: &[u8]| {
-        let file = disk.open(&folder().join(name), Access::Create).unwrap();
+        let file = disk.open(&partition_dir().join(name), Access::Create).unwrap();
         file.write_at(&mut [IoSlice::new(bytes)], 0).unwrap();
     };
     let one = |offset: i64, key: &str| {
@@ -208,9 +209,9 @@ fn only_one_round_at_a_time_works_on_a_log_and_memory_follows_what_is_dirty() {
 fn damage_ends_a_round_before_anything_is_swapped() {
     let mut ground = Ground::new();
     ground.fill(40);
-    let path = folder().join("00000000000000000000.log");
+    let path = partition_dir().join("00000000000000000000.log");
     assert!(ground.disk.flip_bit(&path, 70 * 8));
-    let before = ground.disk.files(&folder());
+    let before = ground.disk.files(&partition_dir());
     let mut cleaning =
         Cleaning::begin(&mut ground.log, &rules(), &limits(), [1; 16], START_MS).unwrap().unwrap();
     let error = loop {
@@ -222,7 +223,7 @@ fn damage_ends_a_round_before_anything_is_swapped() {
     };
     assert!(error.to_string().contains("batch at offset 0, position 0"), "{error}");
     cleaning.abandon(&ground.log);
-    assert_eq!(ground.disk.files(&folder()), before);
+    assert_eq!(ground.disk.files(&partition_dir()), before);
 }
 
 /// The snapshot of the first segment still says that a transaction is open; its marker lay behind that snapshot, and was

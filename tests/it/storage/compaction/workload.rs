@@ -11,8 +11,8 @@ use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
-    Entry, Fate, START_MS, Sent, append, batch, clean_with, create, folder, last_values, limits, marker,
-    names, open, read_all, read_committed, rules, seeds,
+    Entry, Fate, START_MS, Sent, append, batch, clean_with, create, last_values, limits, marker, names, open,
+    partition_dir, read_all, read_committed, rules, seeds,
 };
 use crate::support::random::Random;
 
@@ -266,7 +266,7 @@ impl Run {
             survival = Survival::Seeded(self.random.next());
         }
         self.disk = self.disk.restart(survival);
-        if self.disk.list(&folder()).is_err() {
+        if self.disk.list(&partition_dir()).is_err() {
             // The folder is synced with the first batch: without one it is made again.
             assert_eq!(self.log.log_end_offset(), Offset::ZERO, "a log with batches is gone");
             self.log = create(&self.disk, self.options);
@@ -275,7 +275,7 @@ impl Run {
         if !is_clean && self.random.one_in(2) {
             // The log alone must tell what the producers wrote last.
             for name in names(&self.disk).iter().filter(|name| name.ends_with(".snapshot")) {
-                self.disk.remove_file(&folder().join(name)).unwrap();
+                self.disk.remove_file(&partition_dir().join(name)).unwrap();
             }
         }
         let (end, stable) = (self.log.log_end_offset(), self.log.last_stable_offset());

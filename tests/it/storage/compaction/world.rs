@@ -59,7 +59,7 @@ pub fn limits() -> CleaningLimits {
 }
 
 /// Where the log lies on a disk in memory.
-pub fn folder() -> PathBuf {
+pub fn partition_dir() -> PathBuf {
     PathBuf::from("/logs/t-0")
 }
 
@@ -67,17 +67,17 @@ pub fn create(disk: &Arc<FaultyDisk>, options: LogOptions) -> Log {
     disk.create_dir(Path::new("/logs")).unwrap();
     disk.sync_dir(Path::new("/")).unwrap();
     let home = LogDirContext::new(Arc::<FaultyDisk>::clone(disk));
-    Log::create(&home, &folder(), id(), None, options, START_MS).unwrap()
+    Log::create(&home, &partition_dir(), id(), None, options, START_MS).unwrap()
 }
 
 pub fn open(disk: &Arc<FaultyDisk>, options: LogOptions, hints: OpenHints, now_ms: i64) -> Log {
     let home = LogDirContext::new(Arc::<FaultyDisk>::clone(disk));
-    Log::open(&home, &folder(), id(), options, hints, now_ms).unwrap().0
+    Log::open(&home, &partition_dir(), id(), options, hints, now_ms).unwrap().0
 }
 
 /// The names in the folder.
 pub fn names(disk: &Arc<FaultyDisk>) -> Vec<String> {
-    disk.list(&folder()).unwrap().into_iter().map(|entry| entry.name).collect()
+    disk.list(&partition_dir()).unwrap().into_iter().map(|entry| entry.name).collect()
 }
 
 /// `KLAMM_COMPACTION_SEEDS` in the long run, else `few`.

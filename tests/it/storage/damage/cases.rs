@@ -177,8 +177,8 @@ fn the_folder_of_a_partition_is_refused_with_the_name_of_its_directory() {
     let dir = sound();
     let before = files_of(dir.path());
     for line in ["topics list", "produce t", "topics create other"] {
-        let said = on(&dir.path().join("t-0"), line, "new\n").failed(1);
-        assert!(said.contains(&format!("use '-d {}'", dir.path().display())), "{line}: {said}");
+        let message = on(&dir.path().join("t-0"), line, "new\n").failed(1);
+        assert!(message.contains(&format!("use '-d {}'", dir.path().display())), "{line}: {message}");
     }
     assert!(files_of(dir.path()) == before);
 }

@@ -71,23 +71,23 @@ impl Command {
 
     /// Runs it. What `pipe` copies counts as its output; what may differ between copies of a directory does not.
     pub fn run(self, dir: &Path) -> CommandOutput {
-        let mut said = match self.kind {
+        let mut output = match self.kind {
             Kind::Serve => serve(&[dir]),
             _ => on(dir, self.line, "new\n"),
         };
         if self.line.starts_with("pipe") {
-            said.out = on(dir, "consume out -e", "").out;
+            output.out = on(dir, "consume out -e", "").out;
         } else if self.line.starts_with("work") {
             let is_count = |line: &&str| line.ends_with(" 0 rejected, 0 archived");
-            said.err = said.err.lines().filter(|line| !is_count(line)).collect();
+            output.err = output.err.lines().filter(|line| !is_count(line)).collect();
         } else if self.line.contains("--json") {
-            said.out = said
+            output.out = output
                 .out
                 .lines()
                 .map(|line| stable(serde_json::from_str(line).unwrap()).to_string() + "\n")
                 .collect();
         }
-        said
+        output
     }
 }
 
@@ -124,11 +124,11 @@ pub fn serve(dirs: &[&Path]) -> CommandOutput {
     if !broker.becomes_ready() {
         return broker.wait();
     }
-    let ask = |line: &str| {
+    let invoke = |line: &str| {
         Process::with_input(klamm().args(line.split(' ')).args(["-b", broker.address()]), "new\n").finish()
     };
     let (read, written) =
-        (ask("consume t -e"), ask("produce t -X delivery.timeout.ms=3000 -X request.timeout.ms=2000"));
+        (invoke("consume t -e"), invoke("produce t -X delivery.timeout.ms=3000 -X request.timeout.ms=2000"));
     let served = broker.stop_with(Signal::SIGTERM);
     let warnings = served.err.lines().filter(|line| line.contains("WARN") || line.contains("ERROR"));
     let err = warnings.chain(read.err.lines()).chain(written.err.lines()).collect::<Vec<_>>().join("\n");
@@ -149,54 +149,57 @@ pub struct Expected<'a> {
 /// Runs a command on a damaged directory; says how it breaks the rule, if it does.
 pub fn judge(command: Command, dir: &Path, expected: &Expected<'_>) -> Result<(), String> {
     let before = files_of(dir);
-    let said = command.run(dir);
+    let output = command.run(dir);
     let is_unchanged = || files_of(dir) == before;
-    let require = |holds: bool, rule: &str| if holds { Ok(()) } else { Err(format!("{rule}: {said:?}")) };
-    require(matches!(said.code, Some(0 | 1 | 3)), "it crashes or hangs")?;
+    let require = |holds: bool, rule: &str| if holds { Ok(()) } else { Err(format!("{rule}: {output:?}")) };
+    require(matches!(output.code, Some(0 | 1 | 3)), "it crashes or hangs")?;
     require(command.writes() || is_unchanged(), "a reader changes files")?;
-    let (is_done, has_told) = (said.code == Some(0), !said.err.is_empty());
+    let (is_done, has_reported) = (output.code == Some(0), !output.err.is_empty());
     if command.kind == Kind::Check {
-        let has_found = !is_done || (expected.is_crash && said.out.contains("note: "));
+        let has_found = !is_done || (expected.is_crash && output.out.contains("note: "));
         return require(
             has_found || expected.consumed.code == Some(0),
             "it finds nothing where consume fails",
         );
     }
-    require(is_done || has_told, "it fails without a word")?;
-    if matches!(command.kind, Kind::Records | Kind::Facts | Kind::Group) && said.out != expected.out {
-        require(has_told, "the result is silently incomplete or wrong")?;
+    require(is_done || has_reported, "it fails without a word")?;
+    if matches!(command.kind, Kind::Records | Kind::Facts | Kind::Group) && output.out != expected.out {
+        require(has_reported, "the result is silently incomplete or wrong")?;
         require(!is_done || expected.is_crash, "damage ends with exit 0")?;
     }
-    if command.kind == Kind::Serve && said.out != expected.out {
-        require(has_told, "records are silently left out")?;
+    if command.kind == Kind::Serve && output.out != expected.out {
+        require(has_reported, "records are silently left out")?;
     }
     if !command.writes() || (!is_done && is_unchanged()) {
         return Ok(());
     }
     // A command that reads a topic, or a group's offsets, meets damage only after its broker has started.
     let has_met_damage = command.kind == Kind::Group
-        || (command.line.starts_with("groups") && said.err.contains("klamm verify"));
+        || (command.line.starts_with("groups") && output.err.contains("klamm verify"));
     require(is_done || has_met_damage, "a refusal changes files")?;
     let (after, is_whole) = rescue(dir);
     let is_acknowledged = matches!(command.kind, Kind::Produce | Kind::Serve);
     require(!is_acknowledged || after.ends_with("new\n"), "the acknowledged record cannot be read")?;
     let after = after.trim_end_matches("new\n");
     let keeps = |line: &str| after.lines().any(|kept| kept == line);
-    require(has_told || expected.consumed.out.lines().all(keeps), "readable records are silently dropped")?;
     require(
-        has_told || !is_whole || after == expected.records,
+        has_reported || expected.consumed.out.lines().all(keeps),
+        "readable records are silently dropped",
+    )?;
+    require(
+        has_reported || !is_whole || after == expected.records,
         "it silently hides the damage from later readers",
     )
 }
 
 /// All that `consume` reads, following its advice for damaged batches; and whether it has nothing to say.
 pub fn rescue(dir: &Path) -> (String, bool) {
-    let mut said = on(dir, CONSUME.line, "");
-    let is_whole = said.code == Some(0) && said.err.is_empty();
-    let mut records = said.out;
-    while let Some((_, advice)) = said.err.split_once(", and 'klamm consume ") {
-        said = on(dir, &format!("{} {}", CONSUME.line, advice.split('\'').next().unwrap()), "");
-        records += &said.out;
+    let mut output = on(dir, CONSUME.line, "");
+    let is_whole = output.code == Some(0) && output.err.is_empty();
+    let mut records = output.out;
+    while let Some((_, advice)) = output.err.split_once(", and 'klamm consume ") {
+        output = on(dir, &format!("{} {}", CONSUME.line, advice.split('\'').next().unwrap()), "");
+        records += &output.out;
     }
     (records, is_whole)
 }

@@ -14,9 +14,9 @@ fn make_unsynced(dir: &Path) {
     fs::write(dir.join("recovery-point-offset-checkpoint"), "0\n1\nt 0 0\n").unwrap();
 }
 
-fn empty_folder(folder: &Path) {
-    fs::remove_dir_all(folder).unwrap();
-    fs::create_dir(folder).unwrap();
+fn empty_directory(directory: &Path) {
+    fs::remove_dir_all(directory).unwrap();
+    fs::create_dir(directory).unwrap();
 }
 
 #[test]
@@ -70,8 +70,8 @@ fn a_repair_accepts_the_loss_of_any_segment() {
     for (number, fault) in [0, 1, 3].into_iter().flat_map(|it| [(it, Fault::Missing), (it, Fault::Emptied)]) {
         let dir = sound();
         fault.apply(&dir.path().join(segment(number, "log")), 0);
-        let said = on(dir.path(), "verify --repair DIR", "");
-        assert!(said.code == Some(0) && said.out.contains("are lost"), "{number} {fault:?}: {said:?}");
+        let output = on(dir.path(), "verify --repair DIR", "");
+        assert!(output.code == Some(0) && output.out.contains("are lost"), "{number} {fault:?}: {output:?}");
         on(dir.path(), "produce t", "new\n").succeeded();
         let left = committed((START..80).filter(|offset| offset / 20 != number));
         assert_eq!(rescue(dir.path()), (left + "new\n", true), "{number} {fault:?}");
@@ -84,7 +84,7 @@ fn a_repair_makes_an_emptied_folder_usable() {
     for prepare in [|dir: &Path| fs::remove_file(dir.join(CLEAN_MARK)).unwrap(), make_unsynced] {
         let dir = sound();
         prepare(dir.path());
-        empty_folder(&dir.path().join("t-0"));
+        empty_directory(&dir.path().join("t-0"));
         on(dir.path(), "verify --repair DIR", "").succeeded();
         on(dir.path(), "produce t", "new\n").succeeded();
         assert_eq!(on(dir.path(), "consume t -e -g g", "").succeeded(), "new\n");
@@ -125,9 +125,9 @@ fn an_index_with_entries_tells_of_a_last_segment_that_is_lost_after_a_crash() {
         fault.apply(&dir.path().join(segment(3, "log")), 0);
         assert_eq!(on(dir.path(), "verify DIR", "").code, Some(code), "{fault:?}");
         for (line, code) in [("consume t -e", code), ("offsets get t", code), ("produce t", 0)] {
-            let said = on(dir.path(), line, "new\n");
-            let has_told = said.err.contains("the records from offset 60 on are missing");
-            assert!(said.code == Some(code) && has_told, "{fault:?}: {line}: {said:?}");
+            let output = on(dir.path(), line, "new\n");
+            let has_reported = output.err.contains("the records from offset 60 on are missing");
+            assert!(output.code == Some(code) && has_reported, "{fault:?}: {line}: {output:?}");
         }
     }
 }
@@ -135,18 +135,21 @@ fn an_index_with_entries_tells_of_a_last_segment_that_is_lost_after_a_crash() {
 #[test]
 fn an_emptied_metadata_folder_is_damage() {
     let dir = sound();
-    empty_folder(&dir.path().join("__cluster_metadata-0"));
+    empty_directory(&dir.path().join("__cluster_metadata-0"));
     assert!(on(dir.path(), "topics list", "").failed(3).contains("no segment files"));
 }
 
 #[test]
 fn a_repair_names_a_broken_link_and_leaves_its_folder() {
     let dir = sound();
-    let (path, folder) = (dir.path().join(segment(1, "log")), dir.path().join("t-0"));
+    let (path, directory) = (dir.path().join(segment(1, "log")), dir.path().join("t-0"));
     fs::remove_file(&path).unwrap();
     std::os::unix::fs::symlink("unmounted/segment", &path).unwrap();
-    let before = files_of(&folder);
-    let said = on(dir.path(), "verify --repair DIR", "");
-    assert!(said.code == Some(3) && said.out.contains("20.log: a symbolic link to nothing"), "{said:?}");
-    assert!(path.is_symlink() && files_of(&folder) == before);
+    let before = files_of(&directory);
+    let output = on(dir.path(), "verify --repair DIR", "");
+    assert!(
+        output.code == Some(3) && output.out.contains("20.log: a symbolic link to nothing"),
+        "{output:?}"
+    );
+    assert!(path.is_symlink() && files_of(&directory) == before);
 }

@@ -96,12 +96,12 @@ fn is(name: &Path, extension: &str) -> bool {
     name.extension().is_some_and(|it| it == extension)
 }
 
-fn write_log(folder: &Path, script: &str, version: i16) {
+fn write_log(directory: &Path, script: &str, version: i16) {
     let options = LogOptions { segment_ms: i64::MAX, ..LogOptions::default() };
     let (context, partition) =
         (LogDirContext::new(RealDisk::new()), TopicPartition::from_dir_name("t-0").unwrap());
     let (mut log, _) =
-        Log::open(&context, folder, partition, options, OpenHints::default(), FIRST_MS).unwrap();
+        Log::open(&context, directory, partition, options, OpenHints::default(), FIRST_MS).unwrap();
     let mut producers: BTreeMap<i64, ProducerState> = BTreeMap::new();
     for word in script.split(' ') {
         if word == "/" {

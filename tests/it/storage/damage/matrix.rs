@@ -90,11 +90,11 @@ fn copy_of(files: &Files) -> tempfile::TempDir {
 fn sound_outputs() -> BTreeMap<&'static str, String> {
     let all = [CONSUME, PRODUCE].into_iter().chain(READERS).chain(WRITERS);
     let outputs = all.map(|command| {
-        let said = command.run(sound().path());
+        let output = command.run(sound().path());
         let is_quiet =
-            said.err.is_empty() || command.kind == Kind::Change || command.line.starts_with("dump");
-        assert!(is_quiet, "{}: {said:?}", command.line);
-        (command.line, said.succeeded())
+            output.err.is_empty() || command.kind == Kind::Change || command.line.starts_with("dump");
+        assert!(is_quiet, "{}: {output:?}", command.line);
+        (command.line, output.succeeded())
     });
     outputs.collect()
 }
@@ -150,8 +150,8 @@ async fn two_disks() -> [Files; 2] {
 }
 
 #[track_caller]
-fn assert_told(said: &CommandOutput, what: &str) {
-    assert!(matches!(said.code, Some(1 | 3)) && !said.err.is_empty(), "{what}: {said:?}");
+fn assert_reported(output: &CommandOutput, what: &str) {
+    assert!(matches!(output.code, Some(1 | 3)) && !output.err.is_empty(), "{what}: {output:?}");
 }
 
 #[tokio::test]
@@ -167,7 +167,7 @@ async fn no_command_takes_one_disk_for_the_whole_node() {
             WRITERS.iter().filter(|it| it.kind == Kind::Group).map(|it| it.line).chain([PRODUCE.line]);
         for line in lines.into_iter().chain(of_metadata.into_iter().filter(|_| number == 1)).chain(writers) {
             let what = format!("{line} on disk {number}, clean={is_clean}");
-            assert_told(&on(dir.path(), line, "new\n"), &what);
+            assert_reported(&on(dir.path(), line, "new\n"), &what);
             assert!(files_of(dir.path()) == files, "{what} changed files");
         }
         let here = (0..4).find(|partition| dir.path().join(format!("t-{partition}")).exists()).unwrap();
@@ -187,9 +187,9 @@ async fn a_node_whose_disks_are_swapped_or_missing_serves_everything_or_changes_
             }
             let state = || dirs.each_ref().map(|dir| files_of(dir.path()));
             let before = state();
-            let said = serve(&[dirs[0].path(), dirs[1].path()]);
-            if said.code != Some(0) || said.out != "old\n".repeat(4) {
-                assert_told(&said, what);
+            let output = serve(&[dirs[0].path(), dirs[1].path()]);
+            if output.code != Some(0) || output.out != "old\n".repeat(4) {
+                assert_reported(&output, what);
                 assert!(state() == before, "{what}, clean={is_clean}: the refusal changed files");
             }
         }

@@ -16,8 +16,11 @@ async fn a_command_on_the_first_disk_alone_is_refused_with_the_missing_directory
     let disks = Disks::filled(&["a", "b"]).await;
     fs::write(disks.path("input"), "x\n").unwrap();
     let input = fs::File::open(disks.path("input")).unwrap();
-    let said = run(klamm().args(["produce", "t", "-d", &disks.shown("a")]).stdin(input)).failed(1);
-    assert!(said.contains(&id_of_second(&disks)) && said.contains(&disks.names("b", "t-")[0]), "{said}");
+    let message = run(klamm().args(["produce", "t", "-d", &disks.shown("a")]).stdin(input)).failed(1);
+    assert!(
+        message.contains(&id_of_second(&disks)) && message.contains(&disks.names("b", "t-")[0]),
+        "{message}"
+    );
     assert_eq!(disks.records(&["a", "b"], 2).await, [["0"], ["1"]]);
 }
 
@@ -46,8 +49,8 @@ async fn the_log_names_the_empty_directory_and_the_missing_one() {
     let disks = Disks::filled(&["a", "b"]).await;
     let id = id_of_second(&disks);
     disks.remove("b");
-    let said = disks.log_of_start(&["-d", &disks.shown("a"), "-d", &disks.shown("b")]);
-    assert!(said.contains(&format!("{} is empty", disks.shown("b"))) && said.contains(&id), "{said}");
+    let log = disks.log_of_start(&["-d", &disks.shown("a"), "-d", &disks.shown("b")]);
+    assert!(log.contains(&format!("{} is empty", disks.shown("b"))) && log.contains(&id), "{log}");
 }
 
 #[tokio::test]
@@ -70,10 +73,13 @@ async fn a_server_whose_only_disk_for_records_is_missing_is_refused() {
     node.shutdown().await.unwrap();
     let id = id_of_second(&disks);
     disks.rename("b", "unmounted");
-    let said = disks.refusal(&["b"]).await;
-    assert!(said.contains(&id) && said.contains(&format!("nothing is in {}", disks.shown("b"))), "{said}");
+    let message = disks.start_error(&["b"]).await;
+    assert!(
+        message.contains(&id) && message.contains(&format!("nothing is in {}", disks.shown("b"))),
+        "{message}"
+    );
     fs::create_dir(disks.path("b")).unwrap();
-    assert_eq!(disks.refusal(&["b"]).await, said);
+    assert_eq!(disks.start_error(&["b"]).await, message);
     disks.rename("unmounted", "b");
     assert_eq!(disks.records(&["b"], 1).await, [["kept"]]);
 

@@ -17,8 +17,8 @@ use crate::support::in_process::batch;
 async fn with_misplaced_partition() -> (Disks, String) {
     let mut disks = Disks::filled(&["m", "a"]).await;
     disks.metadata = Some("m");
-    let folder = disks.names("m", "t-").remove(0);
-    (disks, folder)
+    let directory = disks.names("m", "t-").remove(0);
+    (disks, directory)
 }
 
 #[tokio::test]
@@ -52,30 +52,31 @@ async fn a_partition_that_lies_with_the_metadata_moves_to_a_log_directory() {
 
 #[tokio::test]
 async fn a_second_log_that_is_empty_gives_way_to_the_one_with_the_records() {
-    let (disks, folder) = with_misplaced_partition().await;
-    std::fs::create_dir(disks.path("a").join(&folder)).unwrap();
-    std::fs::write(disks.path("a").join(&folder).join("00000000000000000000.log"), "").unwrap();
+    let (disks, directory) = with_misplaced_partition().await;
+    std::fs::create_dir(disks.path("a").join(&directory)).unwrap();
+    std::fs::write(disks.path("a").join(&directory).join("00000000000000000000.log"), "").unwrap();
     assert_eq!(disks.records(&["a"], 2).await, [["0"], ["1"]]);
-    assert!(!disks.path("m").join(folder).exists());
+    assert!(!disks.path("m").join(directory).exists());
 }
 
 #[tokio::test]
 async fn of_two_logs_with_different_records_none_is_deleted() {
-    let (disks, folder) = with_misplaced_partition().await;
-    let partition: i32 = folder[2..].parse().unwrap();
+    let (disks, directory) = with_misplaced_partition().await;
+    let partition: i32 = directory[2..].parse().unwrap();
     // Apache Kafka does not see the first log, and writes to a new one.
-    disks.rename(&format!("m/{folder}"), "unseen");
+    disks.rename(&format!("m/{directory}"), "unseen");
     disks.remove("m/recovery-point-offset-checkpoint");
     disks.remove("m/replication-offset-checkpoint");
     let node = disks.start(&["a"]).await.unwrap();
     write(&mut connect(&node), partition, "second").await;
     node.shutdown().await.unwrap();
-    disks.copy("unseen", &format!("m/{folder}"));
+    disks.copy("unseen", &format!("m/{directory}"));
     for _ in 0..2 {
         assert_eq!(disks.records(&["a"], 2).await[partition as usize], ["second"]);
     }
     let aside = disks.names("m", "t-").remove(0);
-    let segment = |folder: &str| std::fs::read(disks.path(folder).join("00000000000000000000.log")).unwrap();
+    let segment =
+        |directory: &str| std::fs::read(disks.path(directory).join("00000000000000000000.log")).unwrap();
     assert!(aside.ends_with("-stray") && segment(&format!("m/{aside}")) == segment("unseen"), "{aside}");
 }
 
@@ -91,8 +92,8 @@ impl Disk for Mounts {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         self.0.open(path, access)
     }
-    fn list(&self, folder: &Path) -> io::Result<Vec<DirectoryEntry>> {
-        self.0.list(folder)
+    fn list(&self, directory: &Path) -> io::Result<Vec<DirectoryEntry>> {
+        self.0.list(directory)
     }
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>> {
         self.0.stat(path)
@@ -106,14 +107,14 @@ impl Disk for Mounts {
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
         self.0.remove_dir(path)
     }
-    fn sync_dir(&self, folder: &Path) -> io::Result<()> {
-        self.0.sync_dir(folder)
+    fn sync_dir(&self, directory: &Path) -> io::Result<()> {
+        self.0.sync_dir(directory)
     }
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
         self.0.lock(path)
     }
-    fn space(&self, folder: &Path) -> io::Result<DiskSpace> {
-        self.0.space(folder)
+    fn space(&self, directory: &Path) -> io::Result<DiskSpace> {
+        self.0.space(directory)
     }
     fn stats(&self) -> &DiskStats {
         self.0.stats()
@@ -169,15 +170,15 @@ async fn the_setting_holds_beside_directories_that_are_given_by_flags() {
     assert!(disks.path("m").join(METADATA).is_dir() && !disks.path("a").join(METADATA).exists());
 
     let disks = Disks::filled(&["a", "b"]).await;
-    let said = disks.log_of_start(&["-d", "b", "-d", "a", "--set", "metadata.log.dir=./a"]);
-    assert!(!said.contains("ignored"), "{said}");
+    let log = disks.log_of_start(&["-d", "b", "-d", "a", "--set", "metadata.log.dir=./a"]);
+    assert!(!log.contains("ignored"), "{log}");
     assert_eq!(disks.records(&["a", "b"], 2).await, [["0"], ["1"]]);
 }
 
 #[tokio::test]
 async fn a_metadata_log_in_the_first_directory_of_the_flags_stays_there_with_a_warning() {
     let disks = Disks::filled(&["a"]).await;
-    let said = disks.log_of_start(&["-d", "a", "--set", "metadata.log.dir=m"]);
-    assert!(said.contains("metadata.log.dir=m is ignored") && !disks.path("m").exists(), "{said}");
+    let log = disks.log_of_start(&["-d", "a", "--set", "metadata.log.dir=m"]);
+    assert!(log.contains("metadata.log.dir=m is ignored") && !disks.path("m").exists(), "{log}");
     assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
 }

@@ -1,9 +1,9 @@
 //! A lone node whose disks are swapped, missing or emptied, or whose metadata has a directory of its own.
 
 mod absent;
+mod failed_starts;
 mod metadata_dir;
 mod offline;
-mod refusals;
 
 use nix::sys::signal::Signal;
 use std::fs;
@@ -68,11 +68,11 @@ impl Disks {
     }
 
     /// Why the node does not start. No file or folder has changed.
-    async fn refusal(&self, names: &[&str]) -> String {
+    async fn start_error(&self, names: &[&str]) -> String {
         let before = state_of(self.root.path());
-        let said = self.start(names).await.err().expect("the start is refused");
-        assert!(state_of(self.root.path()) == before, "something has changed: {said}");
-        said
+        let message = self.start(names).await.err().expect("the start is refused");
+        assert!(state_of(self.root.path()) == before, "something has changed: {message}");
+        message
     }
 
     /// What `klamm serve` logs until it is ready. Paths in `arguments` may be short names.

@@ -24,10 +24,10 @@ fn produce(arguments: &[&str]) -> CommandOutput {
 async fn a_reader_prints_the_other_partitions_and_names_the_offline_one() {
     let (server, here, absent) = without_second_disk().await;
     for more in [&[][..], &["-o", "-1"]] {
-        let said = server.run(&[&["consume", "t", "-e"], more].concat());
-        assert_eq!(said.out, format!("{here}\n"));
-        let said = said.failed(1);
-        assert!(said.contains(&format!("t-{absent}: {OFFLINE}")), "{said}");
+        let output = server.run(&[&["consume", "t", "-e"], more].concat());
+        assert_eq!(output.out, format!("{here}\n"));
+        let output = output.failed(1);
+        assert!(output.contains(&format!("t-{absent}: {OFFLINE}")), "{output}");
     }
 
     let follower = Process::start(klamm().args(["consume", "t", "-b", server.address()]));
@@ -39,9 +39,9 @@ async fn a_reader_prints_the_other_partitions_and_names_the_offline_one() {
 #[tokio::test]
 async fn a_writer_says_what_it_waits_for_and_ends_after_its_timeout() {
     let (server, here, absent) = without_second_disk().await;
-    let said = produce(&["-p", &absent, "-b", server.address(), "--timeout", "2s"]).failed(1);
-    assert!(said.contains("waiting for a leader"), "{said}");
-    assert!(said.contains(&format!("error: t-{absent}: {OFFLINE}")), "{said}");
+    let message = produce(&["-p", &absent, "-b", server.address(), "--timeout", "2s"]).failed(1);
+    assert!(message.contains("waiting for a leader"), "{message}");
+    assert!(message.contains(&format!("error: t-{absent}: {OFFLINE}")), "{message}");
     produce(&["-p", &here, "-b", server.address()]).succeeded();
 }
 
@@ -52,8 +52,8 @@ async fn commands_on_a_directory_do_not_wait_for_a_log_that_cannot_be_opened() {
     disks.remove(segment);
     symlink(disks.path("unmounted/segment"), disks.path(segment)).unwrap();
     let read = run(klamm().args(["consume", "t", "-g", "g", "-d", &dir]));
-    for said in [read.failed(1), produce(&["-d", &dir]).failed(1)] {
-        let error = said.lines().rfind(|line| line.starts_with("error: ")).unwrap();
-        assert!(error.contains("offline") && error.contains("t-0"), "{said}");
+    for message in [read.failed(1), produce(&["-d", &dir]).failed(1)] {
+        let error = message.lines().rfind(|line| line.starts_with("error: ")).unwrap();
+        assert!(error.contains("offline") && error.contains("t-0"), "{message}");
     }
 }

@@ -189,8 +189,8 @@ fn a_deleted_log_leaves_after_its_delay_or_at_the_next_start() {
     for log in &mut logs {
         directories.delete_log(log, Uuid([7; 16]), NOW).unwrap();
     }
-    let folder = node.paths(1).remove(0);
-    let count = || names(&folder).iter().filter(|name| name.ends_with("-delete")).count();
+    let log_dir = node.paths(1).remove(0);
+    let count = || names(&log_dir).iter().filter(|name| name.ends_with("-delete")).count();
     assert_eq!((directories.tick(NOW + 59_999), count()), (Some(NOW + 60_000), 2));
     // The name is free again.
     let again = create(&directories, "a-0");

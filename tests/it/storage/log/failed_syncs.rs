@@ -11,7 +11,7 @@ use super::world::{World, append, batch, sized, values};
 
 fn world_on(disk: &Arc<FaultyDisk>) -> World {
     let world = World::on(Arc::clone(disk) as Arc<dyn Disk>);
-    klamm_storage::disk::create_dir_durably(&**disk, world.folder.path()).unwrap();
+    klamm_storage::disk::create_dir_durably(&**disk, world.log_dir.path()).unwrap();
     world
 }
 

@@ -59,8 +59,8 @@ impl Disk for FaultyDisk {
         Ok(Arc::new(HostileFile { inner, faults: Arc::clone(&self.faults), path: path.to_owned() }))
     }
 
-    fn list(&self, folder: &Path) -> io::Result<Vec<DirectoryEntry>> {
-        self.inner.list(folder)
+    fn list(&self, log_dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
+        self.inner.list(log_dir)
     }
 
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>> {
@@ -85,17 +85,17 @@ impl Disk for FaultyDisk {
         self.inner.remove_dir(path)
     }
 
-    fn sync_dir(&self, folder: &Path) -> io::Result<()> {
-        self.faults.check(&self.faults.syncs, folder)?;
-        self.inner.sync_dir(folder)
+    fn sync_dir(&self, log_dir: &Path) -> io::Result<()> {
+        self.faults.check(&self.faults.syncs, log_dir)?;
+        self.inner.sync_dir(log_dir)
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
         self.inner.lock(path)
     }
 
-    fn space(&self, folder: &Path) -> io::Result<DiskSpace> {
-        self.inner.space(folder)
+    fn space(&self, log_dir: &Path) -> io::Result<DiskSpace> {
+        self.inner.space(log_dir)
     }
 
     fn stats(&self) -> &DiskStats {

@@ -19,12 +19,12 @@ fn testdata(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka").join(name)
 }
 
-fn copy_folder(from: &Path, to: &Path) {
+fn copy_directory(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for name in names(from) {
         let (from, to) = (from.join(&name), to.join(&name));
         if from.is_dir() {
-            copy_folder(&from, &to);
+            copy_directory(&from, &to);
         } else {
             std::fs::copy(&from, &to).unwrap();
         }
@@ -32,10 +32,10 @@ fn copy_folder(from: &Path, to: &Path) {
 }
 
 /// All files below a folder.
-fn content(folder: &Path) -> BTreeMap<String, Vec<u8>> {
+fn content(log_dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let mut found = BTreeMap::new();
-    for name in names(folder) {
-        let path = folder.join(&name);
+    for name in names(log_dir) {
+        let path = log_dir.join(&name);
         if path.is_dir() {
             found.extend(content(&path).into_iter().map(|(inner, bytes)| (format!("{name}/{inner}"), bytes)));
         } else {
@@ -71,7 +71,7 @@ fn whole(log: &Log) -> Vec<u8> {
 fn a_directory_that_kafka_left_is_opened_without_a_recovery_and_left_as_it_was() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("logs");
-    copy_folder(&testdata("clean"), &path);
+    copy_directory(&testdata("clean"), &path);
     let mut before = content(&path);
     let disk = RealDisk::new();
     let seam: Arc<dyn Disk> = Arc::clone(&disk) as Arc<dyn Disk>;
@@ -103,8 +103,8 @@ fn a_directory_that_kafka_left_is_opened_without_a_recovery_and_left_as_it_was()
     after.remove(".lock");
     // What Kafka's own next start removes: snapshots of the stop before.
     for stray in ["codec-none-0/26", "idempotent-0/48"] {
-        let (folder, offset) = stray.split_once('/').unwrap();
-        before.remove(&format!("{folder}/{offset:0>20}.snapshot")).unwrap();
+        let (log_dir, offset) = stray.split_once('/').unwrap();
+        before.remove(&format!("{log_dir}/{offset:0>20}.snapshot")).unwrap();
     }
     let names = |files: &BTreeMap<String, Vec<u8>>| files.keys().cloned().collect::<Vec<_>>();
     assert_eq!(names(&after), names(&before));
@@ -121,7 +121,7 @@ fn a_directory_that_kafka_left_is_opened_without_a_recovery_and_left_as_it_was()
 fn what_kafka_wrote_is_read_whole_through_the_log() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("logs");
-    copy_folder(&testdata("clean"), &path);
+    copy_directory(&testdata("clean"), &path);
     let disk: Arc<dyn Disk> = RealDisk::new();
     let directories = LogDirectories::open(&disk, std::slice::from_ref(&path)).unwrap();
     for (log, _) in open_all(&directories) {
@@ -142,7 +142,7 @@ fn what_kafka_wrote_is_read_whole_through_the_log() {
 fn aborted_transactions_and_the_stable_offset_are_those_of_kafka() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("logs");
-    copy_folder(&testdata("clean"), &path);
+    copy_directory(&testdata("clean"), &path);
     let disk: Arc<dyn Disk> = RealDisk::new();
     let directories = LogDirectories::open(&disk, std::slice::from_ref(&path)).unwrap();
     let logs = open_all(&directories);
@@ -161,10 +161,10 @@ fn dense() -> LogOptions {
 }
 
 /// Opens a copy of one partition as after `kill -9`.
-fn recover(folder: &Path) -> (tempfile::TempDir, Log, Recovered) {
+fn recover(log_dir: &Path) -> (tempfile::TempDir, Log, Recovered) {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("t-0");
-    copy_folder(folder, &path);
+    copy_directory(log_dir, &path);
     let home = LogDirContext::new(RealDisk::new());
     let (log, recovered) =
         Log::open(&home, &path, partition("t-0"), dense(), OpenHints::default(), NOW).unwrap();
@@ -174,11 +174,11 @@ fn recover(folder: &Path) -> (tempfile::TempDir, Log, Recovered) {
 #[test]
 fn recovery_of_a_sound_log_changes_nothing_but_what_a_restart_had_left_out_of_an_index() {
     for name in names(&testdata("clean")) {
-        let folder = testdata("clean").join(&name);
-        if !folder.is_dir() || name.starts_with("__cluster_metadata") {
+        let log_dir = testdata("clean").join(&name);
+        if !log_dir.is_dir() || name.starts_with("__cluster_metadata") {
             continue;
         }
-        let (root, log, recovered) = recover(&folder);
+        let (root, log, recovered) = recover(&log_dir);
         assert_eq!(
             (recovered.bytes_truncated, recovered.segments_dropped, recovered.fault),
             (0, 0, None),
@@ -186,7 +186,7 @@ fn recovery_of_a_sound_log_changes_nothing_but_what_a_restart_had_left_out_of_an
         );
         let end = offsets(&testdata("clean").join("recovery-point-offset-checkpoint"))[&partition(&name)];
         assert_eq!(log.log_end_offset(), end, "{name}");
-        let (before, after) = (content(&folder), content(&root.path().join("t-0")));
+        let (before, after) = (content(&log_dir), content(&root.path().join("t-0")));
         for (file, bytes) in &before {
             if file.ends_with(".log") || file.ends_with(".txnindex") || file.ends_with("metadata") {
                 assert_eq!(Some(bytes), after.get(file), "{name}/{file}");
@@ -199,7 +199,7 @@ fn recovery_of_a_sound_log_changes_nothing_but_what_a_restart_had_left_out_of_an
 fn a_killed_kafka_loses_nothing() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("logs");
-    copy_folder(&testdata("killed"), &path);
+    copy_directory(&testdata("killed"), &path);
     let disk: Arc<dyn Disk> = RealDisk::new();
     let directories = LogDirectories::open(&disk, std::slice::from_ref(&path)).unwrap();
     assert_eq!(directories.clean_broker_epoch(), None);

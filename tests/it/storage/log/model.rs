@@ -128,15 +128,16 @@ impl Run {
             assert!(batch.header.last_offset() < upper && batch.header.last_offset() < slice.upper_bound);
             got.extend(decode(&batch.header, batch.bytes));
         }
-        let wanted: Vec<&Written> = self
+        let expected: Vec<&Written> = self
             .model
             .batches
             .iter()
             .filter(|batch| batch.last_offset >= from && batch.last_offset < upper.0)
             .collect();
-        assert_eq!(got.is_empty(), wanted.is_empty(), "from {from} below {upper}");
-        let wanted: Vec<&Entry> = wanted.iter().flat_map(|batch| &batch.entries).take(got.len()).collect();
-        assert_eq!(got.iter().collect::<Vec<_>>(), wanted);
+        assert_eq!(got.is_empty(), expected.is_empty(), "from {from} below {upper}");
+        let expected: Vec<&Entry> =
+            expected.iter().flat_map(|batch| &batch.entries).take(got.len()).collect();
+        assert_eq!(got.iter().collect::<Vec<_>>(), expected);
     }
 
     fn look_up(&mut self) {

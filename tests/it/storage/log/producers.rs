@@ -158,9 +158,9 @@ fn redpanda_5355_a_batch_that_was_cut_off_is_no_duplicate() {
     }
     assert!(log.segment_count() > 2);
     log.truncate_to(Offset(10), NOW).unwrap();
-    let mut answers =
+    let mut responses =
         (10..20).map(|sequence| try_append(&mut log, &batch_of(producer(1, 0, sequence), 1)).unwrap());
-    assert!(answers.all(|(_, duplicate)| !duplicate));
+    assert!(responses.all(|(_, duplicate)| !duplicate));
     // What retention has deleted was acknowledged: its repeat must not be written again.
     log.delete_records_before(Offset(20)).unwrap();
     log.apply_retention(NOW).unwrap();

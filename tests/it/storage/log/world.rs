@@ -55,7 +55,7 @@ pub fn marker(id: i64, epoch: i16, commit: bool, coordinator_epoch: i32) -> Byte
 
 /// A log in a temporary folder that can be stopped in both ways.
 pub struct World {
-    pub folder: tempfile::TempDir,
+    pub log_dir: tempfile::TempDir,
     pub home: LogDirContext,
     pub options: LogOptions,
     pub now_ms: i64,
@@ -68,7 +68,7 @@ impl World {
 
     pub fn on(disk: Arc<dyn Disk>) -> Self {
         Self {
-            folder: tempfile::tempdir().unwrap(),
+            log_dir: tempfile::tempdir().unwrap(),
             home: LogDirContext::new(disk),
             options: LogOptions::default(),
             now_ms: NOW,
@@ -82,7 +82,7 @@ impl World {
     }
 
     pub fn path(&self) -> PathBuf {
-        self.folder.path().join("t-0")
+        self.log_dir.path().join("t-0")
     }
 
     pub fn create(&self) -> Log {
@@ -113,8 +113,8 @@ impl World {
     }
 }
 
-pub fn names(folder: &Path) -> Vec<String> {
-    let mut names: Vec<String> = std::fs::read_dir(folder)
+pub fn names(log_dir: &Path) -> Vec<String> {
+    let mut names: Vec<String> = std::fs::read_dir(log_dir)
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .collect();

@@ -38,7 +38,7 @@ enum Fact {
     Start(String, i32, i64),
 }
 
-struct Told {
+struct Acknowledged {
     disk: Arc<FaultyDisk>,
     /// With the change after which each was answered.
     facts: Vec<(u64, Fact)>,
@@ -66,7 +66,7 @@ pub fn connect(broker: &RunningNode) -> Client {
     Client::over(ours)
 }
 
-impl Told {
+impl Acknowledged {
     fn new() -> Self {
         Self { disk: FaultyDisk::new(), facts: Vec::new(), sent: BTreeMap::new(), trimmed: BTreeMap::new() }
     }
@@ -92,11 +92,13 @@ impl Told {
 
     async fn trim(&mut self, client: &mut Client, (topic, partition): (&str, i32), offset: i64) {
         self.trimmed.insert((topic.to_owned(), partition), offset);
-        let asked = DeleteRecordsPartition { partition_index: partition, offset, ..Default::default() };
-        let asked = DeleteRecordsTopic { name: topic.into(), partitions: vec![asked], ..Default::default() };
-        let request = DeleteRecordsRequest { topics: vec![asked], timeout_ms: 10_000, ..Default::default() };
-        let answer = client.call_latest(&request).await;
-        assert_eq!(answer.topics[0].partitions[0].low_watermark, offset);
+        let requested = DeleteRecordsPartition { partition_index: partition, offset, ..Default::default() };
+        let requested =
+            DeleteRecordsTopic { name: topic.into(), partitions: vec![requested], ..Default::default() };
+        let request =
+            DeleteRecordsRequest { topics: vec![requested], timeout_ms: 10_000, ..Default::default() };
+        let response = client.call_latest(&request).await;
+        assert_eq!(response.topics[0].partitions[0].low_watermark, offset);
         self.note(Fact::Start(topic.to_owned(), partition, offset));
     }
 
@@ -109,59 +111,59 @@ impl Told {
             Some(sequence) => idempotent((7, 0), sequence, &[&value]),
             None => batch([&value[..]]),
         };
-        let answer = client.produce(topic, partition, bytes).await;
-        assert_eq!((name_of(answer.error_code), answer.base_offset), ("NONE", expected));
+        let response = client.produce(topic, partition, bytes).await;
+        assert_eq!((name_of(response.error_code), response.base_offset), ("NONE", expected));
         if topic != "unsynced" {
-            self.note(Fact::Value(topic.to_owned(), partition, answer.base_offset));
+            self.note(Fact::Value(topic.to_owned(), partition, response.base_offset));
         }
     }
 }
 
 /// A first start, a topic, a record.
-async fn first_start(told: &mut Told) {
-    let broker = start(&told.disk).await.unwrap();
+async fn first_start(acknowledged: &mut Acknowledged) {
+    let broker = start(&acknowledged.disk).await.unwrap();
     let mut client = connect(&broker);
-    told.create(&mut client, "t", SYNCED).await;
-    told.produce(&mut client, ("t", 0), None).await;
+    acknowledged.create(&mut client, "t", SYNCED).await;
+    acknowledged.produce(&mut client, ("t", 0), None).await;
 }
 
 /// Topics that come and go, synced and not, through clean stops.
-async fn life(told: &mut Told) {
-    let broker = start(&told.disk).await.unwrap();
+async fn life(acknowledged: &mut Acknowledged) {
+    let broker = start(&acknowledged.disk).await.unwrap();
     let mut client = connect(&broker);
-    told.create(&mut client, "t", SYNCED).await;
-    told.create(&mut client, "unsynced", &[]).await;
+    acknowledged.create(&mut client, "t", SYNCED).await;
+    acknowledged.create(&mut client, "unsynced", &[]).await;
     for index in 0..4 {
-        told.produce(&mut client, ("t", index % 2), None).await;
-        told.produce(&mut client, ("unsynced", 0), None).await;
+        acknowledged.produce(&mut client, ("t", index % 2), None).await;
+        acknowledged.produce(&mut client, ("unsynced", 0), None).await;
     }
-    told.create(&mut client, "gone", SYNCED).await;
-    told.produce(&mut client, ("gone", 0), None).await;
+    acknowledged.create(&mut client, "gone", SYNCED).await;
+    acknowledged.produce(&mut client, ("gone", 0), None).await;
     for sequence in 0..3 {
-        told.produce(&mut client, ("t", 0), Some(sequence)).await;
+        acknowledged.produce(&mut client, ("t", 0), Some(sequence)).await;
     }
-    told.delete(&mut client, "gone").await;
-    told.trim(&mut client, ("t", 0), 3).await;
-    told.trim(&mut client, ("t", 1), 1).await;
-    told.produce(&mut client, ("t", 1), None).await;
+    acknowledged.delete(&mut client, "gone").await;
+    acknowledged.trim(&mut client, ("t", 0), 3).await;
+    acknowledged.trim(&mut client, ("t", 1), 1).await;
+    acknowledged.produce(&mut client, ("t", 1), None).await;
     broker.shutdown().await.unwrap();
-    let broker = start(&told.disk).await.unwrap();
+    let broker = start(&acknowledged.disk).await.unwrap();
     let mut client = connect(&broker);
-    told.create(&mut client, "u", SYNCED).await;
-    told.produce(&mut client, ("u", 1), None).await;
-    told.produce(&mut client, ("t", 1), None).await;
-    told.produce(&mut client, ("unsynced", 0), None).await;
+    acknowledged.create(&mut client, "u", SYNCED).await;
+    acknowledged.produce(&mut client, ("u", 1), None).await;
+    acknowledged.produce(&mut client, ("t", 1), None).await;
+    acknowledged.produce(&mut client, ("unsynced", 0), None).await;
     broker.shutdown().await.unwrap();
-    let broker = start(&told.disk).await.unwrap();
+    let broker = start(&acknowledged.disk).await.unwrap();
     let mut client = connect(&broker);
-    told.produce(&mut client, ("u", 0), None).await;
-    told.produce(&mut client, ("t", 0), Some(3)).await;
+    acknowledged.produce(&mut client, ("u", 0), None).await;
+    acknowledged.produce(&mut client, ("t", 0), Some(3)).await;
 }
 
 pub async fn exists(client: &mut Client, topic: &str) -> bool {
-    let asked = MetadataRequestTopic { name: Some(Str::from(topic)), ..MetadataRequestTopic::default() };
+    let requested = MetadataRequestTopic { name: Some(Str::from(topic)), ..MetadataRequestTopic::default() };
     let request = MetadataRequest {
-        topics: Some(vec![asked]),
+        topics: Some(vec![requested]),
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
     };
@@ -171,40 +173,41 @@ pub async fn exists(client: &mut Client, topic: &str) -> bool {
 /// The first offset that can be read.
 async fn start_of(client: &mut Client, topic: &str, partition: i32) -> i64 {
     const EARLIEST: i64 = -2;
-    let asked =
+    let requested =
         ListOffsetsPartition { partition_index: partition, timestamp: EARLIEST, ..Default::default() };
-    let asked = ListOffsetsTopic { name: topic.into(), partitions: vec![asked], ..Default::default() };
-    let request = ListOffsetsRequest { topics: vec![asked], ..Default::default() };
+    let requested =
+        ListOffsetsTopic { name: topic.into(), partitions: vec![requested], ..Default::default() };
+    let request = ListOffsetsRequest { topics: vec![requested], ..Default::default() };
     client.call_latest(&request).await.topics[0].partitions[0].offset
 }
 
 /// A broker starts on what is left, and gives what was promised.
-async fn check(told: &Told, moment: &CrashPoint, survival: Survival) -> Result<(), String> {
+async fn check(acknowledged: &Acknowledged, moment: &CrashPoint, survival: Survival) -> Result<(), String> {
     let disk = moment.restart(survival);
     let broker = start(&disk).await?;
     let mut client = connect(&broker);
-    let known = || told.facts.iter().filter(|(at, _)| *at < moment.change).map(|(_, fact)| fact);
+    let known = || acknowledged.facts.iter().filter(|(at, _)| *at < moment.change).map(|(_, fact)| fact);
     let topics: BTreeMap<&str, Option<bool>> = known()
         .filter_map(|fact| match fact {
             Fact::Topic(name, is_there) => Some((name.as_str(), *is_there)),
             Fact::Value(..) | Fact::Start(..) => None,
         })
         .collect();
-    for (name, wanted) in &topics {
+    for (name, expected) in &topics {
         let is_there = exists(&mut client, name).await;
-        if wanted.is_some_and(|wanted| wanted != is_there) {
+        if expected.is_some_and(|expected| expected != is_there) {
             return Err(format!("topic {name}: it is {is_there} that it is there"));
         }
     }
     let is_there = |topic: &str| topics.get(topic) == Some(&Some(true));
-    for ((topic, partition), sent) in told.sent.iter().filter(|((topic, _), _)| is_there(topic)) {
+    for ((topic, partition), sent) in acknowledged.sent.iter().filter(|((topic, _), _)| is_there(topic)) {
         let start = start_of(&mut client, topic, *partition).await;
         let found = client.read_from(topic, *partition, start).await;
         let end = start + found.len() as i64;
         let values = found.iter().map(|(_, value)| value);
         if !found.iter().map(|(offset, _)| *offset).eq(start..end)
             || !values.eq(sent.iter().skip(start as usize).take(found.len()))
-            || start > told.trimmed.get(&(topic.clone(), *partition)).copied().unwrap_or(0)
+            || start > acknowledged.trimmed.get(&(topic.clone(), *partition)).copied().unwrap_or(0)
         {
             return Err(format!("{topic}-{partition} from {start} is not what was sent: {found:?}"));
         }
@@ -219,21 +222,21 @@ async fn check(told: &Told, moment: &CrashPoint, survival: Survival) -> Result<(
                 _ => {}
             }
         }
-        let answer = client.produce(topic, *partition, batch([&b"later"[..]])).await;
-        if answer.error_code != 0 || answer.base_offset != end {
-            return Err(format!("{topic}-{partition} takes no batch: {answer:?}"));
+        let response = client.produce(topic, *partition, batch([&b"later"[..]])).await;
+        if response.error_code != 0 || response.base_offset != end {
+            return Err(format!("{topic}-{partition} takes no batch: {response:?}"));
         }
     }
     broker.shutdown().await.map_err(|error| format!("the broker does not stop: {error}"))
 }
 
 /// Runs `work` to its end, then cuts the power at every `step`th call.
-fn cut(name: &str, work: &impl AsyncFn(&mut Told), (step, few): (usize, u64)) {
+fn cut(name: &str, work: &impl AsyncFn(&mut Acknowledged), (step, few): (usize, u64)) {
     let runtime = Runtime::new().unwrap();
-    let mut told = Told::new();
-    told.disk.record();
-    runtime.block_on(work(&mut told));
-    let moments = told.disk.crash_points();
+    let mut acknowledged = Acknowledged::new();
+    acknowledged.disk.record();
+    runtime.block_on(work(&mut acknowledged));
+    let moments = acknowledged.disk.crash_points();
     let mut count = Count { workloads: 1, ..Count::default() };
     let mut random = Random::from_seed(moments.len() as u64);
     let step = if seeds(0) == 0 { step } else { 1 };
@@ -241,7 +244,8 @@ fn cut(name: &str, work: &impl AsyncFn(&mut Told), (step, few): (usize, u64)) {
         count.moments += 1;
         for survival in survivals(moment.change + random.next() % 7, seeds(few)) {
             count.restarts += 1;
-            let checked = catch_unwind(AssertUnwindSafe(|| runtime.block_on(check(&told, moment, survival))));
+            let checked =
+                catch_unwind(AssertUnwindSafe(|| runtime.block_on(check(&acknowledged, moment, survival))));
             if let Err(broken) = checked.map_err(|panic| panic_text(&*panic)).and_then(|checked| checked) {
                 count.broken.push(format!("{moment:?}, {survival:?}: {broken}"));
             }

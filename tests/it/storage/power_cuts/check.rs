@@ -195,13 +195,16 @@ fn check_lookups(log: &Log, found: &[Found]) -> Result<(), String> {
     }
     for (timestamp_ms, _) in stamps.iter().step_by(3) {
         let by_hand = stamps.iter().find(|(stamp, _)| stamp >= timestamp_ms).map(|(_, offset)| *offset);
-        let asked = log.offset_for_timestamp(*timestamp_ms).map_err(|error| error.to_string())?;
-        let asked = asked.map(|record| record.offset.0);
-        ensure!(asked == by_hand, "time {timestamp_ms} is at {by_hand:?}, and found at {asked:?}");
+        let requested = log.offset_for_timestamp(*timestamp_ms).map_err(|error| error.to_string())?;
+        let requested = requested.map(|record| record.offset.0);
+        ensure!(requested == by_hand, "time {timestamp_ms} is at {by_hand:?}, and found at {requested:?}");
     }
     let youngest = stamps.iter().map(|(stamp, _)| *stamp).max();
-    let asked = log.max_timestamp().map_err(|error| error.to_string())?.map(|record| record.timestamp_ms);
-    ensure!(youngest.is_none() || asked >= youngest, "the largest time is {youngest:?}, not {asked:?}");
+    let requested = log.max_timestamp().map_err(|error| error.to_string())?.map(|record| record.timestamp_ms);
+    ensure!(
+        youngest.is_none() || requested >= youngest,
+        "the largest time is {youngest:?}, not {requested:?}"
+    );
     Ok(())
 }
 

@@ -83,40 +83,42 @@ async fn create(client: &mut Client) -> i16 {
 }
 
 /// Writes to two directories until one fails, and on. The error says what should not have been.
-async fn work(disk: &Arc<FaultyDisk>, told: &mut Acknowledged) -> Result<(), String> {
+async fn work(disk: &Arc<FaultyDisk>, acknowledged: &mut Acknowledged) -> Result<(), String> {
     let started = start(disk).await;
-    told.failed = disk.failed_call();
+    acknowledged.failed = disk.failed_call();
     let broker = match started {
         Ok(broker) => broker,
-        Err(_) if told.failed.is_some() => return Ok(()),
+        Err(_) if acknowledged.failed.is_some() => return Ok(()),
         Err(error) => return Err(error),
     };
     // One that could not even be opened is as the life before left it.
     let untouched = DIRECTORIES.map(|directory| is_marked(disk, directory));
     let mut client = connect(&broker);
-    told.topic = told.topic || create(&mut client).await == 0;
-    for _ in 0..if told.topic { 4 } else { 0 } {
+    acknowledged.topic = acknowledged.topic || create(&mut client).await == 0;
+    for _ in 0..if acknowledged.topic { 4 } else { 0 } {
         for partition in 0..PARTITIONS {
-            write(&mut client, told, partition).await?;
+            write(&mut client, acknowledged, partition).await?;
         }
     }
-    told.before_stop = disk.restart(Survival::Everything);
-    told.failed = disk.failed_call();
+    acknowledged.before_stop = disk.restart(Survival::Everything);
+    acknowledged.failed = disk.failed_call();
     // Where nothing has failed yet, the stop is what meets it.
-    if told.failed.is_some() {
-        for partition in 0..if told.topic { PARTITIONS } else { 0 } {
-            check_served(disk, &mut client, told, partition).await?;
+    if acknowledged.failed.is_some() {
+        for partition in 0..if acknowledged.topic { PARTITIONS } else { 0 } {
+            check_served(disk, &mut client, acknowledged, partition).await?;
         }
     }
     let is_clean = broker.shutdown().await.is_ok();
-    told.failed = disk.failed_call();
+    acknowledged.failed = disk.failed_call();
     for (directory, untouched) in DIRECTORIES.into_iter().zip(untouched) {
-        let has_failed = !told.refused.is_empty() && told.has_failed(directory) && !told.may_recover;
+        let has_failed = !acknowledged.refused.is_empty()
+            && acknowledged.has_failed(directory)
+            && !acknowledged.may_recover;
         if has_failed && !untouched && is_marked(disk, directory) {
             return Err(format!("{directory} is marked clean"));
         }
     }
-    if told.failed.is_none() && !is_clean { Err("it does not stop".to_owned()) } else { Ok(()) }
+    if acknowledged.failed.is_none() && !is_clean { Err("it does not stop".to_owned()) } else { Ok(()) }
 }
 
 fn is_marked(disk: &FaultyDisk, directory: &str) -> bool {
@@ -125,17 +127,17 @@ fn is_marked(disk: &FaultyDisk, directory: &str) -> bool {
 }
 
 /// One batch. A partition whose directory was lost takes none again.
-async fn write(client: &mut Client, told: &mut Acknowledged, partition: i32) -> Result<(), String> {
-    told.sent += 1;
-    let value = format!("{partition}-{}", told.sent).into_bytes();
-    let answer = client.produce("t", partition, batch([&value[..]])).await;
-    match name_of(answer.error_code) {
-        "NONE" if told.refused.remove(&partition) && !told.may_recover => {
+async fn write(client: &mut Client, acknowledged: &mut Acknowledged, partition: i32) -> Result<(), String> {
+    acknowledged.sent += 1;
+    let value = format!("{partition}-{}", acknowledged.sent).into_bytes();
+    let response = client.produce("t", partition, batch([&value[..]])).await;
+    match name_of(response.error_code) {
+        "NONE" if acknowledged.refused.remove(&partition) && !acknowledged.may_recover => {
             return Err(format!("{partition} takes batches again"));
         }
-        "NONE" => drop(told.values.insert((partition, answer.base_offset), value)),
-        "KAFKA_STORAGE_ERROR" => drop(told.refused.insert(partition)),
-        other => return Err(format!("{partition} answers {other}: {:?}", answer.error_message)),
+        "NONE" => drop(acknowledged.values.insert((partition, response.base_offset), value)),
+        "KAFKA_STORAGE_ERROR" => drop(acknowledged.refused.insert(partition)),
+        other => return Err(format!("{partition} answers {other}: {:?}", response.error_message)),
     }
     Ok(())
 }
@@ -144,42 +146,47 @@ async fn write(client: &mut Client, told: &mut Acknowledged, partition: i32) -> 
 async fn check_served(
     disk: &Arc<FaultyDisk>,
     client: &mut Client,
-    told: &Acknowledged,
+    acknowledged: &Acknowledged,
     partition: i32,
 ) -> Result<(), String> {
     let lies_in = |directory: &&&str| {
-        let folder = format!("{directory}/t-{partition}");
-        disk.files(directory.as_ref()).iter().any(|file| file.starts_with(&folder))
+        let subdirectory = format!("{directory}/t-{partition}");
+        disk.files(directory.as_ref()).iter().any(|file| file.starts_with(&subdirectory))
     };
     let home = DIRECTORIES.iter().find(lies_in);
     let is_served = client.fetch_code("t", partition, 0).await == "NONE";
     // Without the directory of the metadata the broker is on its way out.
-    let is_due = home.is_some_and(|home| !told.has_failed(home)) && !told.has_failed(DIRECTORIES[0]);
-    if is_due && (!is_served || told.refused.contains(&partition)) {
+    let is_due =
+        home.is_some_and(|home| !acknowledged.has_failed(home)) && !acknowledged.has_failed(DIRECTORIES[0]);
+    if is_due && (!is_served || acknowledged.refused.contains(&partition)) {
         return Err(format!("{partition} in {home:?} is refused"));
     }
-    if is_served { check_values(told, partition, &client.read_all("t", partition).await) } else { Ok(()) }
+    if is_served {
+        check_values(acknowledged, partition, &client.read_all("t", partition).await)
+    } else {
+        Ok(())
+    }
 }
 
 /// Everything that was acknowledged is at its offset, and no other offset is missing.
-fn check_values(told: &Acknowledged, partition: i32, found: &[(i64, Vec<u8>)]) -> Result<(), String> {
+fn check_values(acknowledged: &Acknowledged, partition: i32, found: &[(i64, Vec<u8>)]) -> Result<(), String> {
     let is_whole = found.iter().map(|(offset, _)| *offset).eq(0..found.len() as i64);
     let is_there = |at: i64, value: &Vec<u8>| found.iter().any(|one| one.0 == at && one.1 == *value);
-    let lost = told.values.iter().find(|((of, at), value)| *of == partition && !is_there(*at, value));
+    let lost = acknowledged.values.iter().find(|((of, at), value)| *of == partition && !is_there(*at, value));
     match lost {
         None if is_whole => Ok(()),
         lost => Err(format!("{partition} holds {found:?}, lost: {lost:?}")),
     }
 }
 
-async fn check_restart(disk: &Arc<FaultyDisk>, told: &Acknowledged) -> Result<(), String> {
+async fn check_restart(disk: &Arc<FaultyDisk>, acknowledged: &Acknowledged) -> Result<(), String> {
     let broker = start(disk).await?;
     let mut client = connect(&broker);
-    for partition in 0..if told.topic { PARTITIONS } else { 0 } {
-        check_values(told, partition, &client.read_all("t", partition).await)?;
-        let answer = client.produce("t", partition, batch([&b"later"[..]])).await;
-        if answer.error_code != 0 {
-            return Err(format!("{partition} takes no batch: {}", name_of(answer.error_code)));
+    for partition in 0..if acknowledged.topic { PARTITIONS } else { 0 } {
+        check_values(acknowledged, partition, &client.read_all("t", partition).await)?;
+        let response = client.produce("t", partition, batch([&b"later"[..]])).await;
+        if response.error_code != 0 {
+            return Err(format!("{partition} takes no batch: {}", name_of(response.error_code)));
         }
     }
     broker.shutdown().await.map_err(|error| error.to_string())
@@ -209,17 +216,19 @@ fn fail_everywhere(count: &mut Count, name: &str, (disk, before): (&Arc<FaultyDi
         for nth in (1 + random.below(step) as u64..calls).step_by(step) {
             let disk = disk.restart(Survival::Everything);
             disk.fail_call(nth, failure);
-            let mut told = before.clone();
-            told.may_recover = failure == Failure::ShortRead;
-            let mut done = guarded(&runtime, work(&disk, &mut told));
-            count.moments += u64::from(told.failed.is_some());
+            let mut acknowledged = before.clone();
+            acknowledged.may_recover = failure == Failure::ShortRead;
+            let mut done = guarded(&runtime, work(&disk, &mut acknowledged));
+            count.moments += u64::from(acknowledged.failed.is_some());
             for survival in survivals(random.next() % 1_000, seeds(0)) {
                 count.restarts += 1;
                 let disk = disk.restart(survival);
-                done = done.and_then(|()| guarded(&runtime, check_restart(&disk, &told)));
+                done = done.and_then(|()| guarded(&runtime, check_restart(&disk, &acknowledged)));
             }
             if let Err(broken) = done {
-                count.broken.push(format!("{name}, {failure:?} at call {nth}, {:?}: {broken}", told.failed));
+                count
+                    .broken
+                    .push(format!("{name}, {failure:?} at call {nth}, {:?}: {broken}", acknowledged.failed));
             }
         }
     }
@@ -229,27 +238,27 @@ fn fail_everywhere(count: &mut Count, name: &str, (disk, before): (&Arc<FaultyDi
 fn a_call_that_fails_under_a_broker_costs_its_directory_and_nothing_acknowledged() {
     let runtime = Runtime::new().unwrap();
     let mut count = Count::default();
-    let (disk, mut told) = (FaultyDisk::new(), Acknowledged::nothing());
-    fail_everywhere(&mut count, "first start", (&disk, &told));
+    let (disk, mut acknowledged) = (FaultyDisk::new(), Acknowledged::nothing());
+    fail_everywhere(&mut count, "first start", (&disk, &acknowledged));
     // The lives that begin on what was there are for the long run.
     if seeds(0) > 0 {
-        guarded(&runtime, work(&disk, &mut told)).unwrap();
-        fail_everywhere(&mut count, "after a clean stop", (&disk, &told));
-        let unclean = Arc::clone(&told.before_stop);
-        fail_everywhere(&mut count, "after a kill", (&unclean, &told));
+        guarded(&runtime, work(&disk, &mut acknowledged)).unwrap();
+        fail_everywhere(&mut count, "after a clean stop", (&disk, &acknowledged));
+        let unclean = Arc::clone(&acknowledged.before_stop);
+        fail_everywhere(&mut count, "after a kill", (&unclean, &acknowledged));
     }
     count.finish("calls that fail under a broker");
 }
 
 /// What is served is what was sent, up to where the damage is.
-async fn check_damaged(disk: &Arc<FaultyDisk>, told: &Acknowledged) -> Result<(), String> {
+async fn check_damaged(disk: &Arc<FaultyDisk>, acknowledged: &Acknowledged) -> Result<(), String> {
     // What is damaged may be what the start needs: then it says so.
     let Ok(broker) = start(disk).await else { return Ok(()) };
     let mut client = connect(&broker);
     if exists(&mut client, "t").await {
         for partition in 0..PARTITIONS {
             for (index, (offset, value)) in client.read_all("t", partition).await.iter().enumerate() {
-                if *offset != index as i64 || told.values.get(&(partition, *offset)) != Some(value) {
+                if *offset != index as i64 || acknowledged.values.get(&(partition, *offset)) != Some(value) {
                     return Err(format!("{partition} serves {value:?} at {offset}"));
                 }
             }
@@ -275,16 +284,16 @@ fn is_last_base_offset(disk: &Arc<FaultyDisk>, file: &Path, byte: u64) -> bool {
 fn a_bit_that_turned_over_before_a_recovery_is_never_served() {
     let runtime = Runtime::new().unwrap();
     let disk = FaultyDisk::new();
-    let mut told = Acknowledged::nothing();
+    let mut acknowledged = Acknowledged::nothing();
     disk.record();
-    guarded(&runtime, work(&disk, &mut told)).unwrap();
+    guarded(&runtime, work(&disk, &mut acknowledged)).unwrap();
     // While the last batch was on its way to the disk: no checkpoint knows of a recovery yet.
     let moments = disk.crash_points();
     let last =
         moments.iter().rfind(|moment| moment.call.starts_with("sync") && moment.call.ends_with("0.log"));
     let moment = last.unwrap();
     let mut count = Count { workloads: 1, ..Count::default() };
-    let mut random = Random::from_seed(told.values.len() as u64);
+    let mut random = Random::from_seed(acknowledged.values.len() as u64);
     for file in moment.restart(Survival::Everything).files("/data".as_ref()) {
         for _ in 0..seeds(4) {
             let disk = moment.restart(Survival::Everything);
@@ -296,7 +305,7 @@ fn a_bit_that_turned_over_before_a_recovery_is_never_served() {
             }
             count.moments += 1;
             count.restarts += 1;
-            if let Err(broken) = guarded(&runtime, check_damaged(&disk, &told)) {
+            if let Err(broken) = guarded(&runtime, check_damaged(&disk, &acknowledged)) {
                 count.broken.push(format!("{}: {broken}", file.display()));
             }
         }

@@ -51,7 +51,7 @@ async fn create(controller: &Controller, name: &str) -> i16 {
 /// Topics, snapshots and restarts; gives the topics, each with the change after which it was acknowledged.
 async fn work(disk: &Arc<FaultyDisk>) -> Vec<(u64, String)> {
     let clock = ManualClock::new(NOW_MS);
-    let mut told = Vec::new();
+    let mut acknowledged = Vec::new();
     for life in 0..3 {
         let controller = start(disk, &clock).unwrap();
         let mut snapshots = controller.snapshots();
@@ -60,7 +60,7 @@ async fn work(disk: &Arc<FaultyDisk>) -> Vec<(u64, String)> {
                 clock.advance(Duration::from_millis(5));
                 let name = format!("t-{life}-{round}-{number}");
                 assert_eq!(create(&controller, &name).await, 0);
-                told.push((disk.changes(), name));
+                acknowledged.push((disk.changes(), name));
             }
             snapshots.changed().await.unwrap();
         }
@@ -68,16 +68,20 @@ async fn work(disk: &Arc<FaultyDisk>) -> Vec<(u64, String)> {
             controller.shutdown().await.unwrap();
         }
     }
-    told
+    acknowledged
 }
 
-async fn check(told: &[(u64, String)], moment: &CrashPoint, survival: Survival) -> Result<(), String> {
+async fn check(
+    acknowledged: &[(u64, String)],
+    moment: &CrashPoint,
+    survival: Survival,
+) -> Result<(), String> {
     let disk = moment.restart(survival);
     let clock = ManualClock::new(NOW_MS + 1_000_000);
     let controller = start(&disk, &clock).map_err(|error| error.to_string())?;
     let known = |controller: &Controller| -> Result<(), String> {
         let image = controller.image();
-        let mut due = told.iter().filter(|(at, _)| *at < moment.change);
+        let mut due = acknowledged.iter().filter(|(at, _)| *at < moment.change);
         match due.find(|(_, name)| image.topic(name).is_none_or(|topic| topic.partitions.len() != 3)) {
             Some((_, name)) => Err(format!("{name} was acknowledged and is gone")),
             None => Ok(()),
@@ -103,7 +107,7 @@ fn metadata_and_its_snapshots_survive_a_power_cut_at_every_call() {
     disk.create_dir("/data".as_ref()).unwrap();
     disk.sync_dir("/".as_ref()).unwrap();
     disk.record();
-    let told = runtime.block_on(work(&disk));
+    let acknowledged = runtime.block_on(work(&disk));
     let moments = disk.crash_points();
     for call in ["rename", "remove", "sync"] {
         let is_snapshot = |moment: &&CrashPoint| moment.call.starts_with(call);
@@ -115,7 +119,8 @@ fn metadata_and_its_snapshots_survive_a_power_cut_at_every_call() {
         count.moments += 1;
         for survival in survivals(moment.change, seeds(0)) {
             count.restarts += 1;
-            let checked = catch_unwind(AssertUnwindSafe(|| runtime.block_on(check(&told, moment, survival))));
+            let checked =
+                catch_unwind(AssertUnwindSafe(|| runtime.block_on(check(&acknowledged, moment, survival))));
             if let Err(broken) = checked.map_err(|panic| panic_text(&*panic)).and_then(|checked| checked) {
                 count.broken.push(format!("{moment:?}, {survival:?}: {broken}"));
             }

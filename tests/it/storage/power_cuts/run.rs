@@ -215,7 +215,7 @@ impl Run {
         let from = self.disk.changes();
         let epoch = self.epochs[name];
         let base = match self.partitions[name].position() {
-            Some(asked) => self.append_fetched(name, &asked, &bytes),
+            Some(requested) => self.append_fetched(name, &requested, &bytes),
             None => self.append_as_leader(name, &bytes, origin),
         };
         self.now_ms += 10;
@@ -241,14 +241,14 @@ impl Run {
     }
 
     /// The leader has appended the batch, and sends it.
-    fn append_fetched(&self, name: &str, asked: &FetchPosition, bytes: &[u8]) -> Offset {
+    fn append_fetched(&self, name: &str, position: &FetchPosition, bytes: &[u8]) -> Offset {
         let mut sent = BytesMut::from(bytes);
-        assign_offsets(&mut sent, asked.fetch_offset, asked.leader_epoch);
+        assign_offsets(&mut sent, position.fetch_offset, position.leader_epoch);
         let sent =
             FetchedData { bytes: &sent, high_watermark: Offset(i64::MAX), log_start_offset: Offset(0) };
-        let taken = self.partitions[name].append_fetched(asked, &sent, self.now_ms).unwrap();
+        let taken = self.partitions[name].append_fetched(position, &sent, self.now_ms).unwrap();
         assert!(matches!(taken, FollowerAppend::Done { bytes: 1.., .. }));
-        asked.fetch_offset
+        position.fetch_offset
     }
 
     /// This broker is elected.
@@ -270,7 +270,7 @@ impl Run {
     }
 
     /// Flushes what has asked for it, as the broker's threads do.
-    pub fn flush_asked(&mut self) {
+    pub fn flush_requested(&mut self) {
         while let Some(partition) = self.surroundings.flushes().next() {
             partition.flush().unwrap();
             self.acknowledge(&partition.id().to_string());
@@ -330,19 +330,19 @@ impl Run {
     /// Another leader is elected, which has nothing from `offset` on: the log's end is cut off there.
     pub fn truncate(&mut self, name: &str, offset: i64) {
         let from = self.disk.changes();
-        let asked = self.follow(name);
-        let leaders = EpochEnd { epoch: asked.last_fetched_epoch, end_offset: Offset(offset) };
-        self.partitions[name].truncate_diverging(&asked, leaders, self.now_ms).unwrap().unwrap();
+        let position = self.follow(name);
+        let leaders = EpochEnd { epoch: position.last_fetched_epoch, end_offset: Offset(offset) };
+        self.partitions[name].truncate_diverging(&position, leaders, self.now_ms).unwrap().unwrap();
         self.note_cut(name, offset, from);
     }
 
     /// Another leader is elected, whose log begins at `offset`, behind the end of this one.
     pub fn truncate_fully(&mut self, name: &str, offset: i64) {
         let from = self.disk.changes();
-        let asked = self.follow(name);
+        let position = self.follow(name);
         let start = Offset(offset);
         let offsets = LogOffsets { start, end: start, held: start, high_watermark: start };
-        self.partitions[name].resume_within(&asked, &offsets, self.now_ms).unwrap().unwrap();
+        self.partitions[name].resume_within(&position, &offsets, self.now_ms).unwrap().unwrap();
         self.note_cut(name, 0, from);
         self.note_start(name, from);
     }
@@ -400,16 +400,16 @@ pub fn open(
     let mut logs = BTreeMap::new();
     for planned in directories.plan(NOW).map_err(failed)? {
         let name = planned.partition().to_string();
-        let wanted = topic_id(&name);
+        let expected = topic_id(&name);
         let found = planned.topic_id().map_err(failed)?;
-        let is_ours = wanted.is_some()
-            && (found == wanted || found.is_none() && planned.is_untouched().map_err(failed)?);
+        let is_ours = expected.is_some()
+            && (found == expected || found.is_none() && planned.is_untouched().map_err(failed)?);
         if !is_ours {
             planned.rename_as_stray(Uuid(rand())).map_err(failed)?;
             continue;
         }
         let (mut log, _) = planned.open(setup.options, NOW).map_err(failed)?;
-        log.assign_topic_id(wanted.unwrap()).map_err(failed)?;
+        log.assign_topic_id(expected.unwrap()).map_err(failed)?;
         log.advance_high_watermark(log.log_end_offset());
         logs.insert(name, log);
     }

@@ -216,7 +216,7 @@ fn follower(run: &mut Run) {
     for round in 0..4 {
         for _ in 0..9 {
             run.append("t-0", 2);
-            run.flush_asked();
+            run.flush_requested();
         }
         run.checkpoint(Checkpoint::RecoveryPoint);
         let end = run.end_of("t-0");

@@ -648,7 +648,7 @@ impl World {
     }
 
     /// A request from nowhere arrives at a node.
-    pub fn hear(&mut self, node: usize, request: Request) {
+    pub fn deliver(&mut self, node: usize, request: Request) {
         self.next_token += 1;
         let token = self.next_token;
         self.tokens.insert(token, (usize::MAX, 0, 0));

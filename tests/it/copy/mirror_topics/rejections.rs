@@ -90,7 +90,7 @@ async fn register_kafka(nodes: &Nodes) -> ErrorCode {
         features: features.collect(),
         ..Default::default()
     };
-    let controller = connect(nodes.controllers[nodes.place(nodes.describe(0).await.leader_id)]).await;
+    let controller = connect(nodes.controllers[nodes.index_of(nodes.describe(0).await.leader_id)]).await;
     ErrorCode::from_wire(controller.call(&request).await.unwrap().error_code)
 }
 
@@ -107,8 +107,8 @@ async fn a_copy_refuses_changes_by_others_and_excludes_kafka_nodes() {
     ];
     for command in commands {
         let output = nodes.klamm(command, if command[0] == "produce" { "x\n" } else { "" });
-        let said = output.err;
-        assert!(output.code != Some(0) && said.contains("POLICY_VIOLATION"), "{command:?}: {said}");
+        let message = output.err;
+        assert!(output.code != Some(0) && message.contains("POLICY_VIOLATION"), "{command:?}: {message}");
     }
     // The refused transaction has ended, without a marker in the copy.
     assert_eq!(nodes.create(0, "ordinary", 1, 3).await, 0);

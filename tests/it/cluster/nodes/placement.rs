@@ -24,12 +24,12 @@ fn lines(word: &str, numbers: std::ops::Range<u32>) -> String {
 }
 
 fn fetch_in(rack: &str, topic_id: Uuid, partition: i32) -> FetchRequest {
-    let asked = FetchPartition { partition, partition_max_bytes: 1 << 20, ..Default::default() };
+    let requested = FetchPartition { partition, partition_max_bytes: 1 << 20, ..Default::default() };
     FetchRequest {
         replica_id: -1,
         max_bytes: 1 << 20,
         rack_id: rack.into(),
-        topics: vec![FetchTopic { topic_id, partitions: vec![asked], ..Default::default() }],
+        topics: vec![FetchTopic { topic_id, partitions: vec![requested], ..Default::default() }],
         ..Default::default()
     }
 }
@@ -56,22 +56,22 @@ async fn kip_392_replicas_stand_in_different_racks_and_a_reader_is_sent_to_the_o
         let (index, leader) = (partition.partition_index, partition.leader_id);
         let follower = *partition.replica_nodes.iter().find(|id| **id != leader).unwrap();
         let fetch = async |at: i32, rack: &str| -> PartitionData {
-            let connection = nodes.client(nodes.place(at)).await;
-            let answer = connection.call(&fetch_in(rack, topic_id, index)).await.unwrap();
-            answer.responses[0].partitions[0].clone()
+            let connection = nodes.client(nodes.index_of(at)).await;
+            let response = connection.call(&fetch_in(rack, topic_id, index)).await.unwrap();
+            response.responses[0].partitions[0].clone()
         };
         let at_home = fetch(leader, rack_of(leader)).await;
         assert_eq!(at_home.preferred_read_replica, -1);
         assert!(at_home.records.is_some_and(|records| !records.is_empty()));
         // Once the leader knows that the follower has it all.
         let sent_away = eventually("the reader is sent to its rack", || async {
-            let answer = fetch(leader, rack_of(follower)).await;
-            (answer.preferred_read_replica == follower).then_some(answer)
+            let response = fetch(leader, rack_of(follower)).await;
+            (response.preferred_read_replica == follower).then_some(response)
         });
         assert!(sent_away.await.records.is_none_or(|records| records.is_empty()));
         let nearest = eventually("the follower has all of it committed", || async {
-            let answer = fetch(follower, rack_of(follower)).await;
-            (answer.high_watermark == at_home.high_watermark).then_some(answer)
+            let response = fetch(follower, rack_of(follower)).await;
+            (response.high_watermark == at_home.high_watermark).then_some(response)
         })
         .await;
         assert_eq!((name_of(nearest.error_code), nearest.preferred_read_replica), ("NONE", -1));
@@ -105,9 +105,9 @@ async fn a_directory_that_fails_on_one_node_hands_over_what_it_led_and_no_more()
     let sick: BTreeSet<i32> = (0..6).filter(|partition| lies_in_second(*partition)).collect();
     assert_eq!(sick.len(), 3, "{sick:?}");
     // The next checkpoint cannot be written. The name is taken while one is being written.
-    let obstacle = second.join("replication-offset-checkpoint.tmp");
+    let blocker = second.join("replication-offset-checkpoint.tmp");
     eventually("the name is free", async || {
-        fs::create_dir(&obstacle)
+        fs::create_dir(&blocker)
             .inspect_err(|error| assert_eq!(error.kind(), std::io::ErrorKind::AlreadyExists))
             .is_ok()
     })
@@ -123,7 +123,7 @@ async fn a_directory_that_fails_on_one_node_hands_over_what_it_led_and_no_more()
     assert!(nodes.log(0).contains("offline"), "it is said in the log");
     // It runs on, and is mended by a start.
     nodes.kill(0);
-    fs::remove_dir(&obstacle).unwrap();
+    fs::remove_dir(&blocker).unwrap();
     nodes.start_one(0);
     nodes.all_in_sync("held", 3).await;
     let consumed = nodes.output_of(&["consume", "held", "-e"], "");
@@ -180,12 +180,12 @@ async fn settings_of_a_broker_are_changed_at_that_broker_alone() {
         ],
         ..Default::default()
     };
-    let answer = nodes.client(nodes.place(2)).await.call(&request).await.unwrap();
+    let response = nodes.client(nodes.index_of(2)).await.call(&request).await.unwrap();
     let codes = |codes: Vec<i16>| codes.into_iter().map(name_of).collect::<Vec<_>>();
-    let names: Vec<&str> = answer.responses.iter().map(|it| it.resource_name.as_str()).collect();
+    let names: Vec<&str> = response.responses.iter().map(|it| it.resource_name.as_str()).collect();
     assert_eq!(names, ["1", "beside", "2", "9", ""]);
     assert_eq!(
-        codes(answer.responses.iter().map(|it| it.error_code).collect()),
+        codes(response.responses.iter().map(|it| it.error_code).collect()),
         ["INVALID_REQUEST", "NONE", "NONE", "INVALID_REQUEST", "NONE"]
     );
     let older = |broker: &str| legacy::AlterConfigsRequest {
@@ -202,8 +202,8 @@ async fn settings_of_a_broker_are_changed_at_that_broker_alone() {
         ..Default::default()
     };
     for (broker, expected) in [("1", "NONE"), ("3", "INVALID_REQUEST")] {
-        let answer = nodes.client(nodes.place(1)).await.call(&older(broker)).await.unwrap();
-        assert_eq!(codes(answer.responses.iter().map(|it| it.error_code).collect()), [expected]);
+        let response = nodes.client(nodes.index_of(1)).await.call(&older(broker)).await.unwrap();
+        assert_eq!(codes(response.responses.iter().map(|it| it.error_code).collect()), [expected]);
     }
     // The command knows where to go.
     nodes.output_of(&["configs", "set", "broker:3", "log.cleaner.threads=2"], "");

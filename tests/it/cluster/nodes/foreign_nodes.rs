@@ -72,22 +72,22 @@ fn fetch_as(replica: i32, epoch: i64, topic_id: Uuid) -> FetchRequest {
 async fn strangers_at_the_controllers_door_get_kafkas_codes_and_change_nothing() {
     let nodes = Nodes::start();
     let known = nodes.describe(0).await;
-    let door = connect(nodes.controllers[0]).await;
+    let broker = connect(nodes.controllers[0]).await;
     for pre_vote in [true, false] {
-        let answer = door.call(&vote_for_nine(Some("another"), 99, pre_vote)).await.unwrap();
-        assert_eq!(name_of(answer.error_code), "INCONSISTENT_CLUSTER_ID");
+        let response = broker.call(&vote_for_nine(Some("another"), 99, pre_vote)).await.unwrap();
+        assert_eq!(name_of(response.error_code), "INCONSISTENT_CLUSTER_ID");
     }
-    let answer = door.call(&led_by_nine(Some("another"), 99)).await.unwrap();
-    assert_eq!(name_of(answer.error_code), "INCONSISTENT_CLUSTER_ID");
+    let response = broker.call(&led_by_nine(Some("another"), 99)).await.unwrap();
+    assert_eq!(name_of(response.error_code), "INCONSISTENT_CLUSTER_ID");
     let mut fetch = FetchRequest { cluster_id: Some("another".into()), ..fetch_as(9, -1, Uuid::ONE) };
     (fetch.max_wait_ms, fetch.topics[0].partitions[0].fetch_offset) = (0, 0);
-    let answer = door.call(&fetch).await.unwrap();
-    assert_eq!(name_of(answer.error_code), "INCONSISTENT_CLUSTER_ID");
+    let response = broker.call(&fetch).await.unwrap();
+    assert_eq!(name_of(response.error_code), "INCONSISTENT_CLUSTER_ID");
     assert!(nodes.log(0).contains("INCONSISTENT_CLUSTER_ID"), "it is said in the log");
     // One who knows the cluster's id, in a present epoch.
-    let asked = vote_for_nine(None, known.leader_epoch, true);
-    let answer = door.call(&asked).await.unwrap();
-    assert!(!answer.topics[0].partitions[0].vote_granted, "{answer:?}");
+    let requested = vote_for_nine(None, known.leader_epoch, true);
+    let response = broker.call(&requested).await.unwrap();
+    assert!(!response.topics[0].partitions[0].vote_granted, "{response:?}");
     let after = nodes.describe(1).await;
     assert_eq!((after.leader_id, after.leader_epoch), (known.leader_id, known.leader_epoch));
     assert_eq!(nodes.create(2, "as-ever", 1, 3).await, 0);
@@ -105,16 +105,16 @@ async fn a_partition_that_is_led_elsewhere_says_so_and_a_fetch_in_the_name_of_a_
         let connection = nodes.client(index).await;
         let mut request = produce_request("led", 0, -1, batch([b"x".as_slice()]));
         request.topic_data[0].topic_id = topic_id;
-        let answer = connection.call(&request).await.unwrap();
+        let response = connection.call(&request).await.unwrap();
         let expected = if is_leader { "NONE" } else { "NOT_LEADER_OR_FOLLOWER" };
-        assert_eq!(name_of(answer.responses[0].partition_responses[0].error_code), expected);
+        assert_eq!(name_of(response.responses[0].partition_responses[0].error_code), expected);
     }
     let follower = *replicas.iter().find(|id| **id != leader).unwrap();
     let stranger = (1..=3).find(|id| !replicas.contains(id)).unwrap();
-    let connection = nodes.client(nodes.place(leader)).await;
+    let connection = nodes.client(nodes.index_of(leader)).await;
     for (replica, epoch) in [(9, 0), (stranger, 0), (follower, 0), (follower, i64::MAX)] {
-        let answer = connection.call(&fetch_as(replica, epoch, topic_id)).await.unwrap();
-        let code = answer.responses.first().map_or(answer.error_code, |it| it.partitions[0].error_code);
+        let response = connection.call(&fetch_as(replica, epoch, topic_id)).await.unwrap();
+        let code = response.responses.first().map_or(response.error_code, |it| it.partitions[0].error_code);
         assert_ne!(code, 0, "replica {replica} in epoch {epoch}");
     }
     let after = nodes.partitions(0, "led", "is led", |it| it.leader_id > 0).await;

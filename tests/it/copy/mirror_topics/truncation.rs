@@ -38,7 +38,7 @@ async fn a_replica_that_was_down_applies_the_cuts_that_it_missed_and_no_replica_
 async fn a_topic_that_was_deleted_and_copied_again_under_its_id_keeps_no_old_record() {
     let mut nodes = Nodes::start();
     let mut copy = Copy::create(&nodes, &[]).await;
-    let voter = (nodes.place(nodes.describe(0).await.leader_id) + 1) % 3;
+    let voter = (nodes.index_of(nodes.describe(0).await.leader_id) + 1) % 3;
     // A node that is paused sees the deletion and the creation at once; one that is stopped sees neither.
     for is_paused in [true, false] {
         let end = copy.log().await.end.0;

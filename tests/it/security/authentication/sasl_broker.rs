@@ -23,7 +23,7 @@ pub const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule
     user_x=\"y\";";
 
 /// The broker. Its time stands still until a test moves it.
-pub struct Door {
+pub struct SaslBroker {
     _broker: RunningNode,
     pub clock: Arc<ManualClock>,
     /// What speaks plain text.
@@ -32,23 +32,23 @@ pub struct Door {
     pub guarded: Address,
     /// The same on a Unix socket.
     socket: PathBuf,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 /// Starts a broker with these settings besides its listeners: OPEN, and GUARDED and SOCKET with SASL.
-pub async fn try_start(settings: &[(&str, &str)]) -> Result<Door, StartError> {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("data");
-    try_start_on(folder, data, settings).await
+pub async fn try_start(settings: &[(&str, &str)]) -> Result<SaslBroker, StartError> {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    try_start_on(dir, data, settings).await
 }
 
 /// The same on a directory that is there.
 pub async fn try_start_on(
-    folder: TempDir,
+    root: TempDir,
     data: PathBuf,
     settings: &[(&str, &str)],
-) -> Result<Door, StartError> {
-    let socket = folder.path().join("socket");
+) -> Result<SaslBroker, StartError> {
+    let socket = root.path().join("socket");
     let listeners = format!("OPEN://127.0.0.1:0,GUARDED://127.0.0.1:0,SOCKET://unix:{}", socket.display());
     let map = "OPEN:PLAINTEXT,GUARDED:SASL_PLAINTEXT,SOCKET:SASL_PLAINTEXT";
     let own = [("listeners", listeners.as_str()), ("listener.security.protocol.map", map)];
@@ -63,10 +63,10 @@ pub async fn try_start_on(
     let broker = RunningNode::start(options).await?;
     let at = |index: usize| broker.ready().listeners[index].to_string().parse().unwrap();
     let (open, guarded) = (at(0), at(1));
-    Ok(Door { _broker: broker, clock, open, guarded, socket, _folder: folder })
+    Ok(SaslBroker { _broker: broker, clock, open, guarded, socket, _dir: root })
 }
 
-impl Door {
+impl SaslBroker {
     pub async fn start(settings: &[(&str, &str)]) -> Self {
         try_start(settings).await.unwrap()
     }
@@ -118,8 +118,8 @@ impl Door {
         deletions: Vec<ScramCredentialDeletion>,
     ) -> Vec<(String, &'static str)> {
         let request = AlterUserScramCredentialsRequest { upsertions, deletions, ..Default::default() };
-        let answer = self.friend().await.call(&request).await.unwrap();
-        answer.results.iter().map(|result| (result.user.to_string(), name_of(result.error_code))).collect()
+        let response = self.friend().await.call(&request).await.unwrap();
+        response.results.iter().map(|result| (result.user.to_string(), name_of(result.error_code))).collect()
     }
 }
 

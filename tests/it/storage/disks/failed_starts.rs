@@ -13,9 +13,9 @@ const METADATA_SEGMENT: &str = "a/__cluster_metadata-0/00000000000000000000.log"
 /// Takes away what only a clean stop leaves.
 fn as_if_killed(disks: &Disks) {
     disks.remove(&format!("a/{CLEAN_MARK}"));
-    let folder = format!("a/{METADATA}");
-    for name in disks.names(&folder, "").iter().filter(|name| name.ends_with(".snapshot")) {
-        disks.remove(&format!("{folder}/{name}"));
+    let directory = format!("a/{METADATA}");
+    for name in disks.names(&directory, "").iter().filter(|name| name.ends_with(".snapshot")) {
+        disks.remove(&format!("{directory}/{name}"));
     }
 }
 
@@ -23,8 +23,8 @@ fn as_if_killed(disks: &Disks) {
 async fn directories_in_another_order_are_refused_with_the_one_that_comes_first() {
     let disks = Disks::filled(&["a", "b"]).await;
     for order in [&["b", "a"][..], &["new", "a", "b"]] {
-        let said = disks.refusal(order).await;
-        assert!(said.contains(&format!("name {} first", disks.shown("a"))), "{said}");
+        let message = disks.start_error(order).await;
+        assert!(message.contains(&format!("name {} first", disks.shown("a"))), "{message}");
     }
     assert_eq!(disks.records(&["a", "b"], 2).await, [["0"], ["1"]]);
 }
@@ -38,8 +38,11 @@ async fn a_second_disk_without_the_first_starts_no_empty_cluster() {
     for listens in [true, false] {
         disks.listens = listens;
         for names in [&["b"][..], &["empty", "b"], &["absent", "b"]] {
-            let said = disks.refusal(names).await;
-            assert!(said.contains(&disks.shown(&format!("{}/{METADATA} is missing", names[0]))), "{said}");
+            let message = disks.start_error(names).await;
+            assert!(
+                message.contains(&disks.shown(&format!("{}/{METADATA} is missing", names[0]))),
+                "{message}"
+            );
         }
     }
     assert_eq!(disks.records(&["a", "b"], 2).await, [["0"], ["1"]]);
@@ -49,7 +52,7 @@ async fn a_second_disk_without_the_first_starts_no_empty_cluster() {
 async fn a_second_disk_without_partitions_gets_no_metadata_log_of_its_own() {
     let disks = Disks::new();
     disks.start(&["a", "b"]).await.unwrap().shutdown().await.unwrap();
-    assert!(disks.refusal(&["b"]).await.contains("has been used by a node"));
+    assert!(disks.start_error(&["b"]).await.contains("has been used by a node"));
 }
 
 #[tokio::test]
@@ -67,16 +70,16 @@ async fn a_metadata_log_that_is_cut_anywhere_hides_no_partition() {
         let end = if is_clean { whole.len() } else { topic_at };
         for len in (0..end).step_by(97).chain([end - 1]) {
             fs::write(disks.path(METADATA_SEGMENT), &whole[..len]).unwrap();
-            assert!(disks.refusal(&["a"]).await.contains(METADATA), "cut at {len}");
+            assert!(disks.start_error(&["a"]).await.contains(METADATA), "cut at {len}");
         }
         let mut flipped = whole.clone();
         flipped[topic_at] ^= 1;
         fs::write(disks.path(METADATA_SEGMENT), flipped).unwrap();
-        disks.refusal(&["a"]).await;
+        disks.start_error(&["a"]).await;
         disks.rename(&format!("a/{METADATA}"), "saved");
-        disks.refusal(&["a"]).await;
+        disks.start_error(&["a"]).await;
         fs::create_dir(disks.path("a").join(METADATA)).unwrap();
-        disks.refusal(&["a"]).await;
+        disks.start_error(&["a"]).await;
         disks.rename("saved", &format!("a/{METADATA}"));
         fs::write(disks.path(METADATA_SEGMENT), &whole).unwrap();
         assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
@@ -88,8 +91,8 @@ async fn the_loss_of_the_last_metadata_is_accepted_by_removing_the_files_that_th
     let disks = Disks::filled(&["a"]).await;
     let whole = fs::read(disks.path(METADATA_SEGMENT)).unwrap();
     fs::write(disks.path(METADATA_SEGMENT), &whole[..whole.len() - 10]).unwrap();
-    let said = disks.refusal(&["a"]).await;
-    said.split_once(", remove ").unwrap().1.split(", ").for_each(|file| fs::remove_file(file).unwrap());
+    let message = disks.start_error(&["a"]).await;
+    message.split_once(", remove ").unwrap().1.split(", ").for_each(|file| fs::remove_file(file).unwrap());
     assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
 }
 
@@ -109,13 +112,13 @@ async fn producer_ids_that_the_metadata_has_lost_are_not_given_out_again() {
 #[tokio::test]
 async fn a_partition_whose_folder_is_gone_is_created_anew_only_on_request() {
     let disks = Disks::filled(&["a", "b"]).await;
-    let folder = format!("b/{}", disks.names("b", "t-")[0]);
-    disks.rename(&folder, "b/other-7");
-    assert!(disks.refusal(&["a", "b"]).await.contains(&disks.shown(&folder)));
+    let directory = format!("b/{}", disks.names("b", "t-")[0]);
+    disks.rename(&directory, "b/other-7");
+    assert!(disks.start_error(&["a", "b"]).await.contains(&disks.shown(&directory)));
     disks.remove("b/other-7");
-    fs::create_dir(disks.path(&folder)).unwrap();
-    let said = disks.refusal(&["a", "b"]).await;
-    said.split_once(", remove ").unwrap().1.split(", ").for_each(|file| fs::remove_file(file).unwrap());
+    fs::create_dir(disks.path(&directory)).unwrap();
+    let message = disks.start_error(&["a", "b"]).await;
+    message.split_once(", remove ").unwrap().1.split(", ").for_each(|file| fs::remove_file(file).unwrap());
     assert_eq!(disks.records(&["a", "b"], 2).await.concat().len(), 1);
 }
 
@@ -125,7 +128,7 @@ async fn a_lost_topic_id_is_restored_and_a_foreign_one_is_refused() {
     let file = disks.path("a/t-0/partition.metadata");
     let own = fs::read_to_string(&file).unwrap();
     fs::write(&file, "version: 0\ntopic_id: zKQVbZl1R1WKNf1Hfbv4VQ").unwrap();
-    assert!(disks.refusal(&["a"]).await.contains(own.lines().last().unwrap()));
+    assert!(disks.start_error(&["a"]).await.contains(own.lines().last().unwrap()));
     fs::write(&file, "").unwrap();
     assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
     assert_eq!(fs::read_to_string(&file).unwrap(), own);
@@ -172,10 +175,10 @@ async fn missing_properties_are_named_with_the_lines_that_restore_them() {
     let lost = fs::read_to_string(disks.path("a/meta.properties")).unwrap();
     let line = |key| lost.lines().find(|line| line.starts_with(key)).unwrap();
     disks.remove("a/meta.properties");
-    let said = disks.refusal(&["a"]).await;
-    assert!(said.contains(&format!("{} is missing", disks.shown("a/meta.properties"))), "{said}");
+    let message = disks.start_error(&["a"]).await;
+    assert!(message.contains(&format!("{} is missing", disks.shown("a/meta.properties"))), "{message}");
     let lines = ["version=", "node.id=", "directory.id="].map(line);
-    assert!(lines.iter().all(|line| said.contains(line)), "{said}");
+    assert!(lines.iter().all(|line| message.contains(line)), "{message}");
     fs::write(disks.path("a/meta.properties"), format!("{}\n{}\n", lines.join("\n"), line("cluster.id=")))
         .unwrap();
     assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
