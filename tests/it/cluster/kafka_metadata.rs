@@ -205,7 +205,7 @@ async fn directories_that_kafka_left_are_taken_over_with_all_that_was_agreed() {
 }
 
 #[test]
-fn the_newest_snapshot_and_the_log_behind_it_say_what_the_whole_log_says() {
+fn the_newest_snapshot_and_the_log_after_it_equal_the_whole_log() {
     let copy = copy_of("clean");
     let with_snapshots = start(copy.path()).unwrap().image();
     let copy = copy_of("clean");

@@ -271,7 +271,7 @@ fn snapshot(image: &Image, level: i16) -> Bytes {
 }
 
 #[test]
-fn a_snapshot_says_what_every_type_of_record_said_and_is_read_back_as_the_same_image() {
+fn a_snapshot_keeps_every_type_of_record_and_is_read_back_as_the_same_image() {
     let mut random = Random::new();
     let mut types = BTreeSet::new();
     for entry in entries() {
@@ -314,7 +314,7 @@ fn a_snapshot_can_be_written_at_every_level_whatever_the_image_holds() {
 }
 
 #[test]
-fn a_snapshot_that_was_cut_or_changed_is_refused_wherever_that_was() {
+fn a_snapshot_that_was_truncated_or_changed_anywhere_is_refused() {
     let mut random = Random::new();
     let mut records = Vec::new();
     for entry in entries() {

@@ -142,7 +142,7 @@ async fn a_start_from_a_snapshot_and_the_log_behind_it_knows_what_the_whole_log_
 }
 
 #[tokio::test]
-async fn a_snapshot_is_due_by_time_as_well_and_never_without_news() {
+async fn a_snapshot_is_also_due_by_time_but_never_without_new_records() {
     let node = Node::new(&[("metadata.log.max.snapshot.interval.ms", "3600000")]);
     let controller = node.start();
     let mut snapshots = controller.snapshots();

@@ -34,7 +34,7 @@ fn topics_live_from_creation_to_deletion() {
 }
 
 #[test]
-fn what_the_broker_refuses_is_said_and_the_rest_is_done() {
+fn what_the_broker_rejects_is_reported_and_the_rest_is_done() {
     let broker = Server::start(&[]);
     broker.run(&["topics", "create", "a"]).succeeded();
     let output = broker.run(&["topics", "create", "a", "b"]);
@@ -54,7 +54,7 @@ fn what_the_broker_refuses_is_said_and_the_rest_is_done() {
 }
 
 #[test]
-fn configs_say_where_they_come_from() {
+fn configs_show_their_sources() {
     let broker = Server::start(&["--set", "log.segment.bytes=2000000"]);
     broker.run(&["topics", "create", "t", "--config", "max.message.bytes=5000"]).succeeded();
     broker.run(&["configs", "set", "topic:t", "retention.ms=86400000"]).succeeded();
@@ -132,7 +132,7 @@ fn quotas_are_set_listed_and_removed_for_everybody_who_can_have_them() {
 }
 
 #[test]
-fn offsets_are_found_and_the_front_is_cut_off() {
+fn offsets_are_found_and_the_front_is_trimmed() {
     let broker = Server::start(&[]);
     broker.run(&["topics", "create", "t", "-p", "2"]).succeeded();
     broker.run(&["bench", "produce", "t", "-n", "1000", "--batch", "10"]).succeeded();
@@ -198,7 +198,7 @@ fn partitions_are_moved_to_another_directory_by_one_command() {
 }
 
 #[test]
-fn a_directory_beside_its_broker_answers_as_the_broker_does() {
+fn a_directory_beside_its_broker_gives_the_same_results_as_the_broker() {
     let broker = Server::start(&[]);
     broker.run(&["topics", "create", "a", "b", "-p", "3", "--config", "segment.bytes=1048576"]).succeeded();
     broker.run(&["bench", "produce", "a", "-c", "3", "-n", "60000"]).succeeded();
@@ -253,7 +253,7 @@ fn bench_counts_what_it_sent_and_reads_it_back_whole() {
 }
 
 #[test]
-fn bench_ends_transactions_as_it_says() {
+fn bench_ends_transactions_as_it_reports() {
     let broker = Server::start(&[]);
     broker.run(&["topics", "create", "t", "-p", "2"]).succeeded();
     let committed = || broker.run(&["consume", "t", "-e"]).succeeded().lines().count();

@@ -46,7 +46,7 @@ fn a_cluster_that_works_is_all_ok() {
 }
 
 #[test]
-fn a_port_that_refuses_and_one_that_says_nothing_are_told_apart_in_time() {
+fn a_closed_port_is_distinguished_from_a_silent_one() {
     assert_fails_at(&check(&closed_port(), &[], &[]), "port", "Connection refused");
     let mute = TcpListener::bind("127.0.0.1:0").unwrap();
 
@@ -92,7 +92,7 @@ fn tls_on_one_side_alone_and_a_certificate_that_nobody_trusts_are_named() {
 }
 
 #[test]
-fn a_login_that_is_missing_wrong_or_without_rights_is_named() {
+fn missing_or_wrong_credentials_and_missing_permissions_are_named() {
     let dir = tempfile::tempdir().unwrap();
     let settings = [
         "listeners=GUARDED://127.0.0.1:0",

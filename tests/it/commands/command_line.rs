@@ -66,7 +66,7 @@ fn a_broker_that_cannot_be_reached_is_given_up_after_the_timeout() {
 }
 
 #[test]
-fn the_environment_says_where_to_unless_it_says_two_places() {
+fn the_environment_gives_the_target_unless_it_names_two() {
     let list = |variables: &[(&str, &str)]| {
         let mut command = klamm();
         command.args(["topics", "list"]).envs(variables.iter().copied());

@@ -159,7 +159,7 @@ fn what_follows_a_broken_batch_is_dumped_all_the_same() {
 }
 
 #[test]
-fn a_folder_stands_for_all_its_files() {
+fn a_directory_stands_for_all_its_files() {
     let out = stdout(&["testdata/kafka/clean/segments-0"]);
     let dumped: Vec<&str> = out.lines().filter_map(|line| line.strip_prefix("Dumping ")).collect();
     let expected = [
@@ -252,7 +252,7 @@ fn old_message_formats_are_named() {
 }
 
 #[test]
-fn wrong_usage_and_missing_files_are_told_apart() {
+fn wrong_usage_is_distinguished_from_missing_files() {
     assert_eq!(dump(&[]).status.code(), Some(2));
     assert_eq!(dump(&["x.log", "--from", "soon"]).status.code(), Some(2));
     let output = dump(&["x.log", "--value-decoder-class", "com.example.Avro"]);

@@ -277,7 +277,7 @@ fn lag_in_time_is_the_age_of_the_first_unread_record() {
 }
 
 #[test]
-fn offsets_move_by_every_means_and_only_when_told_to() {
+fn offsets_move_by_every_means_and_only_with_execute() {
     let broker = serving();
     produce(&broker, 1..=20);
     consume(&broker, &["-e"]).succeeded();
@@ -313,7 +313,7 @@ fn offsets_move_by_every_means_and_only_when_told_to() {
 }
 
 #[test]
-fn groups_and_offsets_are_deleted_only_when_told_to() {
+fn groups_and_offsets_are_deleted_only_with_execute() {
     let broker = serving();
     produce(&broker, 1..=20);
     consume(&broker, &["-e"]).succeeded();

@@ -155,7 +155,7 @@ fn what_cannot_be_sent_is_named_by_its_line_and_the_rest_is_sent() {
 }
 
 #[test]
-fn ranges_tails_filters_and_counts_print_what_they_say() {
+fn ranges_tails_filters_and_counts_print_what_they_select() {
     let dir = tempfile::tempdir().unwrap();
     let mut records = String::new();
     for number in 0..100 {
@@ -240,7 +240,7 @@ fn a_missing_topic_is_not_made_by_reading_it() {
 }
 
 #[test]
-fn an_unreachable_broker_is_said_within_the_timeout() {
+fn an_unreachable_broker_is_reported_when_the_timeout_expires() {
     let gone = closed_port();
     for command in ["consume", "produce"] {
         let mut waiting = klamm();

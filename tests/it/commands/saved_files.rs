@@ -14,7 +14,7 @@ fn marked(text: &str) -> Vec<u8> {
     format!("\u{feff}{text}").into_bytes()
 }
 
-/// A folder with a log directory in it and room for files.
+/// A directory with a log directory in it and room for files.
 struct WorkingDir(tempfile::TempDir);
 
 impl WorkingDir {
@@ -58,7 +58,7 @@ fn a_byte_order_mark_is_no_part_of_the_first_record() {
 }
 
 #[test]
-fn line_ends_of_windows_are_sent_as_they_came_and_said() {
+fn windows_line_ends_are_sent_unchanged_and_reported() {
     let cwd = WorkingDir::new();
     let windows = b"a\r\nb\r\nc\n";
     let (read, message) = cwd.sent("as-it-came", windows, &[]);
@@ -132,7 +132,7 @@ fn plans_offsets_and_properties_read_the_same_however_they_were_saved() {
 }
 
 #[test]
-fn a_file_of_client_properties_says_where_to_unless_a_flag_does() {
+fn a_file_of_client_properties_gives_the_target_unless_a_flag_does() {
     let cwd = WorkingDir::new();
     let file = cwd.save("client.properties", b"bootstrap.servers=127.0.0.1:1\nacks=1\n");
     let invoke = |more: &[&str]| {

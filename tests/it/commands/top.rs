@@ -113,7 +113,7 @@ fn the_terminal_is_given_back_by_keys_and_by_signals() {
 }
 
 #[test]
-fn a_cluster_that_is_gone_is_said_to_be() {
+fn a_cluster_that_is_gone_is_reported() {
     let broker = Server::start(&[]);
     broker.run(&["topics", "create", "orders"]).succeeded();
     let mut shown = Shown::start(&broker);

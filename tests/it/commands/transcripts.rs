@@ -2,7 +2,7 @@
 //! and exit code. `TRYCMD=overwrite cargo test --test it transcripts` writes them anew.
 
 #[test]
-fn commands_print_what_their_transcripts_say() {
+fn commands_print_what_their_transcripts_show() {
     let cases = trycmd::TestCases::new();
     // What a user has set in their shell is none of the transcripts' business.
     for variable in ["KLAMM_BOOTSTRAP", "KLAMM_DIR"] {

@@ -95,7 +95,7 @@ fn a_stray_that_no_start_recovered_is_no_damage_in_a_clean_directory() {
 }
 
 #[test]
-fn each_damaged_partition_is_found_with_its_place() {
+fn each_damaged_partition_is_found_with_its_location() {
     for (name, position, what) in [
         ("flipped-0", Some(0), "CRC-32C mismatch"),
         ("flipped-value-0", Some(0), "CRC-32C mismatch"),
@@ -124,7 +124,7 @@ fn verify(path: &Path, args: &[&str]) -> (i32, String) {
 }
 
 #[test]
-fn findings_are_lines_and_the_exit_code_says_whether_there_is_damage() {
+fn findings_are_lines_and_the_exit_code_shows_whether_there_is_damage() {
     let (code, text) = verify(&testdata("clean"), &[]);
     assert_eq!((code, text.lines().count()), (0, 2), "{text}");
     let (code, text) = verify(&testdata("damaged/flipped-0"), &["--json"]);
@@ -260,7 +260,7 @@ impl Changes {
         Self { root: root.to_owned(), made: 0, silent: BTreeMap::new(), unseen: Vec::new() }
     }
 
-    /// What is checked after a change of this file: its partition's folder, or the whole directory.
+    /// What is checked after a change of this file: its partition's directory, or the whole log directory.
     fn target(&self, file: &Path) -> PathBuf {
         let parent = file.parent().unwrap();
         if parent == self.root { self.root.clone() } else { parent.to_owned() }
@@ -340,7 +340,7 @@ impl Changes {
 }
 
 #[test]
-fn every_changed_byte_of_kafkas_directory_is_found_or_says_nothing() {
+fn every_changed_byte_of_kafkas_directory_is_found_or_harmless() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("d");
     copy(&testdata("clean"), &root);
@@ -369,7 +369,7 @@ async fn written() -> TestBroker {
 }
 
 #[tokio::test]
-async fn every_changed_byte_of_our_directory_is_found_or_says_nothing() {
+async fn every_changed_byte_of_our_directory_is_found_or_harmless() {
     let mut broker = written().await;
     broker.stop().await;
     let checked = check(broker.dir());
@@ -490,7 +490,7 @@ fn repair_one(
 }
 
 #[test]
-fn a_repair_mends_what_another_file_says_too() {
+fn a_repair_restores_what_another_file_also_records() {
     let snapshot = "__cluster_metadata-0/00000000000000000194-0000000001.checkpoint";
     for (file, at, remedy) in [
         (snapshot, 300, "--repair renames it: the log, with an earlier snapshot"),
@@ -521,7 +521,7 @@ fn a_repair_mends_what_another_file_says_too() {
 }
 
 #[test]
-fn what_quorum_state_says_is_held_against_the_log() {
+fn the_quorum_state_is_checked_against_the_log() {
     let reports = |directory: &str, was: &str, is: &str| {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("d");
@@ -609,7 +609,7 @@ fn files_that_are_missing_are_found() {
 }
 
 #[test]
-fn a_repair_leaves_lost_offsets_and_says_so() {
+fn a_repair_leaves_lost_offsets_and_reports_them() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("gap-0");
     copy(&testdata("damaged/gap-0"), &root);

@@ -126,7 +126,7 @@ fn a_live_partition_that_is_about_to_be_erased_is_damage() {
 }
 
 #[test]
-fn a_partition_whose_folder_is_gone_is_damage_before_and_after_a_repair() {
+fn a_partition_whose_directory_is_gone_is_damage_before_and_after_a_repair() {
     let (_root, dirs) = stopped();
     let home = home(&dirs, "plain-1");
     fs::remove_dir_all(home.join("plain-1")).unwrap();
@@ -156,7 +156,7 @@ fn a_partition_in_two_directories_is_damage_and_both_are_named() {
 }
 
 #[test]
-fn directories_without_their_metadata_log_are_said_to_be_unchecked() {
+fn directories_without_their_metadata_log_are_reported_as_unchecked() {
     let (_root, dirs) = stopped();
     fs::remove_dir_all(dirs[0].join("__cluster_metadata-0")).unwrap();
     let output = verify(&["-q"], &dirs);
@@ -231,7 +231,7 @@ fn a_partition_behind_a_link_is_looked_into() {
 }
 
 #[test]
-fn a_folder_with_nothing_of_kafkas_is_no_sound_one() {
+fn a_directory_without_kafkas_files_is_not_sound() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir_all(dir.path().join("dbus-1/session.d")).unwrap();
     fs::write(dir.path().join("dbus-1/hosts"), "x").unwrap();

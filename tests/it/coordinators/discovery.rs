@@ -11,7 +11,7 @@ use crate::support::in_process::{TestBroker, name_of};
 use crate::support::{Deadline, eventually};
 
 #[tokio::test]
-async fn coordinators_are_found_as_old_versions_say_it() {
+async fn coordinators_are_found_in_old_versions() {
     let broker = TestBroker::with(1, &[]).await;
     let mut client = broker.connect();
     let one = |key_type: i8| FindCoordinatorRequest { key: Str::from("g"), key_type, ..Default::default() };
@@ -39,7 +39,7 @@ async fn coordinators_are_found_as_old_versions_say_it() {
 }
 
 #[tokio::test]
-async fn redpanda_5090_a_new_coordinator_answers_only_once_it_has_read_every_commit() {
+async fn redpanda_5090_a_new_coordinator_responds_only_once_it_has_read_every_commit() {
     const COMMITS: i64 = 300;
     let mut broker = TestBroker::with(1, &[]).await;
     let mut client = broker.connect();

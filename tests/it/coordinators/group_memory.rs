@@ -57,7 +57,7 @@ impl Coordinator {
         }
     }
 
-    /// The answer, if it comes at once.
+    /// The response, if it comes at once.
     fn request(&mut self, version: i16, request: Request) -> Option<Response> {
         self.now_ms += 1;
         let client = Client {

@@ -365,7 +365,7 @@ async fn group_id_and_other_bad_input_gets_kafkas_code_and_costs_nobody_else() {
     assert_eq!(state_of(&mut client, "g").await, "Stable");
 }
 
-/// What does not fit into a record costs its sender an answer, and nobody whose group lives in the same partition.
+/// What does not fit into a record costs its sender a response, and nobody whose group lives in the same partition.
 #[tokio::test]
 async fn a_subscription_too_large_for_a_record_is_refused_and_costs_nobody_else() {
     let settings = [("group.initial.rebalance.delay.ms", "0"), ("offsets.topic.num.partitions", "1")];
@@ -403,9 +403,9 @@ async fn a_subscription_too_large_for_a_record_is_refused_and_costs_nobody_else(
     assert_eq!(name_of(waiting.receive::<JoinGroupRequest>().await.error_code), "NONE");
 }
 
-/// What Kafka's brokers say besides the code, as a comparison of their answers showed.
+/// What Kafka's brokers say besides the code, as a comparison of their responses showed.
 #[tokio::test]
-async fn refusals_look_as_kafkas_do() {
+async fn rejections_match_kafkas() {
     let broker = broker().await;
     let mut client = ready(&broker).await;
     client.create_topic("t", 1, &[]).await;
@@ -425,7 +425,7 @@ async fn refusals_look_as_kafkas_do() {
     let twice =
         OffsetCommitRequest { topics: [twice.topics.clone(), twice.topics].concat(), ..commit("g", 0, 1) };
     assert_eq!(client.call(9, &twice).await.topics.len(), 2);
-    // A topic that is not there is named in the answer, even if nothing was asked about it; one that is there is not.
+    // A topic that is not there is named in the response, even if nothing was asked about it; one that is there is not.
     let mut empty = commit("g", 0, 1);
     empty.topics[0].partitions.clear();
     assert_eq!(client.call(9, &empty).await.topics.len(), 0);
@@ -450,7 +450,7 @@ async fn what_members_had_last_is_described_while_their_group_rebalances() {
 }
 
 #[tokio::test]
-async fn ten_thousand_groups_are_kept_and_one_more_is_as_well_served() {
+async fn ten_thousand_groups_are_kept_and_one_more_is_served_too() {
     const GROUPS: i64 = 10_000;
     let mut broker = broker().await;
     let mut client = ready(&broker).await;
@@ -615,12 +615,12 @@ async fn a_deleted_topic_takes_its_offsets_along() {
     let topics = vec![DeleteTopicState { name: Some(Str::from("t")), ..DeleteTopicState::default() }];
     client.call_latest(&DeleteTopicsRequest { topics, ..DeleteTopicsRequest::default() }).await;
     client.create_topic("t", 1, &[]).await;
-    // Coordinators hear of it a little later than the answer.
+    // Coordinators hear of it a little later than the response.
     eventually("the offsets are gone", async || fetch(&mut client, "g").await.is_empty()).await;
 }
 
 #[tokio::test]
-async fn redpanda_9571_a_commit_is_there_after_its_answer_was_lost_and_after_restarts() {
+async fn redpanda_9571_a_commit_is_there_after_its_response_was_lost_and_after_restarts() {
     let mut broker = broker().await;
     let mut client = ready(&broker).await;
     client.create_topic("t", 1, &[]).await;
@@ -648,7 +648,7 @@ async fn redpanda_9571_a_commit_is_there_after_its_answer_was_lost_and_after_res
 }
 
 #[tokio::test]
-async fn with_flushed_acknowledgements_a_commit_is_answered_when_it_is_synced() {
+async fn with_flushed_acknowledgements_a_commit_gets_its_response_when_it_is_synced() {
     let broker = TestBroker::with(
         1,
         &[("log.flush.interval.messages", "1"), ("group.initial.rebalance.delay.ms", "0")],

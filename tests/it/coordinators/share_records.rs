@@ -171,7 +171,7 @@ fn jobs(count: usize) -> Bytes {
 }
 
 #[tokio::test]
-async fn what_members_have_said_holds_after_a_restart_in_each_version() {
+async fn member_metadata_survives_a_restart_in_each_version() {
     for version in 1..=2 {
         let (mut broker, mut client, topic) = start(&[], &[]).await;
         client.produce("jobs", 0, jobs(5)).await;
@@ -263,7 +263,7 @@ async fn a_member_that_takes_few_records_of_a_large_batch_is_sent_no_others() {
 }
 
 #[tokio::test]
-async fn the_isolation_level_says_whether_aborted_and_open_records_are_handed_out() {
+async fn the_isolation_level_decides_whether_aborted_and_open_records_are_handed_out() {
     for (level, expected) in [("read_committed", &[2][..]), ("read_uncommitted", &[0, 2, 4])] {
         let (broker, mut client, _) = start(&[], &[("share.isolation.level", level)]).await;
         let topic = client.create_topic("t", 1, &[]).await;

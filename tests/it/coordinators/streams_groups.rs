@@ -1,4 +1,4 @@
-//! Streams groups over sockets. tests/interop/suites/streams_groups.py compares many more answers with Kafka's.
+//! Streams groups over sockets. tests/interop/suites/streams_groups.py compares many more responses with Kafka's.
 
 use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
@@ -154,7 +154,7 @@ async fn every_version_has_its_fields() {
 }
 
 #[tokio::test]
-async fn a_failed_creation_is_told_in_the_status_and_the_group_is_listed_as_not_ready() {
+async fn a_failed_creation_is_reported_in_the_status_and_the_group_is_listed_as_not_ready() {
     let (broker, mut client) = broker(&[("klamm.metrics.listener", "127.0.0.1:0")]).await;
     let mut request = join("g");
     request.topology.as_mut().unwrap().subtopologies[0].state_changelog_topics[0].replication_factor = 7;

@@ -198,7 +198,7 @@ fn what_the_source_deletes_is_kept_and_a_gap_is_reported() {
 }
 
 #[test]
-fn a_partition_whose_source_lost_records_stops_until_it_is_cut() {
+fn a_partition_whose_source_lost_records_stops_until_it_is_truncated() {
     let mut scene = Scene::new("--topic u:1");
     produce(&scene.source, "u", 0..3);
     let lagging_replica = copy_of(scene.source.dir());
@@ -221,7 +221,7 @@ fn a_partition_whose_source_lost_records_stops_until_it_is_cut() {
 }
 
 #[test]
-fn a_time_before_a_cut_restores_the_records_and_the_groups_of_that_time() {
+fn a_time_before_a_truncation_restores_the_records_and_the_groups_of_that_time() {
     let mut scene = Scene::new("--topic u:1");
     produce(&scene.source, "u", 0..3);
     let lagging_replica = copy_of(scene.source.dir());

@@ -135,7 +135,7 @@ fn other_records_or_another_partition_count_refuse_the_whole_restore() {
 }
 
 #[test]
-fn a_time_cuts_before_the_first_later_batch_and_the_copy_gets_a_new_id() {
+fn a_time_truncates_before_the_first_later_batch_and_the_copy_gets_a_new_id() {
     let (source, now) = (Server::start(&[]), now_ms());
     for age_ms in [5_000, 4_000, 1_000, 3_000] {
         produce_at(&source, "t", now - age_ms);
@@ -249,7 +249,7 @@ fn old_and_large_records_survive_the_settings_of_the_target() {
 }
 
 #[test]
-fn one_topic_brings_no_rights_unless_asked_and_revoked_rights_stay_revoked() {
+fn one_topic_brings_no_acls_unless_requested_and_revoked_acls_stay_revoked() {
     let source = Server::start(&AUTHORIZER);
     produce(&source, &["orders"], "a\n");
     source.run(&["acls", "allow", "anna", "read", "topic:*"]).succeeded();

@@ -88,7 +88,7 @@ async fn only_what_is_built_is_advertised_in_every_version_of_api_versions() {
 }
 
 #[tokio::test]
-async fn an_unknown_version_of_api_versions_is_answered_in_version_0() {
+async fn an_unknown_version_of_api_versions_gets_a_response_in_version_0() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.stream.write_all(b"\0\0\0\x0b\0\x12\0\x63\0\0\0\x05\xff\xff\0").await.unwrap();
@@ -336,7 +336,7 @@ async fn set(client: &mut Client, resource_type: i8, name: &str, key: &str, valu
 }
 
 #[tokio::test]
-async fn settings_say_where_they_come_from_and_act_at_once() {
+async fn settings_show_their_sources_and_act_at_once() {
     let broker = TestBroker::with(1, &[("log.retention.ms", "1000000")]).await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
@@ -490,7 +490,7 @@ async fn names_that_would_leave_the_directory_are_refused() {
 }
 
 #[tokio::test]
-async fn retention_moves_the_log_start_and_a_delayed_delete_removes_the_folder() {
+async fn retention_moves_the_log_start_and_a_delayed_delete_removes_the_directory() {
     let settings = [("log.retention.check.interval.ms", "20"), ("log.segment.delete.delay.ms", "50")];
     let broker = TestBroker::with(1, &settings).await;
     let mut client = broker.connect();

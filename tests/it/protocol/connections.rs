@@ -123,7 +123,7 @@ async fn is_closed(stream: &mut UnixStream) -> bool {
 }
 
 #[tokio::test]
-async fn answers_leave_in_order_while_later_requests_are_served() {
+async fn responses_leave_in_order_while_later_requests_are_served() {
     let fixture = fixture(Limits::default());
     let mut stream = fixture.connect();
     let payloads = [&b"wait-one"[..], b"now-two!", b"silent--", b"wait-thr", b"now-four"];
@@ -141,7 +141,7 @@ async fn answers_leave_in_order_while_later_requests_are_served() {
 }
 
 #[tokio::test]
-async fn a_client_that_is_held_back_has_its_answer_at_once_and_then_waits() {
+async fn a_throttled_client_gets_its_response_at_once_and_then_waits() {
     let fixture = fixture(Limits::default());
     let mut stream = fixture.connect();
     let mut wire = framed(b"hold----");
@@ -164,7 +164,7 @@ async fn a_client_that_is_held_back_has_its_answer_at_once_and_then_waits() {
 }
 
 #[tokio::test]
-async fn no_more_requests_are_taken_than_may_be_unanswered() {
+async fn no_more_requests_are_read_than_may_be_in_flight() {
     let fixture = fixture(Limits { unanswered_max: 3, ..Limits::default() });
     let mut stream = fixture.connect();
     let wire: Vec<u8> = (0..10).flat_map(|_| framed(b"wait----")).collect();
@@ -247,7 +247,7 @@ async fn half_a_frame_is_closed_in_time_however_slowly_it_grows() {
 }
 
 #[tokio::test]
-async fn a_connection_that_asks_nothing_is_closed_after_30_seconds() {
+async fn a_connection_without_a_request_is_closed_after_30_seconds() {
     let fixture = fixture(Limits::default());
     let mut silent = fixture.connect();
     assert_eq!(fixture.closed_after(&mut silent).await, Duration::from_secs(30));
@@ -285,7 +285,7 @@ async fn an_address_beyond_its_quota_is_closed_at_once() {
 }
 
 #[tokio::test]
-async fn a_stop_answers_what_was_read_and_ends_every_connection() {
+async fn a_stop_responds_to_what_was_read_and_ends_every_connection() {
     let fixture = fixture(Limits::default());
     let path = tempfile::tempdir().unwrap().keep().join("socket");
     let listener = Listener::bind("TEST", &ListenAddress::Unix(path.clone()), 50).unwrap();
@@ -302,7 +302,7 @@ async fn a_stop_answers_what_was_read_and_ends_every_connection() {
 }
 
 #[tokio::test]
-async fn short_answers_that_nobody_reads_hold_requests_back_and_none_is_lost() {
+async fn short_responses_that_nobody_reads_hold_requests_back_and_none_is_lost() {
     const REQUESTS: usize = 400_000;
     let fixture = fixture(Limits { answer_bytes_max: usize::MAX, ..Limits::default() });
     let (mut reading, mut writing) = fixture.connect().into_split();

@@ -33,7 +33,7 @@ fn only(response: &FetchResponse) -> &PartitionData {
     &response.responses[0].partitions[0]
 }
 
-/// The offset ranges of the whole batches in an answer.
+/// The offset ranges of the whole batches in a response.
 fn offsets(data: &PartitionData) -> Vec<(i64, i64)> {
     let Some(Records::Inline(bytes)) = &data.records else { panic!("no records field") };
     let whole = batches(bytes).map_while(Result::ok);
@@ -181,7 +181,7 @@ async fn a_poll_ends_empty_when_its_time_is_over_or_the_broker_stops() {
     assert_eq!(offsets(only(&client.call_latest(&poll).await)), []);
     poll.max_wait_ms = 600_000;
     client.send(17, &poll).await;
-    // The next answer shows that the poll has been taken in.
+    // The next response shows that the poll has been taken in.
     let mut other = broker.connect();
     other.create_topic("u", 1, &[]).await;
     let stopping = tokio::time::timeout(PATIENCE, broker.stop());
@@ -191,7 +191,7 @@ async fn a_poll_ends_empty_when_its_time_is_over_or_the_broker_stops() {
 }
 
 #[tokio::test]
-async fn a_session_answers_only_what_is_new() {
+async fn a_session_returns_only_what_is_new() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     let id = client.create_topic("t", 3, &[]).await;

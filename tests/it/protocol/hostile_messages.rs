@@ -199,7 +199,7 @@ fn a_tag_length_past_the_end_is_refused() {
 }
 
 #[test]
-fn a_tagged_field_is_as_long_as_it_says() {
+fn a_tagged_field_has_its_declared_length() {
     let mut fetch = vec![0; 3 * 4 + 1 + 4 + 4];
     let shorter = [fetch.as_slice(), b"\x01\x01\x01\x01\x00\x03\x02ab"].concat();
     assert_eq!(fault_of::<FetchRequest>(&shorter, 15), DecodeFault::TagSize { tag: 0, left: 1 });
@@ -241,7 +241,7 @@ fn a_number_that_does_not_end_is_refused() {
 }
 
 #[test]
-fn half_a_message_is_refused_wherever_it_is_cut() {
+fn a_message_is_refused_wherever_it_is_truncated() {
     for vector in vectors().iter().filter(|vector| vector.body.len() < 200) {
         for length in 0..vector.body.len() {
             let half = vector.body.slice(..length);

@@ -39,7 +39,7 @@ async fn names_that_collide_in_metrics_are_refused() {
     }
 }
 
-/// The folder of such a topic looks like one on its way out, and must not be taken for one.
+/// The directory of such a topic looks like one on its way out, and must not be taken for one.
 #[tokio::test]
 async fn a_topic_named_like_a_deleted_one_lives_on() {
     let mut broker = TestBroker::start().await;

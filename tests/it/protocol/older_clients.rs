@@ -64,7 +64,7 @@ async fn call<R: Request>(connection: &Connection, version: i16, request: &R) ->
 }
 
 #[tokio::test]
-async fn java_clients_3_3_to_3_7_are_told_no_feature_whose_lowest_level_is_0() {
+async fn java_clients_3_3_to_3_7_get_no_feature_whose_lowest_level_is_0() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     let old = client.call(3, &greeting()).await;
@@ -76,7 +76,7 @@ async fn java_clients_3_3_to_3_7_are_told_no_feature_whose_lowest_level_is_0() {
 }
 
 #[tokio::test]
-async fn java_clients_3_3_to_3_7_read_the_features_at_the_controllers_door_too() {
+async fn java_clients_3_3_to_3_7_read_the_features_at_the_controller_listener_too() {
     let dir = tempfile::tempdir().unwrap();
     let (controller, broker) = with_controller_listener(&dir).await;
     assert_eq!(supported(&call(&broker, 3, &greeting()).await), [("metadata.version", 7)]);
@@ -95,7 +95,7 @@ fn quorum_of(topic: &str, partition_index: i32) -> DescribeQuorumRequest {
 }
 
 #[tokio::test]
-async fn java_clients_up_to_3_8_are_told_how_the_quorum_is_though_voters_have_directory_ids() {
+async fn java_clients_up_to_3_8_can_describe_the_quorum_though_voters_have_directory_ids() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     for version in 0..=2 {
@@ -116,7 +116,7 @@ async fn java_clients_up_to_3_8_are_told_how_the_quorum_is_though_voters_have_di
 }
 
 #[tokio::test]
-async fn a_controllers_door_describes_the_quorum_in_versions_that_do_not_say_where_voters_are() {
+async fn a_controller_listener_describes_the_quorum_in_versions_without_voter_endpoints() {
     let dir = tempfile::tempdir().unwrap();
     let (controller, broker) = with_controller_listener(&dir).await;
     for version in 0..=2 {
@@ -170,7 +170,7 @@ async fn an_election_that_is_refused_names_each_partition_in_every_version() {
 }
 
 #[tokio::test]
-async fn clients_that_want_to_authenticate_are_told_that_there_is_nothing_to() {
+async fn clients_that_try_to_authenticate_on_a_plaintext_listener_get_an_error() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     for version in 0..=1 {

@@ -48,7 +48,7 @@ async fn pipelined_batches_get_their_offsets_in_order() {
 }
 
 #[tokio::test]
-async fn requests_that_are_read_together_are_each_answered_as_if_alone() {
+async fn requests_that_are_read_together_each_get_the_response_that_they_would_get_alone() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 2, &[]).await;
@@ -74,7 +74,7 @@ async fn requests_that_are_read_together_are_each_answered_as_if_alone() {
         let response = client.receive::<ProduceRequest>().await;
         assert_eq!(response.responses[0].partition_responses[0].base_offset, offset, "{case:?}");
     }
-    // More than may wait for their answers; the fetch behind them finds them all.
+    // More than may wait for their responses; the fetch behind them finds them all.
     for value in 0..100 {
         client.send(12, &produce_request("t", 1, 0, batch([&[value][..]]))).await;
         client.expect_no_response();
@@ -210,7 +210,7 @@ async fn one_refused_partition_costs_the_others_nothing() {
 }
 
 #[tokio::test]
-async fn acks_0_is_not_answered_and_an_error_ends_the_connection() {
+async fn acks_0_gets_no_response_and_an_error_ends_the_connection() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
@@ -226,7 +226,7 @@ async fn acks_0_is_not_answered_and_an_error_ends_the_connection() {
 }
 
 #[tokio::test]
-async fn an_idempotent_producer_is_answered_once_and_in_order() {
+async fn an_idempotent_producer_is_acknowledged_once_and_in_order() {
     let mut broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;

@@ -130,7 +130,7 @@ fn fetched_bytes(response: &FetchResponse) -> usize {
 }
 
 #[tokio::test]
-async fn a_producer_over_its_rate_is_told_how_long_it_is_held_back() {
+async fn a_producer_over_its_rate_gets_its_throttle_time() {
     let fixture = Fixture::start().await;
     let mut client = fixture.connect();
     client.create_topic("t", 1, &[]).await;
@@ -150,7 +150,7 @@ async fn a_producer_over_its_rate_is_told_how_long_it_is_held_back() {
 }
 
 #[tokio::test]
-async fn a_producer_that_wants_no_answers_is_held_back_as_well() {
+async fn a_producer_with_acks_0_is_throttled_too() {
     let fixture = Fixture::start().await;
     let mut client = fixture.connect();
     client.create_topic("t", 1, &[]).await;
@@ -173,7 +173,7 @@ async fn a_consumer_gets_no_more_than_its_rate_allows() {
     let fixture = Fixture::start().await;
     let mut client = fixture.connect();
     client.create_topic("t", 1, &[]).await;
-    // Small enough that an answer is filled up with the front of a batch.
+    // Small enough that a response is filled up with the front of a batch.
     let value = vec![b'x'; 4_000];
     for _ in 0..50 {
         assert_eq!(client.produce("t", 0, batch([&value[..]])).await.error_code, 0);
@@ -202,7 +202,7 @@ async fn processor_time_is_limited_for_all_requests() {
     let fixture = Fixture::start().await;
     let mut client = fixture.connect();
     set(&mut client, &[("user", None)], &[("request_percentage", 1e-9)]).await;
-    // What the quota was set with counts no more than the answer to it: both came before.
+    // What the quota was set with counts no more than the response to it: both came before.
     client.call_latest(&MetadataRequest::default()).await;
     let response = client.call_latest(&MetadataRequest::default()).await;
     assert_eq!(response.throttle_time_ms, 1_000, "one sample at most");

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The folders with a manifest, at `directory` and below it.
+/// The directories with a manifest, at `directory` and below it.
 fn packages(directory: &Path) -> Vec<PathBuf> {
     let is_source = |path: &PathBuf| {
         let name = path.file_name().unwrap().to_string_lossy();

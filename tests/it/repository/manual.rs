@@ -9,7 +9,7 @@ use clap::Command;
 use clap_complete::Shell;
 use klamm_config::{Scope, table};
 
-/// Files by name, as they should stand in one folder.
+/// Files by name, as they should stand in one directory.
 type Files = BTreeMap<String, Vec<u8>>;
 
 fn root() -> PathBuf {
@@ -26,7 +26,7 @@ fn read(directory: &Path) -> Files {
         .collect()
 }
 
-/// Compares a folder with what it should hold, or makes it so.
+/// Compares a directory with what it should hold, or makes it so.
 fn settle(directory: &str, expected: &Files) {
     let path = root().join(directory);
     if std::env::var_os("UPDATE").is_some() {

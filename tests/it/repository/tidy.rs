@@ -145,7 +145,7 @@ fn manifests() -> Vec<(String, Vec<String>)> {
 
 /// Cargo sees to the directions; this sees to it that the map shows them. `UPDATE=1` writes its last column.
 #[test]
-fn the_map_says_what_the_manifests_say() {
+fn the_crate_map_matches_the_manifests() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md");
     let text = fs::read_to_string(&path).unwrap();
     let mut drawn = text.clone();
@@ -292,7 +292,7 @@ fn functions_fit_on_a_screen() {
 }
 
 #[test]
-fn every_file_says_what_it_is_and_stays_readable() {
+fn every_file_states_its_subject_and_stays_readable() {
     let mut findings = Vec::new();
     for directory in ["src", "tests/it", "benches"] {
         for source in sources_below(directory) {

@@ -42,7 +42,7 @@ pub fn as_anna(guarded: &str, arguments: &[&str]) -> CommandOutput {
 }
 
 #[test]
-fn the_broker_does_what_can_says() {
+fn the_broker_does_what_acls_can_reports() {
     let (broker, guarded) = start();
     let mut record = tempfile::NamedTempFile::new().unwrap();
     writeln!(record, "one").unwrap();
@@ -113,7 +113,7 @@ fn what_is_there_is_not_added_twice_and_all_of_somebody_is_shown_first() {
 }
 
 #[test]
-fn a_directory_takes_acls_and_a_broker_without_an_authorizer_says_what_it_lacks() {
+fn a_directory_takes_acls_and_a_broker_without_an_authorizer_reports_what_it_lacks() {
     let broker = Server::start(&[]);
     for arguments in [&["acls", "list"][..], &["acls", "allow", "anna", "read", "topic:t"]] {
         let message = broker.run(arguments).failed(1);

@@ -172,7 +172,7 @@ fn sigterm_leaves_a_clean_directory_and_exit_0() {
 }
 
 #[test]
-fn systemd_hears_when_the_broker_is_ready_and_when_it_stops() {
+fn systemd_is_notified_when_the_broker_is_ready_and_when_it_stops() {
     let dir = tempfile::tempdir().unwrap();
     let location = dir.path().join("notify");
     let systemd = UnixDatagram::bind(&location).unwrap();
@@ -241,7 +241,7 @@ fn failed_start(dir: &Path, extra: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn a_start_that_cannot_be_says_what_is_in_the_way() {
+fn a_failed_start_reports_its_cause() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("data");
     let server = serve(&dir);

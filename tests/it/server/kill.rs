@@ -97,7 +97,7 @@ impl Sending {
     }
 }
 
-/// Everything in a partition, a poll for each answer.
+/// Everything in a partition, a poll for each response.
 async fn read_all(cluster: &Cluster, process: u32, partition: i32) -> Vec<Op> {
     let topic = cluster.topic(TOPIC, false).await.unwrap();
     let topic_partition = TopicPartition { topic: TopicName::new(TOPIC).unwrap(), partition };

@@ -9,7 +9,7 @@ use crate::support::{CommandOutput, Server, klamm, run};
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const PROVIDERS: &str = "org.apache.kafka.common.config.provider";
 
-/// `serve --environment` with a SASL listener `OUT_SIDE`. In variables and files, `@` stands for its folder.
+/// `serve --environment` with a SASL listener `OUT_SIDE`. In variables and files, `@` stands for its directory.
 struct Container {
     server: Server,
     root: TempDir,

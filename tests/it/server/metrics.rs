@@ -67,7 +67,7 @@ fn parse_query(query: &str) -> (&str, BTreeSet<&str>) {
 }
 
 #[test]
-fn every_series_that_dashboards_ask_for_is_on_the_page() {
+fn every_series_that_dashboards_query_is_on_the_page() {
     let (broker, address) = watched(&[]);
     let dir = tempfile::tempdir().unwrap();
     let lines = dir.path().join("lines");
@@ -203,7 +203,7 @@ fn supervisors_learn_whether_the_broker_serves() {
 }
 
 #[test]
-fn clients_that_never_ask_cost_the_broker_nothing() {
+fn clients_that_send_no_request_cost_the_broker_nothing() {
     let (broker, address) = watched(&[]);
     let idle: Vec<TcpStream> = (0..200).map(|_| TcpStream::connect(&address).unwrap()).collect();
     broker.run(&["topics", "create", "t"]).succeeded();

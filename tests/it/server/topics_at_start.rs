@@ -54,7 +54,7 @@ fn a_topic_that_cannot_be_ends_the_start_with_its_reason() {
 }
 
 #[test]
-fn durable_holds_for_every_topic_that_does_not_say_otherwise() {
+fn durable_holds_for_every_topic_that_does_not_override_it() {
     let serving = Server::start(&["--durable", "--topic", "safe", "--topic", "fast,flush.messages=1000"]);
     let flush = |topic: &str| serving.run(&["configs", "get", topic, "flush.messages", "--json"]).json();
     assert_eq!(flush("topic:safe")[0]["value"], "1");

@@ -19,7 +19,7 @@ pub enum Op {
 /// What is done in a transaction.
 #[derive(Clone, Debug)]
 pub enum Step {
-    /// A record was sent; at this offset where the answer named one.
+    /// A record was sent; at this offset where the response named one.
     Send { partition: i32, value: u64, offset: Option<i64> },
     /// As outside of transactions.
     Poll { partition: i32, records: Vec<(i64, u64)> },
@@ -33,14 +33,14 @@ pub enum End {
     Committed,
     /// It was never asked to be committed, or refused.
     Aborted,
-    /// It was asked to be committed, and there was no answer.
+    /// It was asked to be committed, and there was no response.
     Unknown,
 }
 
 /// How a send ended for the one who sent.
 #[derive(Clone, Copy, Debug)]
 pub enum Outcome {
-    /// Acknowledged, at this offset where the answer named one.
+    /// Acknowledged, at this offset where the response named one.
     Acknowledged(Option<i64>),
     /// It went with its transaction.
     Aborted,
@@ -523,7 +523,7 @@ fn jepsen_consume_counts_are_one_for_each_offset_that_committed_transactions_too
 }
 
 #[test]
-fn jepsen_int_send_skip_is_told_and_no_anomaly() {
+fn jepsen_int_send_skip_is_reported_but_no_anomaly() {
     let other = Op::Transaction { process: 2, steps: vec![sent(11, 1)], end: End::Committed };
     let read = poll(3, &[(0, 10), (1, 11), (2, 12)]);
     let history = [transaction(End::Committed, [sent(10, 0), sent(12, 2)]), other, read];
@@ -533,7 +533,7 @@ fn jepsen_int_send_skip_is_told_and_no_anomaly() {
 }
 
 #[test]
-fn jepsen_g0_is_told_and_no_anomaly() {
+fn jepsen_g0_is_reported_but_no_anomaly() {
     let at = |partition, value, offset| Step::Send { partition, value, offset: Some(offset) };
     let writes = |process, steps| Op::Transaction { process, steps, end: End::Committed };
     let read = |partition, records: &[_]| Op::Poll { process: 3, partition, records: records.to_vec() };

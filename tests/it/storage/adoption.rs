@@ -51,7 +51,7 @@ pub fn copy_directory(from: &Path, to: &Path) {
     }
 }
 
-/// Every file and folder below `directory`: bytes, and when it was changed.
+/// Every file and directory below `directory`: bytes, and when it was changed.
 pub fn state_of(directory: &Path) -> BTreeMap<PathBuf, (Option<Vec<u8>>, SystemTime)> {
     let mut found = BTreeMap::new();
     let mut directories = vec![directory.to_owned()];
@@ -120,7 +120,7 @@ async fn a_node_of_a_cluster_is_refused_before_a_byte_is_touched() {
 }
 
 #[tokio::test]
-async fn acls_are_in_force_from_the_first_answer_and_stay_in_the_directory() {
+async fn acls_are_in_force_from_the_first_request_and_stay_in_the_directory() {
     let copy = copy_of("clean");
     let log = copy.path().join(LOG);
     let entry = AccessControlEntryRecord {
@@ -237,7 +237,7 @@ fn first_segments(directory: &Path) -> BTreeMap<String, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_old_is_deleted_after_an_adoption_until_somebody_says_so() {
+async fn nothing_old_is_deleted_after_an_adoption_until_retention_is_configured() {
     // Kafka kept all of it by log.retention.ms=-1 in its server.properties; the records are of 2023.
     let copy = copy_of("clean");
     let log = copy.path().join(LOG);

@@ -83,7 +83,7 @@ async fn kafka_10778_a_failed_write_takes_the_directory_offline_and_the_other_se
 }
 
 #[tokio::test]
-async fn a_failed_sync_is_answered_and_never_tried_again() {
+async fn a_failed_sync_is_reported_and_never_tried_again() {
     let (broker, faults) = broker(2).await;
     let mut client = broker.connect();
     client.create_topic("t", 2, &[("flush.messages", "1")]).await;
@@ -128,7 +128,7 @@ async fn a_failed_directory_is_recorded_and_leads_again_once_it_is_back() {
     client.produce("t", sick, batch([&b"y"[..]])).await;
     let lost = (-1, vec![], vec![1]);
     let leads = (1, vec![1], vec![]);
-    // The answer to the producer does not wait for the record.
+    // The response to the producer does not wait for the record.
     let recorded = eventually("the failure is recorded", async || {
         Some(eligible(&mut client).await).filter(|recorded| recorded[sick as usize] == lost)
     })

@@ -70,7 +70,7 @@ async fn every_tiered_topic_is_named_as_far_as_a_line_holds_them() {
 }
 
 #[test]
-fn who_reads_a_tiered_topic_hears_that_records_are_in_remote_storage() {
+fn a_reader_of_a_tiered_topic_is_warned_that_records_are_in_remote_storage() {
     const WORD: &str = "tiered-0: records before offset 30 are in remote storage";
     let copy = copy_of("tiered");
     let before = state_of(copy.path());

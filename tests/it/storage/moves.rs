@@ -256,7 +256,7 @@ fn copy_directory(from: &Path, to: &Path) {
 }
 
 #[tokio::test]
-async fn a_kill_between_the_two_renames_leaves_the_partition_where_the_metadata_says() {
+async fn a_kill_between_the_two_renames_leaves_the_partition_where_the_metadata_assigns_it() {
     let mut broker = TestBroker::with(2, &[]).await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
@@ -266,7 +266,7 @@ async fn a_kill_between_the_two_renames_leaves_the_partition_where_the_metadata_
     arrived(&mut client, &there).await;
     produce(&mut client, 10..20).await;
     broker.stop().await;
-    // As a kill leaves it: the new folder has its name, the old one still has its own.
+    // As a kill leaves it: the new directory has its name, the old one still has its own.
     let old = directories(&here, "-delete");
     fs::rename(here.join(&old[0]), here.join("t-0")).unwrap();
     broker.restart_stopped().await;

@@ -195,17 +195,17 @@ impl Client {
         }
     }
 
-    /// Sends a request; [`Client::receive`] reads its answer.
+    /// Sends a request; [`Client::receive`] reads its response.
     pub async fn send<R: Request>(&mut self, version: i16, request: &R) {
         let correlation_id = self.next_correlation_id;
         self.next_correlation_id += 1;
         let pieces = encode_request(correlation_id, Some(&Str::from("test")), version, request).unwrap();
-        // An error shows when the answer is read.
+        // An error shows when the response is read.
         let _ = self.stream.write_all(&join(&pieces).unwrap()).await;
         self.sent.push((correlation_id, version));
     }
 
-    /// The answer to the oldest request that has none.
+    /// The response to the oldest request that has none.
     pub async fn receive<R: Request>(&mut self) -> R::Response {
         let (correlation_id, version) = self.sent.remove(0);
         let mut decoder = Decoder::new(self.receive_frame().await);
@@ -214,7 +214,7 @@ impl Client {
         decode_whole(&mut decoder, version).unwrap()
     }
 
-    /// The request sent last will have no answer.
+    /// The request sent last will have no response.
     pub fn expect_no_response(&mut self) {
         self.sent.pop();
     }
@@ -239,7 +239,7 @@ impl Client {
         frame.freeze()
     }
 
-    /// Asks and waits for the answer.
+    /// Asks and waits for the response.
     pub async fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         self.send(version, request).await;
         self.receive::<R>().await
@@ -250,7 +250,7 @@ impl Client {
         self.call(R::KEY.api().highest, request).await
     }
 
-    /// Whether the broker has closed the connection without another answer.
+    /// Whether the broker has closed the connection without another response.
     pub async fn is_closed(&mut self) -> bool {
         !matches!(self.stream.read(&mut [0]).await, Ok(1..))
     }
@@ -337,7 +337,7 @@ pub fn name_of(code: i16) -> &'static str {
     ErrorCode::from_code(code).map_or("?", ErrorCode::name)
 }
 
-/// Has the system forget what is synced of the files in a folder.
+/// Has the system forget what is synced of the files in a directory.
 pub fn drop_from_page_cache(directory: &Path) {
     for entry in directory.read_dir().unwrap() {
         let file = std::fs::File::open(entry.unwrap().path()).unwrap();

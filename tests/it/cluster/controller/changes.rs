@@ -58,7 +58,7 @@ async fn topics_are_refused_with_kafkas_codes() {
 }
 
 #[tokio::test]
-async fn topic_names_that_could_reach_beyond_their_folder_are_refused() {
+async fn topic_names_that_could_reach_beyond_their_directory_are_refused() {
     let directory = tempfile::tempdir().unwrap();
     let controller = start(directory.path());
     let long = "x".repeat(250);
@@ -66,7 +66,7 @@ async fn topic_names_that_could_reach_beyond_their_folder_are_refused() {
         let code = create(&controller, vec![topic(name, 1, &[])]).await;
         assert_eq!(code, [ErrorCode::InvalidTopicException], "{name:?}");
     }
-    // Legal in Kafka, and like the folder of a deleted partition only as long as no number follows it.
+    // Legal in Kafka, and like the directory of a deleted partition only as long as no number follows it.
     let deleted = format!("x.{}-delete", "0123456789abcdef".repeat(2));
     for name in ["...", deleted.as_str(), &"x".repeat(249)] {
         assert_eq!(create(&controller, vec![topic(name, 1, &[])]).await, [ErrorCode::None], "{name:?}");

@@ -97,7 +97,7 @@ async fn a_newer_format_is_refused_untouched() {
 }
 
 #[tokio::test]
-async fn a_torn_last_batch_is_cut_off_and_the_rest_is_kept() {
+async fn a_torn_last_batch_is_truncated_and_the_rest_is_kept() {
     let directory = tempfile::tempdir().unwrap();
     let controller = start(directory.path());
     create(&controller, vec![topic("kept", 1, &[])]).await;

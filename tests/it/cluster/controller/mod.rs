@@ -78,7 +78,7 @@ fn topic(name: &str, partitions: i32, configs: &[(&str, &str)]) -> CreatableTopi
     }
 }
 
-/// The error code of each topic of the answer.
+/// The error code of each topic of the response.
 async fn create(controller: &Controller, topics: Vec<CreatableTopic>) -> Vec<ErrorCode> {
     let request = CreateTopicsRequest { topics, ..Default::default() };
     let response = controller.create_topics(request).await;
@@ -262,7 +262,7 @@ async fn producer_ids_are_never_given_twice() {
 }
 
 #[tokio::test]
-async fn requests_that_wait_together_are_all_answered_and_all_kept() {
+async fn requests_that_wait_together_all_get_a_response_and_are_all_kept() {
     let directory = tempfile::tempdir().unwrap();
     let controller = start(directory.path());
     let mut waiting = tokio::task::JoinSet::new();

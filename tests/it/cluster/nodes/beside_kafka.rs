@@ -33,7 +33,7 @@ fn envelope<R: Request>(request: &R, version: i16) -> EnvelopeRequest {
 }
 
 #[tokio::test]
-async fn a_controller_that_is_not_active_says_so_on_the_envelope() {
+async fn an_inactive_controller_reports_that_on_the_envelope() {
     let nodes = Nodes::start();
     let topic =
         CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
@@ -83,7 +83,7 @@ async fn an_idle_cluster_gets_no_op_records() {
 }
 
 #[tokio::test]
-async fn a_broker_rejects_an_invalid_broker_config_without_asking_a_controller() {
+async fn a_broker_rejects_an_invalid_broker_config_without_contacting_a_controller() {
     let mut nodes = Nodes::start();
     (1..3).for_each(|index| nodes.kill(index));
     let broker = nodes.client(0).await;

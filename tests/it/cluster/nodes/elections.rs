@@ -49,7 +49,7 @@ async fn produced(nodes: &Nodes, index: usize, topic: &str, acks: i16, timeout_m
 }
 
 #[tokio::test]
-async fn only_where_it_is_asked_for_leads_who_was_not_in_sync_and_a_consumer_notices() {
+async fn an_unclean_election_happens_only_on_request_and_a_consumer_notices_the_truncation() {
     let (mut nodes, fourth, fifth) = five();
     let loose = ["--config", "unclean.leader.election.enable=true"];
     for (topic, settings) in [("strict", &[][..]), ("loose", &loose)] {
@@ -127,7 +127,7 @@ async fn with_too_few_in_sync_nothing_is_acknowledged_and_what_was_written_count
 }
 
 #[tokio::test]
-async fn who_asks_for_a_quorum_without_a_majority_hears_that_it_has_no_leader() {
+async fn a_quorum_without_a_majority_reports_that_it_has_no_leader() {
     let mut nodes = Nodes::start();
     nodes.kill(1);
     nodes.kill(2);

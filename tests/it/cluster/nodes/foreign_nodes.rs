@@ -69,7 +69,7 @@ fn fetch_as(replica: i32, epoch: i64, topic_id: Uuid) -> FetchRequest {
 }
 
 #[tokio::test]
-async fn strangers_at_the_controllers_door_get_kafkas_codes_and_change_nothing() {
+async fn foreign_nodes_at_the_controller_listener_get_kafkas_codes_and_change_nothing() {
     let nodes = Nodes::start();
     let known = nodes.describe(0).await;
     let broker = connect(nodes.controllers[0]).await;
@@ -94,7 +94,7 @@ async fn strangers_at_the_controllers_door_get_kafkas_codes_and_change_nothing()
 }
 
 #[tokio::test]
-async fn a_partition_that_is_led_elsewhere_says_so_and_a_fetch_in_the_name_of_a_replica_moves_nothing() {
+async fn a_follower_reports_that_it_does_not_lead_and_a_fetch_in_the_name_of_a_replica_moves_nothing() {
     let nodes = Nodes::start();
     assert_eq!(nodes.create(0, "led", 1, 2).await, 0);
     let partitions = nodes.all_in_sync("led", 2).await;
@@ -144,7 +144,7 @@ fn a_second_node_of_one_id_is_not_taken_while_the_first_one_lives() {
 }
 
 #[test]
-fn a_broker_that_cannot_reach_the_quorum_says_so_and_ends() {
+fn a_broker_that_cannot_reach_the_quorum_reports_that_and_exits() {
     let mut nodes = Nodes::start();
     (0..3).for_each(|index| nodes.kill(index));
     let lonely = nodes.add(4, &[]);

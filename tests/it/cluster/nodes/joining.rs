@@ -169,7 +169,7 @@ async fn adding_a_voter_that_does_not_listen_fails_with_its_address_and_blocks_n
 }
 
 #[tokio::test]
-async fn a_node_without_rights_that_cannot_derive_the_id_says_what_it_lacks_and_writes_none() {
+async fn a_node_without_permissions_that_cannot_derive_the_id_reports_what_it_lacks_and_writes_none() {
     let authorizer = format!("authorizer.class.name={}", klamm_config::STANDARD_AUTHORIZER);
     let mut nodes = Nodes::none();
     nodes.add(1, &["--set", &authorizer, "--cluster-id", ID]);

@@ -49,7 +49,7 @@ async fn three_nodes_decide_and_go_on_when_the_active_controller_is_killed() {
 }
 
 #[tokio::test]
-async fn every_node_tells_the_same_of_the_cluster_a_broker_that_does_not_vote_too() {
+async fn every_node_describes_the_cluster_alike_even_a_broker_that_does_not_vote() {
     let mut nodes = Nodes::start();
     let fourth = nodes.add(4, &[]);
     nodes.start_all();

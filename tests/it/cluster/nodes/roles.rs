@@ -103,7 +103,7 @@ async fn controllers_report_features_and_settings(nodes: &Nodes) {
 }
 
 #[test]
-fn a_new_node_that_is_not_told_its_cluster_does_not_start_and_writes_nothing() {
+fn a_new_node_without_a_cluster_id_does_not_start_and_writes_nothing() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("n");
     let mut command = klamm();

@@ -8,7 +8,7 @@ use crate::support::eventually;
 use crate::support::nodes::Nodes;
 
 #[tokio::test]
-async fn groups_that_ask_for_the_same_partitions_together_get_their_own_states() {
+async fn groups_that_request_the_same_partitions_together_get_their_own_states() {
     let settings = ["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=3"];
     let nodes = Nodes::start_with(&settings.map(|setting| ["--set", setting]).concat());
     nodes.output_of(&["topics", "create", "t", "--partitions", "3"], "");

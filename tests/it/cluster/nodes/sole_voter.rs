@@ -50,7 +50,7 @@ async fn a_sole_voter_whose_controller_port_is_taken_still_serves_clients() {
 }
 
 #[tokio::test]
-async fn a_controller_listener_without_the_clients_login_opens_only_on_request_or_for_known_nodes() {
+async fn a_controller_listener_without_client_authentication_opens_only_on_request_or_for_known_nodes() {
     let mut nodes = sole_voter();
     let (client, controller) = (nodes.nodes[0].client, nodes.controllers[0]);
     let protocols = "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT";

@@ -90,7 +90,7 @@ async fn commit(nodes: &Nodes, coordinator: usize, producer: (i64, i16)) {
 }
 
 #[tokio::test]
-async fn a_partition_asks_the_next_coordinator_when_the_silent_one_is_fenced() {
+async fn a_partition_tries_the_next_coordinator_when_the_silent_one_is_fenced() {
     let nodes = start();
     let silent = coordinator(&nodes, 0).await;
     let producer = producer(&nodes, silent).await;

@@ -21,7 +21,7 @@ fn check(broker: &Server, dir: &Path, settings: &str, more: &[&str]) -> (i32, Ve
 }
 
 #[test]
-fn every_obstacle_in_a_file_is_listed_with_a_remedy() {
+fn every_problem_in_a_file_is_listed_with_a_remedy() {
     let broker = Server::start(&[]);
     let settings = "\
         listeners=A://127.0.0.1:0,B://127.0.0.1:0,C://127.0.0.1:0,D://127.0.0.1:0\n\

@@ -110,7 +110,7 @@ fn it_is_safe_only_with_a_replica_to_spare() {
 }
 
 #[test]
-fn a_cluster_that_never_answers_is_an_error() {
+fn a_cluster_that_never_responds_is_an_error() {
     let address = closed_port();
     let error = run(klamm().args(["cluster", "wait", "--timeout", "0", "-b", &address])).failed(1);
     assert!(error.contains("no broker is available"), "{error}");

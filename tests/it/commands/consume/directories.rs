@@ -43,7 +43,7 @@ fn a_pipe_warns_once_of_records_that_are_older_than_the_retention() {
 }
 
 #[test]
-fn readers_do_not_make_a_log_directory_of_a_folder() {
+fn readers_do_not_turn_an_ordinary_directory_into_a_log_directory() {
     let dir = tempfile::tempdir().unwrap();
     for arguments in [
         &["consume", "t", "-g", "g"][..],

@@ -81,7 +81,7 @@ fn readers_warn_while_their_broker_is_away_and_go_on_when_it_is_back() {
 }
 
 #[test]
-fn readers_say_that_their_topic_was_deleted_and_follow_all_partitions_of_the_new_one() {
+fn readers_report_that_their_topic_was_deleted_and_follow_all_partitions_of_the_new_one() {
     let broker = Broker::new();
     let target = &broker.target;
     target.produce(&["t"], "old\nolder\n");

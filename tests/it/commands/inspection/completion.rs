@@ -46,7 +46,7 @@ fn names_are_offered_where_an_argument_takes_them() {
 }
 
 #[test]
-fn a_cluster_that_does_not_answer_has_no_names() {
+fn a_cluster_that_does_not_respond_has_no_names() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     for address in [silent.local_addr().unwrap().to_string(), "unix:none".to_owned(), "@unknown".to_owned()] {
         assert_eq!(names(&WorkingDir::new(), &format!("consume -b {address} |")).unwrap(), "");

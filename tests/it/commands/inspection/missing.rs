@@ -81,7 +81,7 @@ fn segments_that_were_only_not_named_are_not_missing() {
 }
 
 #[test]
-fn a_copy_of_a_folder_has_gaps_only_where_it_shows_compaction() {
+fn a_copy_of_a_directory_has_gaps_only_where_it_shows_compaction() {
     let cwd = kafkas_directory(true);
     for directory in ["compacted-0", "segments-0"] {
         copy(&cwd.path("d").join(directory), &cwd.path(directory));
@@ -145,7 +145,7 @@ async fn a_disk_that_is_not_given_or_not_mounted_is_named() {
 }
 
 #[tokio::test]
-async fn a_cut_comes_first_and_each_index_has_one_line() {
+async fn a_truncation_comes_first_and_each_index_has_one_line() {
     let mut broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;

@@ -28,7 +28,7 @@ use crate::support::{CommandOutput, klamm, run};
 /// The options of the manual's pipeline that restores a topic from its segments.
 const RESTORE: [&str; 3] = ["--print-data-log", "--skip-record-metadata", "--json"];
 
-/// A folder to run commands in.
+/// A directory to run commands in.
 struct WorkingDir(TempDir);
 
 impl WorkingDir {

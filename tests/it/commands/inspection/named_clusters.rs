@@ -71,7 +71,7 @@ fn flags_override_the_file_and_the_file_replaces_the_environments_properties() {
 }
 
 #[test]
-fn the_login_of_a_clusters_registry_is_sent_only_to_that_registry() {
+fn the_credentials_of_a_clusters_registry_are_sent_only_to_that_registry() {
     let (listener, cwd) = (TcpListener::bind("127.0.0.1:0").unwrap(), WorkingDir::new());
     let url = format!("http://{}", listener.local_addr().unwrap());
     let registry = std::thread::spawn(move || {

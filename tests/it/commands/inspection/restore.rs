@@ -143,7 +143,7 @@ fn every_batch_that_damage_has_not_touched_is_found() {
 }
 
 #[test]
-fn a_torn_tail_is_said_and_is_no_line_among_the_records() {
+fn a_torn_tail_is_reported_and_is_no_line_among_the_records() {
     let cwd = WorkingDir::new();
     let mut log = [batch(0, None, &["a"]), batch(1, None, &["b"])].concat();
     log.truncate(log.len() - 3);
@@ -154,7 +154,7 @@ fn a_torn_tail_is_said_and_is_no_line_among_the_records() {
 }
 
 #[test]
-fn a_folder_has_only_records_among_its_json_records() {
+fn a_directory_has_only_records_among_its_json_records() {
     let cwd = WorkingDir::new();
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/kafka/clean/segments-0");
     let dump = |more: &[&str]| cwd.klamm(&[&["dump-segment", "--print-data-log", "--json"], more].concat());

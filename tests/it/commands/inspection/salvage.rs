@@ -48,7 +48,7 @@ fn a_wrong_byte_in_any_field_loses_only_its_batch() {
 }
 
 #[test]
-fn zeros_cuts_and_missing_segments_are_listed() {
+fn zeros_truncations_and_missing_segments_are_listed() {
     let size = ten(0).len();
     let check = |damage: &dyn Fn(&mut Vec<Vec<u8>>), lost, listed: &str| {
         let mut segments = segments();

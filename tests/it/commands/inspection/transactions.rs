@@ -19,7 +19,7 @@ fn with_open_transaction() -> WorkingDir {
 }
 
 #[test]
-fn readers_say_that_an_open_transaction_hides_records() {
+fn readers_report_that_an_open_transaction_hides_records() {
     let cwd = with_open_transaction();
     for line in [&["consume", "t", "-e"][..], &["consume", "t", "-e", "--tail", "5"], &["tail", "t", "-e"]] {
         let output = cwd.klamm(&[line, &["-d", "d", "-f", "%s\\n"]].concat());
@@ -36,7 +36,7 @@ fn readers_say_that_an_open_transaction_hides_records() {
 }
 
 #[test]
-fn a_following_reader_says_so_too() {
+fn a_following_reader_reports_that_too() {
     let cwd = with_open_transaction();
     let warning = Process::start(&mut cwd.command(&["consume", "t", "-d", "d"])).log_line();
     assert!(warning.contains("an open transaction hides the records from offset 2 on"));

@@ -33,7 +33,7 @@ fn each_input_is_decompressed_according_to_its_content() {
 }
 
 #[test]
-fn a_cut_file_is_an_error_and_its_unfinished_line_is_not_sent() {
+fn a_truncated_file_is_an_error_and_its_unfinished_line_is_not_sent() {
     let dir = LogDir::new();
     let input = [zstd("a\nb\nthe start of "), zstd("c\n")].concat();
     let cut = &input[..input.len() - 4];

@@ -33,7 +33,7 @@ fn a_mark_is_skipped_before_lines_and_before_a_format_that_begins_with_digits() 
 }
 
 #[test]
-fn compressed_and_binary_files_are_sent_as_lines_with_one_warning_that_says_what_they_are() {
+fn compressed_and_binary_files_are_sent_as_lines_with_one_warning_that_names_their_type() {
     let dir = LogDir::new();
     for (input, words) in [
         (&b"\x1f\x8b\x08\0a\r\nb"[..], "zcat"),

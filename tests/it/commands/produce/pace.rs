@@ -22,7 +22,7 @@ fn a_rate_spaces_the_records_and_their_timestamps() {
 }
 
 #[test]
-fn ctrl_c_ends_the_wait_for_a_rate_and_says_how_many_lines_were_written() {
+fn ctrl_c_ends_the_wait_for_a_rate_and_reports_how_many_lines_were_written() {
     let dir = LogDir::new();
     let arguments = ["produce", "t", "--rate", "1/h", "--report", "-d"];
     let mut producer = Process::with_input(klamm().args(arguments).arg(dir.0.path()), "a\nb\nc\n");
@@ -35,7 +35,7 @@ fn ctrl_c_ends_the_wait_for_a_rate_and_says_how_many_lines_were_written() {
 }
 
 #[test]
-fn on_a_terminal_it_says_that_it_waits() {
+fn on_a_terminal_it_reports_that_it_waits() {
     let dir = LogDir::new();
     let OpenptyResult { master, slave } = openpty(None, None).unwrap();
     let mut command = klamm();

@@ -40,7 +40,7 @@ fn the_socket_serves_only_who_shows_the_lock_open_for_writing() {
 }
 
 #[test]
-fn a_command_has_all_rights_beside_a_broker_with_logins_and_is_audited_by_uid() {
+fn a_command_has_all_permissions_beside_a_broker_with_authentication_and_is_audited_by_uid() {
     let dir = Dir::new();
     let audit = dir.above.path().join("audit.json");
     let mut server = dir.serve(&format!("--user anna --audit-log {} --audit-allowed", audit.display()));
@@ -78,7 +78,7 @@ pub(super) fn of_service() -> Option<(Dir, impl Fn(&Dir, u32, &str) -> Command)>
 }
 
 #[test]
-fn what_root_writes_stays_the_owners_and_a_stranger_can_only_read() {
+fn what_root_writes_stays_the_owners_and_other_users_can_only_read() {
     let Some((dir, as_user)) = of_service() else { return };
     let mut root = dir.writer("produce a");
     dir.output_of("consume a -g g -e", "");
@@ -116,7 +116,7 @@ fn a_new_directory_among_other_files_gets_one_warning() {
 }
 
 #[test]
-fn folders_that_only_have_names_like_partitions_are_left_alone() {
+fn directories_that_only_have_names_like_partitions_are_left_alone() {
     let dir = Dir::new();
     let files = ["photos-2024/a.jpg", "2024-01/b.txt", "to-delete/c.txt"].map(|name| dir.path.join(name));
     for file in &files {

@@ -72,7 +72,7 @@ fn root_writes_no_file_through_a_symbolic_or_hard_link() {
 }
 
 #[test]
-fn root_creates_nothing_through_a_linked_directory_and_says_why() {
+fn root_creates_nothing_through_a_linked_directory_and_gives_the_reason() {
     let Some((dir, _)) = of_service() else { return };
     dir.output_of("produce a", "x\n");
     let (directory, _) = of_root(&dir);

@@ -60,7 +60,7 @@ fn a_transaction_survives_a_suspension() {
 }
 
 #[test]
-fn a_running_writer_waits_for_a_stopped_holder_until_it_is_told_to_end() {
+fn a_running_writer_waits_for_a_stopped_holder_until_it_is_interrupted() {
     let dir = Dir::new();
     let mut holder = dir.writer("produce a");
     let mut patient = dir.writer("produce b");

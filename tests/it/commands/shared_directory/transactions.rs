@@ -62,7 +62,7 @@ fn the_environment_selects_no_directory() {
 }
 
 #[test]
-fn groups_say_which_transaction_they_wait_for() {
+fn groups_report_which_transaction_they_wait_for() {
     let dir = blocked();
     for line in ["consume t -g g -e", "consume t -g g --idle 2s", "pipe t copy -g p -e -- cat"] {
         let output = dir.run(line, "");

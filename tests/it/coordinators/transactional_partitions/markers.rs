@@ -36,7 +36,7 @@ async fn a_marker_decides_a_transaction_for_readers_of_committed_records() {
 }
 
 #[tokio::test]
-async fn each_partition_of_a_marker_is_answered_for_by_itself_and_each_producer_once() {
+async fn each_partition_of_a_marker_gets_its_own_result_and_each_producer_one() {
     let (_broker, mut client, _script) = start(&[]).await;
     let both = End::of((7, 0), true).at(&[("t", 0), ("t", 9), ("nope", 0)]);
     let again = End::of((7, 0), true).at(&[("t", 1)]);

@@ -34,7 +34,7 @@ pub struct Script {
     requests: Mutex<Vec<AddPartitionsToTxnTransaction>>,
     /// What it says to the next questions; afterwards it agrees to everything.
     next: Mutex<VecDeque<Result<ErrorCode, ErrorCode>>>,
-    /// One permit for each answer, where it is closed.
+    /// One permit for each response, where it is closed.
     gate: Arc<Semaphore>,
 }
 

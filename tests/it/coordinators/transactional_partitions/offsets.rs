@@ -86,7 +86,7 @@ async fn fetch(client: &mut Client, require_stable: bool) -> (i64, &'static str)
 }
 
 #[tokio::test]
-async fn kafka_17507_offsets_hold_when_the_marker_is_answered_in_every_version() {
+async fn kafka_17507_offsets_hold_when_the_marker_is_acknowledged_in_every_version() {
     let (_broker, mut client, script, id) = with_groups().await;
     for version in 0..=6 {
         let (producer, offset) = ((i64::from(version), 0), i64::from(version) * 10 + 1);
@@ -144,7 +144,7 @@ async fn a_commit_whose_transaction_is_over_is_refused_and_the_group_goes_on() {
 }
 
 #[tokio::test]
-async fn a_coordinators_refusal_is_told_in_the_words_of_each_version() {
+async fn a_coordinators_rejection_gets_the_error_code_of_each_version() {
     let (_broker, mut client, script, id) = with_groups().await;
     let cases = [
         (ErrorCode::NetworkException, "COORDINATOR_LOAD_IN_PROGRESS"),

@@ -29,14 +29,14 @@ async fn the_first_batch_of_each_transaction_is_verified_in_every_version() {
 }
 
 #[tokio::test]
-async fn who_writes_outside_transactions_is_asked_about_nowhere() {
+async fn a_producer_outside_transactions_is_never_verified() {
     let (_broker, mut client, script) = start(&[]).await;
     let response = produce(&mut client, 12, 0, batch([&b"plain"[..]])).await;
     assert_eq!((code(&response), script.requests().len()), ("NONE", 0));
 }
 
 #[tokio::test]
-async fn a_coordinators_refusal_is_told_so_that_each_client_does_what_is_right() {
+async fn a_coordinators_rejection_is_mapped_so_that_each_client_reacts_correctly() {
     use ErrorCode::{
         ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable, InvalidProducerIdMapping,
         InvalidTxnState, NetworkException, NotCoordinator, ProducerFenced, TransactionAbortable,
@@ -94,7 +94,7 @@ async fn the_broker_itself_waits_for_the_transaction_before_where_clients_add_by
 }
 
 #[tokio::test]
-async fn a_batch_that_waits_keeps_its_place_and_others_go_by() {
+async fn a_batch_that_waits_keeps_its_position_and_others_go_by() {
     let (broker, mut client, script) = start(&[]).await;
     script.close();
     for sequence in 0..5 {

@@ -18,7 +18,7 @@ fn records_that_were_deleted_before_they_were_copied_are_a_gap() {
 }
 
 #[test]
-fn a_partition_that_has_diverged_stops_until_it_is_saved_and_cut() {
+fn a_partition_that_has_diverged_stops_until_it_is_saved_and_truncated() {
     // The source's log is longer than the copy, as long, or shorter.
     for (written, expected) in [("x y z", "0=a 1=x 2=y 3=z"), ("x y", "0=a 1=x 2=y"), ("x", "0=a 1=x")] {
         let (source, target) = (broker(), broker());

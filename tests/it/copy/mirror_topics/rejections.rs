@@ -64,7 +64,7 @@ async fn only_the_same_copy_can_be_created_again_and_no_other_topic_takes_verbat
 }
 
 #[tokio::test]
-async fn other_clients_are_not_told_of_the_apis() {
+async fn the_apis_are_not_advertised_to_other_clients() {
     let broker = TestBroker::start().await;
     let request = ApiVersionsRequest {
         client_software_name: "kgo".into(),

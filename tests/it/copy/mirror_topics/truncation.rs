@@ -12,7 +12,7 @@ use crate::support::in_process::TestBroker;
 use crate::support::nodes::Nodes;
 
 #[tokio::test]
-async fn a_replica_that_was_down_applies_the_cuts_that_it_missed_and_no_replica_repeats_one() {
+async fn a_replica_that_was_down_applies_the_truncations_that_it_missed_and_no_replica_repeats_one() {
     let mut nodes = Nodes::start();
     let copy = Copy::create(&nodes, &[]).await;
     let batch = |offset, value| stored(offset, 5, &[value]);
@@ -114,7 +114,7 @@ async fn a_promoted_replica_without_a_checkpoint_keeps_its_records() {
 }
 
 #[tokio::test]
-async fn a_copy_that_has_moved_to_another_log_directory_does_not_repeat_its_cut() {
+async fn a_copy_that_has_moved_to_another_log_directory_does_not_repeat_its_truncation() {
     let mut broker = TestBroker::with(2, &[]).await;
     let copy = Copy::create_on(&broker, &[]).await;
     copy.write(0, &[stored(0, 0, &["a"]), stored(1, 0, &["old"])]).await;

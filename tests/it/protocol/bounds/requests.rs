@@ -33,7 +33,7 @@ async fn incomplete_kafka_requests_share_one_budget() {
 }
 
 #[tokio::test]
-async fn the_registry_reads_bodies_under_one_budget_and_none_before_the_login() {
+async fn the_registry_reads_bodies_under_one_budget_and_none_before_authentication() {
     for (flags, cap_mib) in [(&[][..], 160), (&["--user", "anna"], 16)] {
         let dir = tempfile::tempdir().unwrap();
         let broker = supervised_registry::with_registry(dir.path(), flags);

@@ -75,7 +75,7 @@ fn what_only_protoc_reads_is_accepted() {
 }
 
 #[test]
-fn an_error_has_its_place() {
+fn an_error_has_its_location() {
     for (text, message) in [
         ("syntax = \"proto3\";\nmessage M {\nint32 x 1;\n}", "schema.proto:3:9: expected '=', but found '1'"),
         ("message M { int32 x = 1; }", "schema.proto:1:13: a field of proto2 needs optional"),

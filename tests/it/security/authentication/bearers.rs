@@ -102,7 +102,7 @@ async fn provider(file: PathBuf) -> String {
 }
 
 #[tokio::test]
-async fn keys_come_from_an_address_and_stay_while_nobody_answers_there() {
+async fn keys_come_from_an_address_and_stay_while_it_does_not_respond() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("keys.json");
     let url = provider(file.clone()).await;

@@ -75,7 +75,7 @@ async fn a_wrong_password_and_a_user_who_is_not_there_sound_alike_and_are_final(
 }
 
 #[tokio::test]
-async fn a_mechanism_that_is_not_there_is_answered_with_those_that_are() {
+async fn an_unknown_mechanism_gets_the_list_of_enabled_ones() {
     let broker = SaslBroker::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
     let mut client = broker.raw().await;
     let response = client.call(1, &by("GSSAPI")).await;
@@ -85,7 +85,7 @@ async fn a_mechanism_that_is_not_there_is_answered_with_those_that_are() {
 }
 
 #[tokio::test]
-async fn failed_authentication_delay_holds_the_refusal_back() {
+async fn the_failed_authentication_delay_holds_the_rejection_back() {
     let broker = SaslBroker::with_passwords(&[("connection.failed.authentication.delay.ms", "700")]).await;
     let mut client = broker.raw().await;
     client.call(1, &by("PLAIN")).await;
@@ -106,7 +106,7 @@ async fn failed_authentication_delay_holds_the_refusal_back() {
 }
 
 #[tokio::test]
-async fn before_auth_nothing_is_served_but_api_versions_and_the_login() {
+async fn before_authentication_only_api_versions_and_sasl_are_served() {
     let broker = SaslBroker::with_passwords(&[]).await;
     let mut client = broker.raw().await;
     let versions = client.call(3, &hello()).await;
@@ -125,7 +125,7 @@ async fn before_auth_nothing_is_served_but_api_versions_and_the_login() {
 }
 
 #[tokio::test]
-async fn sasl_receive_size_ends_a_stranger_at_four_bytes() {
+async fn a_frame_beyond_the_sasl_receive_size_ends_the_connection_at_four_bytes() {
     let broker = SaslBroker::with_passwords(&[]).await;
     let mut client = broker.raw().await;
     client.stream.write_all(&(512_i32 * 1024 + 1).to_be_bytes()).await.unwrap();
@@ -144,7 +144,7 @@ async fn sasl_receive_size_ends_a_stranger_at_four_bytes() {
 }
 
 #[tokio::test]
-async fn a_stranger_who_does_not_log_in_is_closed_after_a_while() {
+async fn a_connection_that_does_not_authenticate_is_closed_after_a_while() {
     let broker = SaslBroker::with_passwords(&[]).await;
     let mut client = broker.raw().await;
     client.call(3, &hello()).await;

@@ -70,7 +70,7 @@ fn a_user_is_made_once_and_the_files_log_in() {
 }
 
 #[test]
-fn without_tls_there_is_a_login_all_the_same() {
+fn authentication_is_required_without_tls_too() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("data");
     let socket = format!("unix:{}", root.path().join("socket").display());

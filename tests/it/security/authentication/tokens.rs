@@ -92,7 +92,7 @@ async fn whoever_has_a_token_is_its_owner_and_makes_no_other() {
 }
 
 #[tokio::test]
-async fn a_login_ends_with_its_token_and_an_expired_one_is_removed() {
+async fn a_session_ends_with_its_token_and_an_expired_one_is_removed() {
     let times = [
         ("delegation.token.expiry.time.ms", "5400000"),
         ("delegation.token.expiry.check.interval.ms", "7200000"),

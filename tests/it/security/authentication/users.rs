@@ -108,7 +108,7 @@ async fn whoever_is_deleted_or_has_another_password_is_not_let_in_by_the_old_one
 }
 
 #[tokio::test]
-async fn users_of_a_kafka_directory_log_in_from_the_first_answer() {
+async fn users_of_a_kafka_directory_authenticate_from_the_first_request() {
     let copy = copy_of("clean");
     remove_guards(&copy.path().join(LOG));
     let data = copy.path().to_owned();

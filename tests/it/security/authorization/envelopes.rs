@@ -67,7 +67,7 @@ async fn pass_on_for<R: Request>(
 }
 
 #[tokio::test]
-async fn the_active_controller_decides_by_the_rights_of_the_client_that_a_broker_names() {
+async fn the_active_controller_decides_by_the_permissions_of_the_client_that_a_broker_names() {
     let arguments = arguments("User:ANONYMOUS");
     let nodes = Nodes::start_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
     assert_eq!(nodes.create(0, "t", 1, 1).await, 0, "whoever is asked, and whoever decides");

@@ -449,7 +449,7 @@ const REJECTIONS: [ErrorCode; 5] = [
 ];
 
 #[tokio::test]
-async fn every_api_is_served_to_whoever_has_its_rights_and_refused_to_all_others() {
+async fn every_api_is_served_with_its_permissions_and_denied_without() {
     let settings = [
         ("offsets.topic.num.partitions", "1"),
         ("transaction.state.log.num.partitions", "1"),

@@ -72,7 +72,7 @@ fn transactional() -> Bytes {
 
 /// The compiler cannot tell a handler from the broker's own work, which is in the same crate.
 #[test]
-fn no_handler_grants_itself_rights() {
+fn no_handler_grants_itself_permissions() {
     let mut paths = vec![std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/server/handlers")];
     while let Some(path) = paths.pop() {
         if path.is_dir() {

@@ -72,7 +72,7 @@ async fn all_topics_are_those_that_the_client_may_describe() {
 }
 
 #[tokio::test]
-async fn a_topic_that_is_asked_for_by_its_id_keeps_its_name() {
+async fn a_topic_that_is_requested_by_its_id_keeps_its_name() {
     let broker = with_topics(&[]).await;
     let by_id = |topic_id| MetadataRequest {
         topics: Some(vec![MetadataRequestTopic { topic_id, name: None, ..Default::default() }]),

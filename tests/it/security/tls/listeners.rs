@@ -125,7 +125,7 @@ async fn name(connector: &TlsConnector, address: &str) -> std::io::Result<String
 }
 
 #[tokio::test]
-async fn a_client_certificate_gives_the_principal_where_the_listener_asks_for_one() {
+async fn a_client_certificate_gives_the_principal_where_the_listener_requests_one() {
     let (authority, stranger) = (Authority::new("authority"), Authority::new("stranger"));
     let (broker, anna) = (authority.issue("broker", HOSTS), authority.issue("Anna", &[]));
     let (expired, forged) = (authority.issue_expired("Anna", &[]), stranger.issue("Anna", &[]));
@@ -171,7 +171,7 @@ async fn handshake_error(tls: &TlsServer, bytes: &[u8]) -> String {
     client.shutdown().await.unwrap();
     let refused = tls.greet(listener.accept().await.unwrap().0).await.unwrap_err();
     let mut response = Vec::new();
-    // A reset is no answer either.
+    // A reset is no response either.
     let _ = client.read_to_end(&mut response).await;
     assert!(response.is_empty(), "a client that speaks no TLS would take it for a size");
     refused.to_string()

@@ -67,7 +67,7 @@ fn one_flag_makes_everything_once_and_a_second_start_changes_nothing() {
 }
 
 #[test]
-fn the_files_have_a_certificate_where_the_listener_asks_for_one() {
+fn the_files_have_a_certificate_where_the_listener_requests_one() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("data");
     let listen = ["--listen", "127.0.0.1:0"];
@@ -82,7 +82,7 @@ fn the_files_have_a_certificate_where_the_listener_asks_for_one() {
 }
 
 #[test]
-fn nodes_with_authorities_of_their_own_say_so_and_do_not_fill_the_log() {
+fn nodes_with_authorities_of_their_own_report_that_and_do_not_fill_the_log() {
     let mut nodes = Nodes::none();
     (1..=2).for_each(|id| {
         nodes.add(id, &["--tls"]);
@@ -96,7 +96,7 @@ fn nodes_with_authorities_of_their_own_say_so_and_do_not_fill_the_log() {
 }
 
 #[test]
-fn a_listener_for_other_machines_without_tls_or_login_is_said_at_the_start() {
+fn a_public_listener_without_tls_or_authentication_is_reported_at_the_start() {
     let dir = tempfile::tempdir().unwrap();
     let tls = serve_tls(&dir.path().join("tls"), &["--listen", "0.0.0.0:0"]).stop();
     assert!(!tls.contains("neither TLS nor authentication"), "{tls}");

@@ -25,7 +25,7 @@ const FETCH_TIMEOUT_MS: i64 = 250;
 /// The most records of one answer; and where it is to take long until a replica has all of them again.
 const RECORDS_MAX: i64 = 40;
 const RECORDS_MAX_PURSUED: i64 = 3;
-/// How long an answer of the controller is waited for.
+/// How long a response of the controller is waited for.
 const ISR_TIMEOUT_MS: i64 = 400;
 
 fn status_of(statuses: &[Option<BrokerStatus>], id: i32) -> Option<BrokerStatus> {
@@ -430,7 +430,7 @@ impl World {
         }
     }
 
-    /// Sends what the partitions propose; or sends it again, where no answer came to the request of this `number`.
+    /// Sends what the partitions propose; or sends it again, where no response came to the request of this `number`.
     pub fn propose(&mut self, node: usize, late: u64) {
         let number = self.number();
         let flaw = self.flaw;

@@ -169,7 +169,7 @@ impl World {
             self.push(20, Event::Pursue { node });
         }
         if is_wiped {
-            // Its id is still there, as where only the folders were lost.
+            // Its id is still there, as where only the directories were lost.
             self.nodes[node].replicas.fill_with(|| None);
         }
     }

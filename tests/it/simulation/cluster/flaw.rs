@@ -39,7 +39,7 @@ pub enum Flaw {
     KeepsStrays,
     /// A leader that no majority hears goes on (KAFKA-15489).
     NeverResigns,
-    /// An answer is given before the quorum has agreed on it.
+    /// A response is given before the quorum has agreed on it.
     AnswersBeforeAgreed,
     /// A mistake in the quorum's own log.
     Quorum(QuorumFlaw),

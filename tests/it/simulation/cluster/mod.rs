@@ -146,7 +146,7 @@ fn replicas_move_while_nodes_are_bounced() {
 }
 
 #[test]
-fn cuts_pauses_and_latency_lose_nothing() {
+fn network_partitions_pauses_and_latency_lose_nothing() {
     survive(&[CUT_NETWORK, MEND_NETWORK, PAUSE, SLOW]);
 }
 
@@ -215,7 +215,7 @@ found! {
     kafka_2143_a_replica_ahead_that_begins_anew_is_found: Flaw::BeginsAnewWhenAhead, "below its high watermark";
     kafka_18723_bytes_that_are_stored_unchecked_are_found: Flaw::StoresWhatComes, "were committed";
     kip_497_a_shrink_that_counts_before_it_is_decided_is_found: Flaw::ShrinksAlone, "were committed";
-    an_answer_before_the_quorum_has_agreed_is_found: Flaw::AnswersBeforeAgreed, "where the controller decided";
+    a_response_before_the_quorum_has_agreed_is_found: Flaw::AnswersBeforeAgreed, "where the controller decided";
     metadata_acknowledged_before_it_is_synced_is_found: Flaw::Quorum(QuorumFlaw::AcknowledgesBeforeSync), "MajorityReachedHighWatermark";
     kip_101_a_quorum_that_sees_no_divergence_is_found: Flaw::Quorum(QuorumFlaw::SeesNoDivergence), "ConsistentCommittedData";
 }
@@ -227,7 +227,7 @@ found! {
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
     kafka_7415_a_leader_without_an_epochs_start_is_found: Flaw::NotesNoEpochStart, "were committed";
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
-    kafka_14139_kip_903_lives_of_a_broker_that_nobody_tells_apart_are_found: Flaw::IgnoresBrokerEpochs, "were committed";
+    kafka_14139_kip_903_indistinguishable_broker_incarnations_are_found: Flaw::IgnoresBrokerEpochs, "were committed";
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
     kafka_15221_eligibility_judged_on_two_states_is_found: Flaw::MixesReplicaStates, "were committed";
     #[ignore = "takes many seeds: .ci/run --whole runs it"]

@@ -72,7 +72,7 @@ pub struct Node {
     /// Its replicas are open.
     pub is_open: bool,
     pub wants_stop: bool,
-    /// Its last request for an ISR, while it waits for the answer.
+    /// Its last request for an ISR, while it waits for the response.
     pub isr_number: u64,
     /// Partitions, by bit, that have something to propose.
     pub proposing: u32,

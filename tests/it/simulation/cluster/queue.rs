@@ -38,7 +38,7 @@ pub enum Event {
     Turn { node: usize, life: u32, partition: usize, turn: u32 },
     /// Its fetch arrives at the leader.
     Fetch { from: usize, to: usize, pending: PendingFetch },
-    /// And the answer at the follower.
+    /// And the response at the follower.
     Fetched { from: usize, from_life: u32, to: usize, life: u32, partition: usize, number: u64, body: Body },
     /// A client writes to whoever leads.
     Produce { partition: usize },

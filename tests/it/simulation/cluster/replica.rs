@@ -252,7 +252,7 @@ impl Replica {
         before
     }
 
-    /// Takes an answer; `from` are the leader's records, as they lie there now. What was not whole is among them.
+    /// Takes a response; `from` are the leader's records, as they lie there now. What was not whole is among them.
     pub fn take(
         &mut self,
         body: Body,

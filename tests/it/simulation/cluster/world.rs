@@ -521,7 +521,7 @@ impl World {
         offices.filter_map(|(at, node)| Some((node.term.as_ref()?.epoch(), at))).max().map(|(_, at)| at)
     }
 
-    /// The answer that a request of the quorum waits for.
+    /// The response that a request of the quorum waits for.
     pub fn on_request(
         &mut self,
         from: usize,

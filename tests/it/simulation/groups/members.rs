@@ -50,7 +50,7 @@ impl World {
         self.wait(number, Phase::Joining(token));
     }
 
-    /// The answer may be in the mailbox already.
+    /// The response may be in the mailbox already.
     fn wait(&mut self, number: u64, phase: Phase) {
         if let Some(member) = self.members.get_mut(&number) {
             member.phase = phase;

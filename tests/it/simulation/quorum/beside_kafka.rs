@@ -73,7 +73,7 @@ fn voters_without_pre_vote_count_toward_the_majority_for_an_election() {
 }
 
 #[test]
-fn a_new_voter_asks_voters_without_pre_vote_for_the_leader_with_a_fetch() {
+fn a_new_voter_finds_the_leader_with_a_fetch_from_voters_without_pre_vote() {
     let mut quorum = open(3, false);
     let (call, ..) = sent(&mut quorum).remove(0);
     quorum.response(1, call, Err(CallFailure::Unsupported)).unwrap();

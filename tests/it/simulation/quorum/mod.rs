@@ -60,7 +60,7 @@ fn a_quorum_in_fair_weather_agrees() {
 }
 
 #[test]
-fn a_quorum_survives_crashes_cuts_and_failing_disks() {
+fn a_quorum_survives_crashes_network_partitions_and_failing_disks() {
     runs(Weather { loss: 20, faults: 20, changes: false });
 }
 
@@ -115,7 +115,7 @@ fn a_new_cluster_of_one_controller_has_a_leader() {
 }
 
 #[test]
-fn kip_853_a_voter_that_lost_its_directory_gets_its_place_back() {
+fn kip_853_a_voter_that_lost_its_directory_becomes_a_voter_again() {
     for seed in 0..20 {
         let mut world = calm_quorum(seed, 3, 0);
         let wiped = (world.leaders()[0] + 1) % 3;
@@ -144,7 +144,7 @@ fn a_controller_is_added_and_the_active_one_removed_under_load() {
 }
 
 #[test]
-fn kip_1186_a_controller_asks_for_its_vote_where_it_is_told_to() {
+fn kip_1186_a_controller_joins_the_voters_where_it_is_configured_to() {
     for seed in 0..20 {
         let mut world = calm_quorum(seed, 1, 2);
         assert!(world.votes(0, 1), "seed {seed}: nobody joins who was not told to");
@@ -159,7 +159,7 @@ fn kip_1186_a_controller_asks_for_its_vote_where_it_is_told_to() {
 
 /// While all is well nobody who is no voter brings the quorum into another epoch.
 #[test]
-fn a_stranger_who_claims_to_lead_or_to_stand_is_not_heard() {
+fn an_unknown_node_that_claims_to_be_leader_or_candidate_is_ignored() {
     for seed in 0..5 {
         let mut world = calm_quorum(seed, 3, 0);
         let (leaders, epochs) = (world.leaders(), world.epochs());

@@ -54,7 +54,7 @@ pub fn request(request: Request) -> Request {
     }
 }
 
-/// An answer as it arrives.
+/// A response as it arrives.
 pub fn response(response: Response) -> Response {
     match response {
         Response::Vote { error, leadership, granted } => {

@@ -207,7 +207,7 @@ impl Broker {
         before
     }
 
-    /// Takes an answer from a leader; `records` is what came.
+    /// Takes a response from a leader; `records` is what came.
     pub fn take(&mut self, body: Body, records: &[Record], flaw: Option<Flaw>) -> Result<(), String> {
         let Role::Follower { epoch, .. } = self.role else { return Ok(()) };
         match body {

@@ -88,7 +88,7 @@ impl Replica {
         leader.partition.read_for_replica(&spec, &fetch, true).map(|(outcome, _)| outcome)
     }
 
-    /// One round of fetching: asks, and stores or cuts as the answer says.
+    /// One round of fetching: asks, and stores or cuts as the response says.
     fn fetch(&self, leader: &Replica) {
         let position = self.position();
         let outcome = self.fetch_from(leader).unwrap();
@@ -149,7 +149,7 @@ fn pair() -> (Replica, Replica) {
 }
 
 #[test]
-fn with_acks_all_a_record_counts_when_the_followers_next_fetch_says_that_it_has_it() {
+fn with_acks_all_a_record_counts_when_the_followers_next_fetch_confirms_it() {
     let (leader, follower) = pair();
     let accepted = leader.append(&["a", "b"]).unwrap();
     let is_committed = || leader.partition.is_durable(&accepted.durability).unwrap();
@@ -176,7 +176,7 @@ fn a_follower_serves_consumers_below_its_own_high_watermark_and_no_old_ones() {
 }
 
 #[test]
-fn kafka_7104_the_offsets_of_an_answer_are_of_one_moment() {
+fn kafka_7104_the_offsets_of_a_response_are_of_one_moment() {
     let (leader, follower) = pair();
     for value in 0..10 {
         leader.append(&[&value.to_string()]).unwrap();
@@ -212,7 +212,7 @@ fn too_few_in_sync_take_nothing_and_acknowledge_nothing() {
 }
 
 #[test]
-fn a_change_of_who_is_in_sync_counts_once_whether_the_answer_or_the_image_comes_first() {
+fn an_isr_change_counts_once_whether_the_response_or_the_image_comes_first() {
     let (leader, _follower) = pair();
     let counted = || {
         let changes = leader.surroundings.isr_changes();
@@ -239,7 +239,7 @@ fn a_change_of_who_is_in_sync_counts_once_whether_the_answer_or_the_image_comes_
 }
 
 #[test]
-fn kip_320_who_asks_with_another_leader_epoch_is_told() {
+fn kip_320_a_request_with_another_leader_epoch_is_rejected() {
     let (leader, follower) = pair();
     leader.partition.become_leader_or_follower(&registration(1, 3, &[1, 2]));
     assert!(matches!(follower.fetch_from(&leader), Err(PartitionError::FencedLeaderEpoch { .. })));
@@ -333,7 +333,7 @@ fn bit_flips_and_truncation_in_the_leaders_files_never_spread() {
 }
 
 #[test]
-fn an_answer_of_an_earlier_leader_does_nothing() {
+fn a_response_of_an_earlier_leader_does_nothing() {
     let (leader, follower) = pair();
     leader.append(&["a"]).unwrap();
     let position = follower.position();
@@ -431,7 +431,7 @@ fn an_open_transaction_goes_on_with_the_next_leader() {
 }
 
 #[test]
-fn a_marker_that_is_cut_off_leaves_its_transaction_open() {
+fn a_truncated_marker_leaves_its_transaction_open() {
     let (one, two) = pair();
     let guard = one.begin(0).unwrap();
     one.append_by(Writer::Transaction(guard), &transactional(0, 0)).unwrap();

@@ -13,7 +13,7 @@ const POISON: i64 = 23;
 pub struct Consumer {
     is_dead: bool,
     member_epoch: i32,
-    /// How many it has sent: only the answer to the last is waited for.
+    /// How many it has sent: only the response to the last is waited for.
     heartbeats: u64,
     assigned: Vec<i32>,
     /// Whom it takes for the leader of each partition.

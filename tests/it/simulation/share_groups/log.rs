@@ -56,7 +56,7 @@ impl Log {
 /// The log as one fetch reads it.
 pub struct Reading<'a> {
     pub log: &'a Log,
-    /// How many more batches the answer takes.
+    /// How many more batches the response takes.
     pub room: usize,
     /// How many more reads succeed.
     pub reads: usize,

@@ -66,7 +66,7 @@ macro_rules! found {
 
 found! {
     a_confirmation_before_the_write_is_found: ConfirmsBeforeWriting, "after its end";
-    an_answer_before_the_commit_is_found: AnswersBeforeCommit, "after its end";
+    a_response_before_the_commit_is_found: AnswersBeforeCommit, "after its end";
     a_failed_write_that_is_not_repeated_is_found: ForgetsFailedWrites, "after its end";
     a_deposed_leader_that_is_not_fenced_is_found: FencesNoLeader, "after its end";
     a_late_write_under_a_delay_mark_is_found: NumbersNoWrites, "after its end";

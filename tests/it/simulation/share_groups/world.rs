@@ -21,7 +21,7 @@ use crate::support::random::Random;
 pub const GROUP: &str = "workers";
 pub const TOPIC: &str = "jobs";
 pub const PARTITIONS: usize = 2;
-/// How long anybody waits for an answer.
+/// How long anybody waits for a response.
 pub const PATIENCE_MS: i64 = 60;
 const TROUBLE_MS: i64 = 3_000;
 /// How long the group may take to finish once nothing goes wrong.

@@ -79,12 +79,12 @@ macro_rules! found {
 }
 
 found! {
-    kafka_14402_a_partition_that_asks_no_coordinator_is_found: Flaw::AsksNobody, "should be";
+    kafka_14402_a_partition_that_skips_the_verification_is_found: Flaw::AsksNobody, "should be";
     kip_890_a_guard_that_outlives_a_marker_is_found: Flaw::KeepsGuards, "should be";
     kafka_9777_a_marker_that_counts_for_the_next_transaction_is_found: Flaw::MixesMarkers, "something hangs";
-    kafka_17507_a_marker_answered_before_the_offsets_are_there_is_found: Flaw::AnswersBeforeOffsets, "should be";
+    kafka_17507_a_marker_acknowledged_before_the_offsets_are_there_is_found: Flaw::AnswersBeforeOffsets, "should be";
     kafka_18575_a_partition_added_while_a_transaction_completes_is_found: Flaw::AddsWhileCompleting, "something hangs";
-    kafka_18464_a_producer_told_its_old_epoch_is_found: Flaw::TellsOldEpoch, "the only producer is fenced";
+    kafka_18464_a_producer_given_its_old_epoch_is_found: Flaw::TellsOldEpoch, "the only producer is fenced";
     jepsen_precommitted_read_of_what_is_open_is_found: Flaw::ReadsWhatIsOpen, "anomalies";
     kafka_19999_a_repeated_marker_that_is_refused_is_found: Flaw::RefusesRepeats, "something hangs";
 }

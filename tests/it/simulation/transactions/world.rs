@@ -36,7 +36,7 @@ pub const STATE: &str = "__transaction_state";
 pub enum Event {
     /// A process begins.
     Start { process: usize },
-    /// A process has waited long enough for an answer, or for another try.
+    /// A process has waited long enough for a response, or for another try.
     Impatient { process: usize, attempt: u64 },
     /// A request arrives at whoever serves it.
     Request(Call),

@@ -127,7 +127,7 @@ fn kafka_6264_a_segment_whose_offsets_span_more_than_2_to_the_31_is_split() {
 }
 
 #[test]
-fn lags_and_ratios_say_when_a_log_is_cleaned() {
+fn lags_and_ratios_decide_when_a_log_is_cleaned() {
     let mut ground = Ground::new();
     for minute in 0..20 {
         ground.put(&format!("key-{}", minute % 3), Some("value"), START_MS + minute * 60_000);

@@ -267,7 +267,7 @@ impl Run {
         }
         self.disk = self.disk.restart(survival);
         if self.disk.list(&partition_dir()).is_err() {
-            // The folder is synced with the first batch: without one it is made again.
+            // The directory is synced with the first batch: without one it is made again.
             assert_eq!(self.log.log_end_offset(), Offset::ZERO, "a log with batches is gone");
             self.log = create(&self.disk, self.options);
             return;

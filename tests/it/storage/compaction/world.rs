@@ -75,7 +75,7 @@ pub fn open(disk: &Arc<FaultyDisk>, options: LogOptions, hints: OpenHints, now_m
     Log::open(&home, &partition_dir(), id(), options, hints, now_ms).unwrap().0
 }
 
-/// The names in the folder.
+/// The names in the directory.
 pub fn names(disk: &Arc<FaultyDisk>) -> Vec<String> {
     disk.list(&partition_dir()).unwrap().into_iter().map(|entry| entry.name).collect()
 }
@@ -147,7 +147,7 @@ pub fn read_all(log: &Log, from: Offset, end: Offset, max_bytes: usize) -> Vec<E
     read(log, from, end, max_bytes, false)
 }
 
-/// As a consumer of committed records sees it, with the aborted transactions that come with each answer.
+/// As a consumer of committed records sees it, with the aborted transactions that come with each response.
 pub fn read_committed(log: &Log, from: Offset, max_bytes: usize) -> Vec<Entry> {
     read(log, from, log.last_stable_offset(), max_bytes, true)
 }

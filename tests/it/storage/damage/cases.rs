@@ -22,7 +22,7 @@ fn kept_files(dir: &Path) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_torn_tail_after_a_clean_stop_is_damage_and_the_next_writer_cuts_it_off() {
+fn a_torn_tail_after_a_clean_stop_is_damage_and_the_next_writer_truncates_it() {
     let dir = sound();
     Fault::Cut.apply(&dir.path().join(segment(3, "log")), 0);
     let read = on(dir.path(), "consume t -e", "");
@@ -72,7 +72,7 @@ fn a_segment_that_is_gone_with_all_its_files_is_named_by_readers_and_brokers() {
 }
 
 #[test]
-fn a_group_hears_of_a_gap_until_it_has_passed_it() {
+fn a_group_is_warned_of_a_gap_until_it_has_passed_it() {
     let dir = sound();
     Fault::Missing.apply(&dir.path().join(segment(1, "log")), 0);
     let read = on(dir.path(), "consume t -e -g g", "");
@@ -113,7 +113,7 @@ fn a_corrupt_batch_is_named_with_the_offset_behind_it_and_no_recovery_drops_what
 }
 
 #[test]
-fn intact_batches_that_a_recovery_cuts_off_are_kept_in_a_file() {
+fn intact_batches_that_a_recovery_truncates_are_kept_in_a_file() {
     let dir = sound();
     make_crashed(dir.path());
     let path = dir.path().join(segment(3, "log"));
@@ -173,7 +173,7 @@ fn a_writer_gives_a_renamed_segment_its_name_again_and_sets_a_copy_aside() {
 }
 
 #[test]
-fn the_folder_of_a_partition_is_refused_with_the_name_of_its_directory() {
+fn a_partition_directory_is_refused_with_the_name_of_its_log_directory() {
     let dir = sound();
     let before = files_of(dir.path());
     for line in ["topics list", "produce t", "topics create other"] {

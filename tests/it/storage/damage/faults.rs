@@ -89,7 +89,7 @@ fn last_entry_bytes(path: &Path, bytes: &[u8]) -> usize {
     }
 }
 
-/// One file of each kind, and the partition's folder.
+/// One file of each kind, and the partition's directory.
 pub fn targets() -> Vec<String> {
     let of_segments = [
         (0, "log"),

@@ -80,7 +80,7 @@ fn a_repair_accepts_the_loss_of_any_segment() {
 }
 
 #[test]
-fn a_repair_makes_an_emptied_folder_usable() {
+fn a_repair_makes_an_emptied_directory_usable() {
     for prepare in [|dir: &Path| fs::remove_file(dir.join(CLEAN_MARK)).unwrap(), make_unsynced] {
         let dir = sound();
         prepare(dir.path());
@@ -106,7 +106,7 @@ fn a_changed_byte_in_a_sealed_segment_costs_no_later_segment_after_a_crash() {
 }
 
 #[test]
-fn a_group_that_reads_a_log_which_recovery_cuts_does_not_exit_0() {
+fn a_group_that_reads_a_log_which_recovery_truncates_does_not_exit_0() {
     for (number, fault) in [(1, Fault::Missing), (1, Fault::Cut), (1, Fault::ZeroedTail), (3, Fault::Flipped)]
     {
         let dir = sound();
@@ -118,7 +118,7 @@ fn a_group_that_reads_a_log_which_recovery_cuts_does_not_exit_0() {
 }
 
 #[test]
-fn an_index_with_entries_tells_of_a_last_segment_that_is_lost_after_a_crash() {
+fn an_index_with_entries_reveals_a_last_segment_that_is_lost_after_a_crash() {
     for (fault, code) in [(Fault::Missing, 3), (Fault::Emptied, 0)] {
         let dir = sound();
         make_crashed(dir.path());
@@ -133,14 +133,14 @@ fn an_index_with_entries_tells_of_a_last_segment_that_is_lost_after_a_crash() {
 }
 
 #[test]
-fn an_emptied_metadata_folder_is_damage() {
+fn an_emptied_metadata_directory_is_damage() {
     let dir = sound();
     empty_directory(&dir.path().join("__cluster_metadata-0"));
     assert!(on(dir.path(), "topics list", "").failed(3).contains("no segment files"));
 }
 
 #[test]
-fn a_repair_names_a_broken_link_and_leaves_its_folder() {
+fn a_repair_names_a_broken_link_and_leaves_its_directory() {
     let dir = sound();
     let (path, directory) = (dir.path().join(segment(1, "log")), dir.path().join("t-0"));
     fs::remove_file(&path).unwrap();

@@ -56,7 +56,7 @@ async fn a_second_disk_without_partitions_gets_no_metadata_log_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_metadata_log_that_is_cut_anywhere_hides_no_partition() {
+async fn a_metadata_log_that_is_truncated_anywhere_hides_no_partition() {
     for is_clean in [true, false] {
         let disks = Disks::filled(&["a"]).await;
         if !is_clean {
@@ -87,7 +87,7 @@ async fn a_metadata_log_that_is_cut_anywhere_hides_no_partition() {
 }
 
 #[tokio::test]
-async fn the_loss_of_the_last_metadata_is_accepted_by_removing_the_files_that_the_refusal_names() {
+async fn the_loss_of_the_last_metadata_is_accepted_by_removing_the_files_that_the_error_names() {
     let disks = Disks::filled(&["a"]).await;
     let whole = fs::read(disks.path(METADATA_SEGMENT)).unwrap();
     fs::write(disks.path(METADATA_SEGMENT), &whole[..whole.len() - 10]).unwrap();
@@ -110,7 +110,7 @@ async fn producer_ids_that_the_metadata_has_lost_are_not_given_out_again() {
 }
 
 #[tokio::test]
-async fn a_partition_whose_folder_is_gone_is_created_anew_only_on_request() {
+async fn a_partition_whose_directory_is_gone_is_created_anew_only_on_request() {
     let disks = Disks::filled(&["a", "b"]).await;
     let directory = format!("b/{}", disks.names("b", "t-")[0]);
     disks.rename(&directory, "b/other-7");
@@ -135,7 +135,7 @@ async fn a_lost_topic_id_is_restored_and_a_foreign_one_is_refused() {
 }
 
 #[tokio::test]
-async fn the_folder_that_a_crash_has_left_of_a_deleted_topic_is_set_aside() {
+async fn the_directory_that_a_crash_has_left_of_a_deleted_topic_is_set_aside() {
     let disks = Disks::filled(&["a"]).await;
     disks.copy("a/t-0", "old");
     let node = disks.start(&["a"]).await.unwrap();

@@ -67,7 +67,7 @@ impl Disks {
         RunningNode::start(options).await.map_err(|error| error.to_string())
     }
 
-    /// Why the node does not start. No file or folder has changed.
+    /// Why the node does not start. No file or directory has changed.
     async fn start_error(&self, names: &[&str]) -> String {
         let before = state_of(self.root.path());
         let message = self.start(names).await.err().expect("the start is refused");
@@ -109,13 +109,13 @@ impl Disks {
         fs::rename(self.path(from), self.path(to)).unwrap();
     }
 
-    /// Removes a file or a folder.
+    /// Removes a file or a directory.
     fn remove(&self, name: &str) {
         let path = self.path(name);
         if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.unwrap();
     }
 
-    /// Copies a folder of files.
+    /// Copies a directory of files.
     fn copy(&self, from: &str, to: &str) {
         fs::create_dir(self.path(to)).unwrap();
         for name in self.names(from, "") {

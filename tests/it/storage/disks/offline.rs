@@ -37,7 +37,7 @@ async fn a_reader_prints_the_other_partitions_and_names_the_offline_one() {
 }
 
 #[tokio::test]
-async fn a_writer_says_what_it_waits_for_and_ends_after_its_timeout() {
+async fn a_writer_reports_what_it_waits_for_and_ends_after_its_timeout() {
     let (server, here, absent) = without_second_disk().await;
     let message = produce(&["-p", &absent, "-b", server.address(), "--timeout", "2s"]).failed(1);
     assert!(message.contains("waiting for a leader"), "{message}");

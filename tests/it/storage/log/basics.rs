@@ -27,7 +27,7 @@ fn what_is_appended_is_read_back_with_its_offsets() {
 }
 
 #[test]
-fn a_read_inside_a_batch_returns_the_whole_batch_and_out_of_range_says_so() {
+fn a_read_inside_a_batch_returns_the_whole_batch_and_one_out_of_range_fails() {
     let world = World::new();
     let mut log = world.create();
     let first = batch(&["a", "b", "c"]);
@@ -46,7 +46,7 @@ fn a_read_inside_a_batch_returns_the_whole_batch_and_out_of_range_says_so() {
 }
 
 #[test]
-fn a_disk_that_flushes_early_asks_for_a_flush_per_mebibyte_and_delays_no_acknowledgement() {
+fn a_disk_that_flushes_early_requests_a_flush_per_mebibyte_and_delays_no_acknowledgement() {
     for (flushes_early, expected) in [(true, 2), (false, 0)] {
         let world = World::on(RealDisk::observed_by(Arc::new(|_| None), flushes_early));
         let mut log = world.create();

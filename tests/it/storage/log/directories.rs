@@ -252,7 +252,7 @@ fn a_torn_checkpoint_costs_a_recovery_and_no_record() {
 }
 
 #[test]
-fn a_checkpoint_gathered_before_a_cut_leaves_the_recovery_point_where_the_cut_put_it() {
+fn a_checkpoint_gathered_before_a_truncation_leaves_the_recovery_point_where_the_truncation_put_it() {
     let node = Node::new();
     let directories = node.start(1);
     let mut log = create(&directories, "t-0");

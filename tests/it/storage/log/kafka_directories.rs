@@ -31,7 +31,7 @@ fn copy_directory(from: &Path, to: &Path) {
     }
 }
 
-/// All files below a folder.
+/// All files below a directory.
 fn content(log_dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let mut found = BTreeMap::new();
     for name in names(log_dir) {

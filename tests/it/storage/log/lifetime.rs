@@ -343,7 +343,7 @@ fn one_sync_serves_every_batch_that_waited() {
 }
 
 #[test]
-fn flush_ms_asks_for_a_flush_after_the_oldest_unflushed_batch() {
+fn flush_ms_requests_a_flush_after_the_oldest_unflushed_batch() {
     let mut world = World::new();
     world.options.flush_ms = 500;
     let mut log = world.create();
@@ -477,7 +477,7 @@ fn what_a_cleaner_left_half_done_is_thrown_away_and_what_it_finished_is_taken() 
 }
 
 #[test]
-fn recovery_cuts_at_the_first_bad_batch_and_drops_the_segments_behind_it() {
+fn recovery_truncates_at_the_first_bad_batch_and_drops_the_segments_behind_it() {
     let world = World::small_segments(1_000);
     let mut log = world.create();
     append_times(&mut log, 10, &sized(400));
@@ -580,7 +580,7 @@ fn a_log_start_behind_what_survived_a_crash_begins_the_log_anew() {
 }
 
 #[test]
-fn a_preallocated_log_is_cut_when_it_is_left() {
+fn a_preallocated_log_is_trimmed_when_it_is_left() {
     let mut world = World::new();
     world.options.preallocate = true;
     world.options.segment_bytes = 100_000;
@@ -606,7 +606,7 @@ fn batches_larger_than_a_segment_are_refused() {
 }
 
 #[test]
-fn a_segment_that_was_begun_and_not_written_to_is_cut_at_a_clean_stop() {
+fn a_segment_that_was_begun_and_not_written_to_is_trimmed_at_a_clean_stop() {
     let mut world = World::new();
     world.options.preallocate = true;
     world.options.segment_bytes = 100_000;
@@ -644,7 +644,7 @@ fn retention_looks_at_an_idle_log_without_keeping_its_files_open() {
     for _ in 0..3 {
         assert_eq!(log.apply_retention(NOW).unwrap(), Deleted::default());
     }
-    // Once, to read the last entry; the answer is kept, the file is not.
+    // Once, to read the last entry; the response is kept, the file is not.
     assert_eq!(opens(FileKind::TimeIndex), before + 1);
     let path = world.path().join(TIME_INDEX);
     let is_it = |entry: std::io::Result<std::fs::DirEntry>| {

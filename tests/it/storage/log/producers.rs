@@ -32,7 +32,7 @@ fn transactional(id: i64, base_sequence: i32) -> ProducerState {
 }
 
 #[test]
-fn a_repeat_of_the_last_five_batches_is_answered_with_its_first_offset() {
+fn a_repeat_of_the_last_five_batches_gets_its_first_offset() {
     let world = World::new();
     let mut log = world.create();
     for index in 0..7 {
@@ -150,7 +150,7 @@ fn a_repeat_is_known_after_a_clean_stop_over_segments_and_other_producers_and_a_
 }
 
 #[test]
-fn redpanda_5355_a_batch_that_was_cut_off_is_no_duplicate() {
+fn redpanda_5355_a_truncated_batch_is_no_duplicate() {
     let world = World::small_segments(600);
     let mut log = world.create();
     for sequence in 0..20 {

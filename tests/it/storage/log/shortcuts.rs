@@ -14,7 +14,7 @@ fn content(world: &World, ending: &str) -> Vec<u8> {
 }
 
 #[test]
-fn joined_batches_leave_the_answers_and_files_of_single_ones() {
+fn joined_batches_leave_the_responses_and_files_of_single_ones() {
     let worlds = [World::new(), World::new()];
     let [mut single, mut joined] = worlds.each_ref().map(World::create);
     let all: Vec<_> = (0..200).map(|at| batch_of(producer(7, 0, at * 30), 30)).collect();

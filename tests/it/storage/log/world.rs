@@ -1,4 +1,4 @@
-//! What the storage tests share: batches, logs in temporary folders, and what a log holds.
+//! What the storage tests share: batches, logs in temporary directories, and what a log holds.
 #![allow(dead_code, reason = "shared by the storage tests")]
 
 use std::path::{Path, PathBuf};
@@ -53,7 +53,7 @@ pub fn marker(id: i64, epoch: i16, commit: bool, coordinator_epoch: i32) -> Byte
     BatchBuilder::end_marker(ProducerId(id), ProducerEpoch(epoch), NOW, commit, coordinator_epoch).unwrap()
 }
 
-/// A log in a temporary folder that can be stopped in both ways.
+/// A log in a temporary directory that can be stopped in both ways.
 pub struct World {
     pub log_dir: tempfile::TempDir,
     pub home: LogDirContext,

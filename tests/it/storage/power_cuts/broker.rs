@@ -258,11 +258,11 @@ fn cut(name: &str, work: &impl AsyncFn(&mut Acknowledged), (step, few): (usize, 
 }
 
 #[test]
-fn a_first_start_may_be_cut_at_every_call() {
+fn a_first_start_survives_a_power_cut_at_every_call() {
     cut("a first start of a broker", &first_start, (1, 1));
 }
 
 #[test]
-fn what_a_broker_has_answered_is_there_after_a_power_cut() {
+fn what_a_broker_has_acknowledged_is_there_after_a_power_cut() {
     cut("the life of a broker", &life, (5, 0));
 }

@@ -118,7 +118,7 @@ fn random_workloads_keep_their_promises_through_power_cuts() {
 
 /// A recovery that is cut, and the one after it that is cut, lose nothing that the first cut had left.
 #[test]
-fn recovery_may_be_cut_at_every_call_too() {
+fn recovery_survives_a_power_cut_at_every_call_too() {
     let mut count = Count::default();
     for (name, workload) in workloads::ALL {
         let mut run = Run::new(workloads::setup_of(name));

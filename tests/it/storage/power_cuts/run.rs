@@ -382,7 +382,7 @@ impl Run {
     }
 }
 
-/// Opens everything, as the broker does: a folder of another topic is put away.
+/// Opens everything, as the broker does: a directory of another topic is put away.
 pub fn open(
     disk: &Arc<FaultyDisk>,
     setup: Setup,
