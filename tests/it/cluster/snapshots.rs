@@ -97,7 +97,8 @@ fn agreed(image: &Image) -> Vec<MetadataRecord> {
     let records = image.to_records().into_iter().filter(|record| !is_registration(record));
     let forget_epoch = |record| match record {
         MetadataRecord::Partition(mut partition) => {
-            (partition.leader_epoch, partition.partition_epoch) = (0, 0);
+            partition.leader_epoch = 0;
+            partition.partition_epoch = 0;
             MetadataRecord::Partition(partition)
         }
         other => other,

@@ -71,7 +71,8 @@ fn an_advertised_address_that_leads_nowhere_is_named_with_its_setting() {
 
 #[test]
 fn tls_on_one_side_alone_and_a_certificate_that_nobody_trusts_are_named() {
-    let (plain, tls) = (Server::start(&[]), Server::start(&["--tls"]));
+    let plain = Server::start(&[]);
+    let tls = Server::start(&["--tls"]);
     let file = tls.dir().join("client.properties").display().to_string();
     let trusting = format!("ssl.ca.location={}", tls.dir().join("ca.pem").display());
     let other =

@@ -73,7 +73,8 @@ fn windows_line_ends_are_sent_unchanged_and_reported() {
 #[test]
 fn utf16_is_refused_before_anything_is_sent_with_the_command_that_mends_it() {
     let cwd = WorkingDir::new();
-    let (clean, wide) = (cwd.save("clean.txt", b"a\n"), cwd.save("wide.txt", &utf16("a\nb\n")));
+    let clean = cwd.save("clean.txt", b"a\n");
+    let wide = cwd.save("wide.txt", &utf16("a\nb\n"));
     for arguments in [&["produce", "t", &clean, &wide][..], &["produce", "t", "--json"], &["produce", "t"]] {
         let message = cwd.klamm(arguments, Some(&wide)).failed(1);
         assert!(message.contains("UTF-16") && message.contains("iconv -f UTF-16 -t UTF-8"), "{message}");
@@ -149,7 +150,8 @@ fn a_file_of_client_properties_gives_the_target_unless_a_flag_does() {
 fn names_that_clients_choose_cannot_draw_on_the_terminal() {
     let broker = Server::start(&[]);
     broker.run(&["topics", "create", "t"]).succeeded();
-    let (chosen, shown) = ("g\x1b[2J\n\u{202e}x", "g\\u{1b}[2J\\n\\u{202e}x");
+    let chosen = "g\x1b[2J\n\u{202e}x";
+    let shown = "g\\u{1b}[2J\\n\\u{202e}x";
     broker.run(&["consume", "t", "-e", "-g", chosen, "-X", "group.protocol=consumer"]).succeeded();
     let table = broker.run(&["groups", "list"]).succeeded();
     assert!(table.contains(shown) && table.lines().count() == 2, "{table}");
@@ -169,7 +171,8 @@ fn names_that_clients_choose_cannot_draw_on_the_terminal() {
 
 #[test]
 fn client_properties_of_one_long_line_are_refused_with_a_short_message() {
-    let (cwd, long) = (WorkingDir::new(), "x".repeat(4 << 20));
+    let cwd = WorkingDir::new();
+    let long = "x".repeat(4 << 20);
     let continued = format!("a={}", "\\\\\\\n".repeat(1 << 20));
     for text in [format!("linger.ms={long}"), long, continued] {
         let file = cwd.save("client.properties", text.as_bytes());

@@ -32,7 +32,8 @@ impl Coordinator {
     fn new(partitions: usize) -> Self {
         let mut settings = GroupSettings::default();
         settings.initial_rebalance_delay_ms = 0;
-        let (shard, image) = (Shard::new(), Arc::new(image(partitions)));
+        let shard = Shard::new();
+        let image = Arc::new(image(partitions));
         Self { shard, image, settings, now_ms: 1_000_000, token: 0, responses: Vec::new() }
     }
 }
@@ -134,7 +135,8 @@ fn image(partitions: usize) -> Image {
     builder.apply(TopicRecord { name: "topic".into(), topic_id, ..TopicRecord::default() }.into()).unwrap();
     for partition_id in 0..i32::try_from(partitions).unwrap() {
         let directories = vec![Uuid::ONE];
-        let (replicas, isr) = (vec![1], vec![1]);
+        let replicas = vec![1];
+        let isr = vec![1];
         let record = PartitionRecord {
             partition_id,
             topic_id,

@@ -1,10 +1,7 @@
 //! Groups as clients see them over a connection: the classic protocol in every version, committed offsets, what
 //! administrators ask, and what bad input is told.
 
-use std::path::Path;
-
 use bytes::Bytes;
-use klamm_coordinator::{ClassicState, Group, Shard, replay};
 use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use klamm_protocol::messages::delete_groups_request::DeleteGroupsRequest;
@@ -27,7 +24,7 @@ use klamm_protocol::messages::offset_fetch_request::{
 };
 use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 use klamm_protocol::{Request, Str};
-use klamm_types::{Offset, Uuid};
+use klamm_types::Uuid;
 
 use crate::support::eventually;
 use crate::support::in_process::{Client, TestBroker, name_of};
@@ -184,7 +181,8 @@ async fn a_member_joins_syncs_beats_and_leaves_in_every_version() {
         let of = |highest: i16| version.min(highest);
         let synced = client.call(of(5), &sync(&group, &joined, &[(&joined.member_id, b"mine")])).await;
         assert_eq!((name_of(synced.error_code), &synced.assignment[..]), ("NONE", &b"mine"[..]));
-        let (group_id, member_id) = (Str::from(group.as_str()), joined.member_id.clone());
+        let group_id = Str::from(group.as_str());
+        let member_id = joined.member_id.clone();
         let beat = HeartbeatRequest {
             group_id: group_id.clone(),
             generation_id: 1,
@@ -214,7 +212,8 @@ async fn a_member_joins_syncs_beats_and_leaves_in_every_version() {
 #[tokio::test]
 async fn members_share_a_group_and_each_gets_what_the_leader_gave_it() {
     let broker = broker().await;
-    let (mut one, mut two) = (ready(&broker).await, broker.connect());
+    let mut one = ready(&broker).await;
+    let mut two = broker.connect();
     let first = member(&mut one, "g").await;
     let given = two.call(9, &join("g", "")).await.member_id;
     two.send(9, &join("g", &given)).await;
@@ -247,7 +246,8 @@ async fn members_share_a_group_and_each_gets_what_the_leader_gave_it() {
 #[tokio::test]
 async fn a_parked_join_delays_nobody_else_and_goes_with_its_connection() {
     let broker = TestBroker::start().await;
-    let (mut parked, mut other) = (ready(&broker).await, broker.connect());
+    let mut parked = ready(&broker).await;
+    let mut other = broker.connect();
     // The first rebalance waits three seconds for company.
     parked.send(0, &join("g", "")).await;
     eventually("the rebalance has begun", async || state_of(&mut other, "g").await == "PreparingRebalance")
@@ -266,7 +266,8 @@ async fn offsets_are_committed_and_fetched_in_every_version() {
     for version in versions::<OffsetCommitRequest>() {
         let mut request = commit("g", 1, 100 + i64::from(version));
         if version >= 10 {
-            (request.topics[0].name, request.topics[0].topic_id) = (Str::empty(), topic_id);
+            request.topics[0].name = Str::empty();
+            request.topics[0].topic_id = topic_id;
         }
         let response = client.call(version, &request).await;
         assert_eq!(name_of(response.topics[0].partitions[0].error_code), "NONE", "{version}");
@@ -438,7 +439,8 @@ async fn rejections_match_kafkas() {
 #[tokio::test]
 async fn what_members_had_last_is_described_while_their_group_rebalances() {
     let broker = broker().await;
-    let (mut client, mut second) = (ready(&broker).await, broker.connect());
+    let mut client = ready(&broker).await;
+    let mut second = broker.connect();
     member(&mut client, "g").await;
     second.send(3, &join("g", "")).await;
     eventually("the rebalance has begun", async || state_of(&mut client, "g").await == "PreparingRebalance")
@@ -675,26 +677,4 @@ async fn a_stop_does_not_wait_for_members_that_wait_for_others() {
     // After a wait for the rebalance, the join would have succeeded.
     let response = client.try_receive::<JoinGroupRequest>().await;
     assert_eq!(response.map(|response| name_of(response.error_code)), Some("NOT_COORDINATOR"));
-}
-
-#[test]
-fn what_kafka_wrote_of_groups_is_loaded_with_the_ends_of_its_transactions() {
-    let log = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("testdata/kafka/clean/__consumer_offsets-0/00000000000000000000.log");
-    let bytes = Bytes::from(std::fs::read(log).unwrap());
-    let mut shard = Shard::new();
-    let end = replay(&mut shard, &bytes, Offset(0)).unwrap();
-    assert!(end > Offset(30));
-    let offset = |group: &str, partition| shard.committed(group, "grouped", partition).map(|it| it.offset);
-    assert_eq!((offset("classic-group", 0), offset("classic-group", 1)), (Some(10), Some(10)));
-    assert_eq!(offset("forgotten", 0), None, "deleted");
-    assert_eq!(offset("transactional-group", 0), Some(5), "the second transaction was aborted");
-    assert!(shard.group("forgotten").is_none());
-    let kind = |group: &str| shard.group(group).map(|group| group.group_type().name());
-    assert_eq!(kind("classic-group"), Some("classic"));
-    assert_eq!(kind("consumer-group"), Some("consumer"));
-    assert_eq!(kind("share-group"), Some("share"));
-    let Some(Group::Classic(group)) = shard.group("static-member") else { panic!("a classic group") };
-    assert_eq!((group.generation, group.state), (1, ClassicState::Stable));
-    assert_eq!(group.static_members.keys().next().map(|id| &**id), Some("instance-1"));
 }

@@ -3,6 +3,7 @@
 mod discovery;
 mod group_memory;
 mod groups;
+mod kafka_groups;
 pub mod share_groups;
 mod share_records;
 mod share_states;

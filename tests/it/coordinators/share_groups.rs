@@ -49,7 +49,8 @@ pub fn alter(group: &str, topic: &str, starts: &[i64]) -> AlterShareGroupOffsets
     let partitions = (0..).zip(starts).map(|(partition_index, &start_offset)| {
         AlterShareGroupOffsetsRequestPartition { partition_index, start_offset, ..Default::default() }
     });
-    let (topic_name, partitions) = (topic.into(), partitions.collect());
+    let topic_name = topic.into();
+    let partitions = partitions.collect();
     let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name, partitions, ..Default::default() }];
     AlterShareGroupOffsetsRequest { group_id: group.into(), topics, ..Default::default() }
 }

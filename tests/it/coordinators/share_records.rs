@@ -104,7 +104,8 @@ impl Member {
     }
 
     fn limited_to(mut self, records: i32) -> Self {
-        (self.request.share_acquire_mode, self.request.max_records) = (1, records);
+        self.request.share_acquire_mode = 1;
+        self.request.max_records = records;
         self
     }
 
@@ -139,7 +140,8 @@ impl Member {
     }
 
     async fn acknowledge(&mut self, first_offset: i64, types: &[i8]) -> &'static str {
-        let (last_offset, acknowledge_types) = (first_offset + types.len() as i64 - 1, types.to_vec());
+        let last_offset = first_offset + types.len() as i64 - 1;
+        let acknowledge_types = types.to_vec();
         let batch = acknowledge::AcknowledgementBatch {
             first_offset,
             last_offset,
@@ -213,7 +215,8 @@ async fn a_backlog_that_only_the_disk_has_comes_whole_and_in_order() {
 #[tokio::test]
 async fn a_member_that_dies_while_it_waits_gives_its_records_back_at_once() {
     let (broker, mut client, topic) = start(&[], &[]).await;
-    let (mut dying, mut other) = (Member::new(&broker, topic, "a"), Member::new(&broker, topic, "b"));
+    let mut dying = Member::new(&broker, topic, "a");
+    let mut other = Member::new(&broker, topic, "b");
     dying.send().await;
     client.produce("jobs", 0, jobs(3)).await;
     assert_eq!(dying.receive().await.acquired, [(0, 2, 1)]);
@@ -332,7 +335,8 @@ async fn a_fetch_of_no_bytes_acknowledges_and_acquires_nothing() {
     client.produce("jobs", 0, jobs(2)).await;
     let mut member = Member::new(&broker, topic, "a").limited_to(1);
     assert_eq!(member.fetch().await.acquired, [(0, 0, 1)]);
-    (member.request.max_bytes, member.request.max_wait_ms) = (0, i32::MAX);
+    member.request.max_bytes = 0;
+    member.request.max_wait_ms = i32::MAX;
     member.send().await;
     let response = member.client.receive::<ShareFetchRequest>().await;
     assert_eq!((response.error_code, response.responses.len()), (0, 0));

@@ -108,8 +108,10 @@ fn written(start_offset: i64, batches: &[StateBatch]) -> State {
 
 #[tokio::test]
 async fn each_offset_keeps_the_most_that_was_written_of_it_in_the_fewest_batches() {
-    let (mut scene, mut random) = (Scene::with(&[]).await, Random::new());
-    let (mut model, mut start) = ([None; 700], 0);
+    let mut scene = Scene::with(&[]).await;
+    let mut random = Random::new();
+    let mut model = [None; 700];
+    let mut start = 0;
     for round in 0..300 {
         let start_offset = 2 * round + random.below(8) as i64;
         let batches = [(); 2].map(|()| {
@@ -127,7 +129,8 @@ async fn each_offset_keeps_the_most_that_was_written_of_it_in_the_fewest_batches
         if round % 100 == 50 {
             scene.restart().await;
         }
-        let (mut expected, mut next) = (Vec::new(), start);
+        let mut expected = Vec::new();
+        let mut next = start;
         for alike in model[start as usize..].chunk_by(PartialEq::eq) {
             expected.extend(
                 alike[0].map(|(_, count, state)| batch(next, next + alike.len() as i64 - 1, state, count)),

@@ -41,9 +41,10 @@ fn sorted(output: CommandOutput) -> Vec<String> {
 fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut all = BTreeMap::new();
     for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
-        match path.is_dir() {
-            true => all.extend(files(&path)),
-            false => drop(all.insert(path.clone(), fs::read(&path).unwrap())),
+        if path.is_dir() {
+            all.extend(files(&path));
+        } else {
+            all.insert(path.clone(), fs::read(&path).unwrap());
         }
     }
     all
@@ -145,7 +146,8 @@ fn a_served_copy_has_the_groups_and_loses_no_record_of_a_new_producer() {
 
 #[test]
 fn a_backup_continues_only_in_its_own_untouched_directory() {
-    let (scene, other) = (Scene::new(""), Server::start(&[]));
+    let scene = Scene::new("");
+    let other = Server::start(&[]);
     let into = |broker: &Server, dir: &Path| run(klamm().args(["backup", "-b", broker.address()]).arg(dir));
     assert!(into(&scene.source, other.dir()).failed(1).contains("is not a backup"));
     scene.back_up(&[]).succeeded();
@@ -205,8 +207,10 @@ fn a_partition_whose_source_lost_records_stops_until_it_is_truncated() {
     produce(&scene.source, "u", 3..6);
     scene.source.run(&words("consume u -g reader -e")).succeeded();
     scene.back_up(&[]).succeeded();
-    let (before, segment) = (scene.saved("u"), scene.dir().join("u-0/00000000000000000000.log"));
-    let (link, bytes) = (lagging_replica.path().join("link"), fs::read(&segment).unwrap());
+    let before = scene.saved("u");
+    let segment = scene.dir().join("u-0/00000000000000000000.log");
+    let link = lagging_replica.path().join("link");
+    let bytes = fs::read(&segment).unwrap();
     fs::hard_link(&segment, &link).unwrap();
     scene.source = Server::on(lagging_replica, &[]);
     produce(&scene.source, "u", 10..15);
@@ -228,7 +232,8 @@ fn a_time_before_a_truncation_restores_the_records_and_the_groups_of_that_time()
     produce(&scene.source, "u", 3..6);
     scene.source.run(&words("consume u -g reader -c 5")).succeeded();
     scene.back_up(&[]).succeeded();
-    let (before, until) = (scene.saved("u"), crate::support::in_process::now_ms().to_string());
+    let before = scene.saved("u");
+    let until = crate::support::in_process::now_ms().to_string();
     scene.source = Server::on(lagging_replica, &[]);
     produce(&scene.source, "u", 10..15);
     scene.back_up(&["--cut"]).succeeded();
@@ -281,7 +286,8 @@ fn a_command_that_changes_nothing_leaves_a_backup_continuable() {
 
 #[test]
 fn a_coordinator_topic_that_a_failed_command_has_added_is_removed() {
-    let (source, backup) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let source = Server::start(&[]);
+    let backup = tempfile::tempdir().unwrap();
     produce(&source, "t", 0..3);
     let back_up = || source.run(&["backup", backup.path().to_str().unwrap()]).succeeded();
     back_up();
@@ -301,7 +307,8 @@ fn records_that_a_repair_has_dropped_are_reported_and_copied_again() {
     scene.back_up(&["u"]).succeeded();
     let segment = Path::new("u-0/00000000000000000000.log");
     let whole = fs::read(scene.dir().join(segment)).unwrap();
-    let (half, mut flipped) = (whole.len() / 2, whole.clone());
+    let half = whole.len() / 2;
+    let mut flipped = whole.clone();
     flipped[half + 66] ^= 1;
     let copies = [scene.copy(), scene.copy(), scene.copy()];
     // The last copy loses the same records twice.
@@ -361,7 +368,8 @@ fn records_that_the_source_has_lost_in_a_repair_are_no_loss_of_the_backup() {
     scene.back_up(&["u"]).succeeded();
     let repaired = scene.copy();
     damage_and_repair(repaired.path(), |size| size / 3 + 66);
-    (scene.source, scene.backup) = (Server::on(repaired, &[]), tempfile::tempdir().unwrap());
+    scene.source = Server::on(repaired, &[]);
+    scene.backup = tempfile::tempdir().unwrap();
     scene.back_up(&["u"]).succeeded();
     // The `.kept` file of this repair makes the next runs read the segment.
     damage_and_repair(scene.dir(), |_| 66);

@@ -136,12 +136,14 @@ fn other_records_or_another_partition_count_refuse_the_whole_restore() {
 
 #[test]
 fn a_time_truncates_before_the_first_later_batch_and_the_copy_gets_a_new_id() {
-    let (source, now) = (Server::start(&[]), now_ms());
+    let source = Server::start(&[]);
+    let now = now_ms();
     for age_ms in [5_000, 4_000, 1_000, 3_000] {
         produce_at(&source, "t", now - age_ms);
     }
     reset(&source, "g", "t", "4");
-    let (copy, until) = (backup(&source), (now - 2_000).to_string());
+    let copy = backup(&source);
+    let until = (now - 2_000).to_string();
     for (way, name) in BOTH_WAYS.into_iter().zip(["kept", "produced"]) {
         restore(copy.path(), &source, way, &["t", "--until", &until, "--as", name]).succeeded();
         assert_eq!(consume(&source, name, "%T"), [now - 5_000, now - 4_000].map(|ms| ms.to_string()));
@@ -154,7 +156,8 @@ fn a_time_truncates_before_the_first_later_batch_and_the_copy_gets_a_new_id() {
 
 #[test]
 fn a_run_or_a_time_selects_the_old_line_of_a_recreated_topic() {
-    let (source, now) = (Server::start(&[]), now_ms());
+    let source = Server::start(&[]);
+    let now = now_ms();
     produce_at(&source, "t", now - 9_000);
     reset(&source, "g", "t", "1");
     let copy = backup(&source);
@@ -162,7 +165,8 @@ fn a_run_or_a_time_selects_the_old_line_of_a_recreated_topic() {
     produce_at(&source, "t", now - 1_000);
     back_up(&source, copy.path());
 
-    let (target, until) = (Server::start(&[]), (now - 5_000).to_string());
+    let target = Server::start(&[]);
+    let until = (now - 5_000).to_string();
     assert!(restore(copy.path(), &target, &[], &[]).failed(0).contains("old.1.t has records"));
     assert_eq!(target.run(&["topics", "list", "--json"]).json().len(), 1);
     assert_eq!(consume(&target, "t", "%T"), [(now - 1_000).to_string()]);
@@ -231,8 +235,8 @@ fn a_killed_restore_resumes_and_late_requests_add_no_duplicates() {
 
 #[test]
 fn old_and_large_records_survive_the_settings_of_the_target() {
-    let (source, old) =
-        (Server::start(&["--set", "log.retention.check.interval.ms=3600000"]), now_ms() - 30 * DAY_MS);
+    let source = Server::start(&["--set", "log.retention.check.interval.ms=3600000"]);
+    let old = now_ms() - 30 * DAY_MS;
     let line = json!({"ts": old, "padding": "x".repeat(20_000)});
     produce(&source, &["t", "--timestamp-field", ".ts", "-X", "compression.type=none"], &format!("{line}\n"));
     let copy = backup(&source);
@@ -255,7 +259,8 @@ fn one_topic_brings_no_acls_unless_requested_and_revoked_acls_stay_revoked() {
     source.run(&["acls", "allow", "anna", "read", "topic:*"]).succeeded();
     source.run(&["acls", "allow", "bert", "read", "group:billing"]).succeeded();
     source.run(&["quotas", "set", "user:bert", "consumer_byte_rate=20MiB"]).succeeded();
-    let (copy, target) = (backup(&source), Server::start(&AUTHORIZER));
+    let copy = backup(&source);
+    let target = Server::start(&AUTHORIZER);
     let list = |broker: &Server, what: &str| broker.run(&[what, "list", "--json"]).json();
 
     let output = restore(copy.path(), &target, &[], &["orders", "--as", "other"]);
@@ -306,7 +311,8 @@ fn damage_is_exit_3_and_leaves_the_topic_unfinished() {
 
 #[test]
 fn the_directory_of_a_running_broker_is_a_source_too() {
-    let (source, target) = (trimmed_source(), Server::start(&[]));
+    let source = trimmed_source();
+    let target = Server::start(&[]);
     restore(source.dir(), &target, &[], &[]).succeeded();
     assert_eq!(consume(&target, "t", "%o %s"), ["2 c", "3 d", "4 e", "5 f"]);
     assert_eq!(committed(&target, "g"), [4]);
@@ -314,10 +320,12 @@ fn the_directory_of_a_running_broker_is_a_source_too() {
 
 #[test]
 fn schemas_come_along_whole_unless_the_target_has_its_own() {
-    let (source, now) = (Server::start(&[]), now_ms());
+    let source = Server::start(&[]);
+    let now = now_ms();
     produce_at(&source, "t", now - 9_000);
     produce_at(&source, "_schemas", now);
-    let (copy, until) = (backup(&source), (now - 5_000).to_string());
+    let copy = backup(&source);
+    let until = (now - 5_000).to_string();
     let target = Server::start(&[]);
     restore(copy.path(), &target, &[], &["t", "--until", &until]).succeeded();
     assert_eq!(consume(&target, "_schemas", "%T"), [now.to_string()]);
@@ -380,7 +388,8 @@ fn the_plan_refuses_acls_and_quotas_that_the_user_may_not_store() {
     produce(&source, &["t"], "a\n");
     source.run(&["acls", "allow", "anna", "read", "topic:other"]).succeeded();
     source.run(&["quotas", "set", "user:anna", "consumer_byte_rate=20MiB"]).succeeded();
-    let (copy, target) = (backup(&source), lenient_target());
+    let copy = backup(&source);
+    let target = lenient_target();
     plan(copy.path(), &target, &[]).succeeded();
     target.run(&["acls", "allow", "ANONYMOUS", "all", "cluster"]).succeeded();
     target.run(&["acls", "deny", "ANONYMOUS", "alter,alter-configs", "cluster"]).succeeded();
@@ -395,7 +404,8 @@ fn the_plan_refuses_acls_and_quotas_that_the_user_may_not_store() {
 
 #[test]
 fn what_no_run_has_finished_is_restored_only_on_request() {
-    let (source, target) = (trimmed_source(), Server::start(&[]));
+    let source = trimmed_source();
+    let target = Server::start(&[]);
     let copy = backup(&source);
     produce(&source, &["u"], "a\n");
     back_up(&source, copy.path());
@@ -414,7 +424,8 @@ fn what_no_run_has_finished_is_restored_only_on_request() {
 
 #[test]
 fn new_partitions_and_deleted_topics_that_no_run_has_finished_are_pointed_out() {
-    let (source, target) = (trimmed_source(), Server::start(&[]));
+    let source = trimmed_source();
+    let target = Server::start(&[]);
     let copy = backup(&source);
     produce(&source, &["u"], "a\n");
     source.run(&["topics", "alter", "t", "-p", "2"]).succeeded();
@@ -440,7 +451,8 @@ fn a_time_before_all_records_is_pointed_out() {
 
 #[test]
 fn a_killed_backup_of_a_restored_topic_is_not_damaged() {
-    let (source, target) = (Server::start(&[]), Server::start(&[]));
+    let source = Server::start(&[]);
+    let target = Server::start(&[]);
     produce(&source, &["t"], "a\nb\n");
     restore(backup(&source).path(), &target, &[], &[]).succeeded();
     // The first producer of each cluster has ID 0.

@@ -75,7 +75,8 @@ fn a_backup_may_have_what_the_source_has_deleted() {
 fn a_copy_that_has_lost_its_oldest_records_is_not_equal() {
     let source = Server::start(&[]);
     produce(&source, &["t"], "a\nb\n");
-    let (copy, served) = (backup(&source), Server::on(backup(&source), &[]));
+    let copy = backup(&source);
+    let served = Server::on(backup(&source), &[]);
     source.run(&["restore", copy.path().to_str().unwrap(), "t", "--as", "again", "--execute"]).succeeded();
     against(&source, copy.path(), &["again=t"]).succeeded();
     assert!(difference(&against(&source, copy.path(), &[])).contains("topic again: it is only in"));

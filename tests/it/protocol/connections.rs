@@ -76,7 +76,9 @@ struct Fixture {
 }
 
 fn fixture(limits: Limits) -> Fixture {
-    let (echo, clock, budget) = (Echo::new(), ManualClock::new(0), Budget::new(1 << 20));
+    let echo = Echo::new();
+    let clock = ManualClock::new(0);
+    let budget = Budget::new(1 << 20);
     let clock_handle: Arc<dyn Clock> = Arc::<ManualClock>::clone(&clock);
     let one_each = ConnectionLimits { per_ip_max: 1, ..ConnectionLimits::none() };
     let quotas = ConnectionQuotas::new(Arc::clone(&clock_handle), one_each, AddressRates::default());
@@ -185,7 +187,8 @@ async fn large_frames_share_the_budget_and_all_get_through() {
     let fixture = fixture(Limits::default());
     let payload = vec![b'x'; 700_000];
     let clients = (0..6).map(|_| {
-        let (mut stream, payload) = (fixture.connect(), payload.clone());
+        let mut stream = fixture.connect();
+        let payload = payload.clone();
         tokio::spawn(async move {
             for _ in 0..3 {
                 let wire = framed(&payload);

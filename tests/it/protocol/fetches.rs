@@ -72,7 +72,8 @@ async fn a_fetch_inside_a_batch_returns_the_whole_batch_even_beyond_the_limits()
         client.produce("t", 1, batch([&[3; 500][..]])).await;
     }
     let mut request = fetch("t", id, &[(0, 3), (1, 0)]);
-    (request.max_bytes, request.min_bytes) = (10, 10_000);
+    request.max_bytes = 10;
+    request.min_bytes = 10_000;
     request.topics[0].partitions[0].partition_max_bytes = 10;
     let response = client.call_latest(&request).await;
     let [first, second] = &response.responses[0].partitions[..] else { panic!("two partitions") };
@@ -144,10 +145,12 @@ async fn a_long_poll_ends_with_the_first_record_and_holds_no_append_back() {
 #[tokio::test]
 async fn min_bytes_are_waited_for_over_all_partitions() {
     let broker = TestBroker::start().await;
-    let (mut consumer, mut producer) = (broker.connect(), broker.connect());
+    let mut consumer = broker.connect();
+    let mut producer = broker.connect();
     let id = producer.create_topic("t", 2, &[]).await;
     let mut poll = fetch("t", id, &[(0, 0), (1, 0)]);
-    (poll.max_wait_ms, poll.min_bytes) = (60_000, 1_000);
+    poll.max_wait_ms = 60_000;
+    poll.min_bytes = 1_000;
     consumer.send(17, &poll).await;
     producer.produce("t", 0, batch([&[1; 400][..]])).await;
     let mut byte = [0];
@@ -167,7 +170,8 @@ async fn a_batch_that_does_not_fit_counts_for_min_bytes() {
         client.produce("t", 0, batch([&vec![1; 600_000][..]])).await;
     }
     let mut poll = fetch("t", id, &[(0, 0)]);
-    (poll.max_wait_ms, poll.min_bytes) = (i32::MAX, 1 << 20);
+    poll.max_wait_ms = i32::MAX;
+    poll.min_bytes = 1 << 20;
     assert_eq!(offsets(only(&client.call_latest(&poll).await)), [(0, 0)]);
 }
 
@@ -203,7 +207,8 @@ async fn a_session_returns_only_what_is_new() {
 
     client.produce("t", 1, batch([&b"x"[..]])).await;
     let mut incremental = FetchRequest { topics: Vec::new(), ..full.clone() };
-    (incremental.session_id, incremental.session_epoch) = (opened.session_id, 1);
+    incremental.session_id = opened.session_id;
+    incremental.session_epoch = 1;
     let news = client.call_latest(&incremental).await;
     assert_eq!((only(&news).partition_index, offsets(only(&news))), (1, vec![(0, 0)]));
 

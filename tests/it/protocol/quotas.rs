@@ -224,7 +224,9 @@ async fn quotas_are_described_by_what_they_are_for_and_are_there_after_a_restart
         let key = if parts[0].0 == "ip" { "connection_creation_rate" } else { "producer_byte_rate" };
         set(&mut client, parts, &[(key, 100.0)]).await;
     }
-    let (exact, default, any) = (0, 1, 2);
+    let exact = 0;
+    let default = 1;
+    let any = 2;
     type Filter<'a> = &'a [(&'a str, i8, Option<&'a str>)];
     let requested: [(Filter<'_>, bool, &[usize]); 9] = [
         (&[], false, &[0, 1, 2, 3, 4]),

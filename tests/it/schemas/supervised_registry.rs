@@ -194,7 +194,8 @@ async fn records_are_validated_without_the_child() {
 fn the_child_exits_when_its_parent_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     let broker = with_registry(dir.path(), &[]);
-    let (address, child) = (broker.registry_url().replace("http://", ""), child_of(&broker));
+    let address = broker.registry_url().replace("http://", "");
+    let child = child_of(&broker);
     let files = fs::read_dir(format!("/proc/{child}/fd"))
         .unwrap()
         .filter_map(|fd| fs::read_link(fd.ok()?.path()).ok());
@@ -222,7 +223,8 @@ fn ctrl_c_stops_both_without_a_restart() {
 #[tokio::test]
 async fn the_child_is_restarted_after_the_binary_was_replaced() {
     let binary = Path::new(KLAMM);
-    let (dir, bin) = (tempfile::tempdir().unwrap(), tempfile::tempdir_in(binary.parent().unwrap()).unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let bin = tempfile::tempdir_in(binary.parent().unwrap()).unwrap();
     let installed = bin.path().join("klamm");
     fs::hard_link(binary, &installed).unwrap();
     let broker = ready(launch(Command::new(&installed), dir.path(), &["--listen", "127.0.0.1:0"]));
@@ -234,7 +236,8 @@ async fn the_child_is_restarted_after_the_binary_was_replaced() {
 
 #[test]
 fn a_failed_start_of_the_registry_ends_the_broker_cleanly() {
-    let (dir, taken) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let serve = |address: &str| {
         let output = run(klamm()
             .args(["serve", "--listen", "127.0.0.1:0", "--registry", address, "-d"])
@@ -254,8 +257,9 @@ fn a_failed_start_of_the_registry_ends_the_broker_cleanly() {
 
 #[tokio::test]
 async fn the_registry_does_not_depend_on_a_users_password() {
-    let (dir, first, second) =
-        (tempfile::tempdir().unwrap(), password_file("first"), password_file("second"));
+    let dir = tempfile::tempdir().unwrap();
+    let first = password_file("first");
+    let second = password_file("second");
     let broker = with_registry(dir.path(), &["--user", &format!("anna=file:{}", first.path().display())]);
     assert_eq!(client_of(&broker).statuses().await, [401, 401]);
     assert_eq!(client_of(&broker).as_user("anna:first").statuses().await, [200, 200]);
@@ -334,8 +338,9 @@ async fn anonymous_clients_have_only_their_own_acls() {
 
 #[tokio::test]
 async fn client_certificates_are_principals_and_renewed_certificates_are_served() {
-    let (dir, files, now_ms) =
-        (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), SystemClock::new().now_ms());
+    let dir = tempfile::tempdir().unwrap();
+    let files = tempfile::tempdir().unwrap();
+    let now_ms = SystemClock::new().now_ms();
     let [old, new] = ["old.pem", "new.pem"].map(|name| {
         let (authority, _) = Authority::generate(now_ms).unwrap();
         fs::write(files.path().join(name), authority.certificate()).unwrap();
@@ -372,7 +377,8 @@ async fn client_certificates_are_principals_and_renewed_certificates_are_served(
 
 #[tokio::test]
 async fn the_registries_of_a_secured_cluster_share_their_schemas() {
-    let (dir, password) = (tempfile::tempdir().unwrap(), password_file("secret"));
+    let dir = tempfile::tempdir().unwrap();
+    let password = password_file("secret");
     let quorum = format!("1@{},2@{}", closed_port(), closed_port());
     let tls = format!("--tls={}", dir.path().join("tls").display());
     let user = format!("anna=file:{}", password.path().display());

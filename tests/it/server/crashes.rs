@@ -92,7 +92,8 @@ impl Sent {
 
 #[tokio::test]
 async fn what_was_acknowledged_is_there_after_kill_9_in_order_and_once() {
-    let (seed, root) = (random(), tempfile::tempdir().unwrap());
+    let seed = random();
+    let root = tempfile::tempdir().unwrap();
     eprintln!("seed {seed}");
     let dir = root.path().join("data");
     let mut server = serve(&dir);
@@ -101,9 +102,11 @@ async fn what_was_acknowledged_is_there_after_kill_9_in_order_and_once() {
     client.create_topic("once", 1, &[("segment.bytes", "1048576")]).await;
     let request = InitProducerIdRequest { transactional_id: None, ..InitProducerIdRequest::default() };
     let producer = client.call(4, &request).await.producer_id;
-    let (mut plain, mut once) = (Sent::default(), Sent::default());
+    let mut plain = Sent::default();
+    let mut once = Sent::default();
     for round in 0..5 {
-        let (to_plain, to_once) = (connect(&dir).await, connect(&dir).await);
+        let to_plain = connect(&dir).await;
+        let to_once = connect(&dir).await;
         let pause = Duration::from_millis((seed >> (round * 8)) % 250 + 20);
         let killer = async {
             tokio::time::sleep(pause).await;

@@ -92,8 +92,8 @@ fn cve_2024_31141_providers_resolve_local_settings_but_no_value_of_a_request() {
         "config.providers=file\nconfig.providers.file.class={PROVIDERS}.FileConfigProvider\nsasl.username=ida\n\
         sasl.password=${{file:@/words:ida}}"
     );
-    let (login, class) =
-        (format!("{PLAIN} user_ida=\"${{dir:@:word}}\";"), format!("{PROVIDERS}.DirectoryConfigProvider"));
+    let login = format!("{PLAIN} user_ida=\"${{dir:@:word}}\";");
+    let class = format!("{PROVIDERS}.DirectoryConfigProvider");
     let variables =
         [("KAFKA_CONFIG_PROVIDERS", "dir"), ("KAFKA_CONFIG_PROVIDERS_DIR_CLASS", &class), (LOGIN, &login)];
     let broker =
@@ -118,8 +118,8 @@ fn cve_2024_31141_providers_resolve_local_settings_but_no_value_of_a_request() {
 
 #[test]
 fn a_reference_without_its_provider_does_not_become_a_password() {
-    let (login, class) =
-        (format!("{PLAIN} user_ida=\"${{env:PW}}\";"), format!("{PROVIDERS}.EnvVarConfigProvider"));
+    let login = format!("{PLAIN} user_ida=\"${{env:PW}}\";");
+    let class = format!("{PROVIDERS}.EnvVarConfigProvider");
     for providers in [
         &[][..],
         &[("KAFKA_CONFIG_PROVIDERS", "env")],

@@ -136,7 +136,8 @@ fn sums_never_shrink_while_topics_are_deleted() {
     topics
         .iter()
         .for_each(|topic| drop(broker.run(&["produce", topic, lines.to_str().unwrap()]).succeeded()));
-    let (is_over, sum) = (AtomicBool::new(false), "kafka_server_brokertopicmetrics_messagesin_total");
+    let is_over = AtomicBool::new(false);
+    let sum = "kafka_server_brokertopicmetrics_messagesin_total";
     std::thread::scope(|scope| {
         let watching = scope.spawn(|| {
             let mut sums = Vec::new();

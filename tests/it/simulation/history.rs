@@ -206,9 +206,10 @@ fn lost_and_unseen(events: &[Event], positions: &Positions) -> Vec<Anomaly> {
         let location = positions.first_offset(*partition, *value);
         let read_beyond =
             location.zip(positions.highest_polled.get(partition)).is_some_and(|(at, highest)| at <= *highest);
-        found.push(match read_beyond {
-            true => Anomaly::LostWrite(*partition, *value),
-            false => Anomaly::Unseen(*partition, *value),
+        found.push(if read_beyond {
+            Anomaly::LostWrite(*partition, *value)
+        } else {
+            Anomaly::Unseen(*partition, *value)
         });
     }
     found
@@ -225,14 +226,16 @@ fn polls(events: &[Event], positions: &Positions) -> Vec<Anomaly> {
             };
             let is_within = transaction.is_some() && earlier == *transaction;
             if offset <= before {
-                found.push(match is_within {
-                    true => Anomaly::IntNonmonotonicPoll(*partition, before, offset),
-                    false => Anomaly::NonmonotonicPoll(*partition, before, offset),
+                found.push(if is_within {
+                    Anomaly::IntNonmonotonicPoll(*partition, before, offset)
+                } else {
+                    Anomaly::NonmonotonicPoll(*partition, before, offset)
                 });
             } else if positions.has_between(*partition, before, offset) {
-                found.push(match is_within {
-                    true => Anomaly::IntPollSkip(*partition, before, offset),
-                    false => Anomaly::PollSkip(*partition, before, offset),
+                found.push(if is_within {
+                    Anomaly::IntPollSkip(*partition, before, offset)
+                } else {
+                    Anomaly::PollSkip(*partition, before, offset)
                 });
             }
         }

@@ -195,7 +195,8 @@ async fn what_a_newer_kafka_wrote_is_refused_before_a_byte_is_touched() {
 
 #[tokio::test]
 async fn one_directory_of_two_that_is_not_ours_leaves_both_as_they_are() {
-    let (first, second) = (copy_of("clean"), copy_of("static-voters"));
+    let first = copy_of("clean");
+    let second = copy_of("static-voters");
     remove_guards(&first.path().join(LOG));
     let before = (state_of(first.path()), state_of(second.path()));
     let message = start(&[first.path(), second.path()]).await.err().unwrap();

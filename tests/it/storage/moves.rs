@@ -24,7 +24,8 @@ const RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
 /// The log directory that `t-0` is in, and the other one.
 pub fn here_and_there(broker: &TestBroker) -> (PathBuf, PathBuf) {
-    let (first, second) = (broker.dir_at(0).to_owned(), broker.dir_at(1).to_owned());
+    let first = broker.dir_at(0).to_owned();
+    let second = broker.dir_at(1).to_owned();
     if first.join("t-0").exists() { (first, second) } else { (second, first) }
 }
 

@@ -109,7 +109,8 @@ impl Nodes {
             "controller" => format!("CONTROLLER://127.0.0.1:{}", self.controllers[index]),
             "broker" => format!("PLAINTEXT://127.0.0.1:{}", self.nodes[index].client),
             _ => {
-                let (client, controller) = (self.nodes[index].client, self.controllers[index]);
+                let client = self.nodes[index].client;
+                let controller = self.controllers[index];
                 format!("PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}")
             }
         };

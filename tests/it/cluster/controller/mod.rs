@@ -325,7 +325,8 @@ fn replicas(controller: &Controller) -> Vec<(Uuid, i32, Vec<i32>, Vec<i32>)> {
 #[tokio::test]
 async fn replicas_are_assigned_to_directories_and_lead_only_where_those_are_online() {
     let directory = tempfile::tempdir().unwrap();
-    let (one, two) = (Uuid([7; 16]), Uuid([9; 16]));
+    let one = Uuid([7; 16]);
+    let two = Uuid([9; 16]);
     let both = || ControllerOptions { log_dir_ids: vec![one, two], ..options(directory.path()) };
     let controller = Controller::start(both()).unwrap();
     create(&controller, vec![topic("t", 2, &[])]).await;

@@ -112,7 +112,8 @@ fn nodes_with_unreachable_first_listeners() -> (Nodes, u16) {
     let others = [free_port(), free_port(), free_port()];
     for (id, other) in (1..=3).zip(others) {
         let index = nodes.add_by_file(id, "broker,controller");
-        let (client, controller) = (nodes.nodes[index].client, nodes.controllers[index]);
+        let client = nodes.nodes[index].client;
+        let controller = nodes.controllers[index];
         let listeners = |outside: u16, other: u16| {
             format!(
                 "OUTSIDE://127.0.0.1:{outside},INSIDE://127.0.0.1:{client},OTHER://127.0.0.1:{other},\

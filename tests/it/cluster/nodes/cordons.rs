@@ -71,8 +71,10 @@ async fn a_cordoned_broker_gets_no_replicas_and_is_left_out_of_plans() {
 #[tokio::test]
 async fn a_standalone_node_puts_nothing_into_a_cordoned_directory() {
     let mut nodes = Nodes::none();
-    let (closed, open) = (nodes.dir(8).display().to_string(), nodes.dir(9).display().to_string());
-    let (file, port) = (nodes.dir(0).with_extension("properties"), crate::support::ports::free_port());
+    let closed = nodes.dir(8).display().to_string();
+    let open = nodes.dir(9).display().to_string();
+    let file = nodes.dir(0).with_extension("properties");
+    let port = crate::support::ports::free_port();
     let text = format!(
         "node.id=1\nlisteners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={closed},{open}\n{KEY}={closed}\n"
     );

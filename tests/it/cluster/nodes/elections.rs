@@ -25,7 +25,8 @@ fn five() -> (Nodes, usize, usize) {
     (1..=3).for_each(|id| {
         nodes.add(id, &settings);
     });
-    let (fourth, fifth) = (nodes.add(4, &settings), nodes.add(5, &settings));
+    let fourth = nodes.add(4, &settings);
+    let fifth = nodes.add(5, &settings);
     nodes.start_all();
     (nodes, fourth, fifth)
 }

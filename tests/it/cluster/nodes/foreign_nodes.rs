@@ -64,7 +64,8 @@ fn fetch_as(replica: i32, epoch: i64, topic_id: Uuid) -> FetchRequest {
         }],
         ..Default::default()
     };
-    (request.replica_state.replica_id, request.replica_state.replica_epoch) = (replica, epoch);
+    request.replica_state.replica_id = replica;
+    request.replica_state.replica_epoch = epoch;
     request
 }
 
@@ -80,7 +81,8 @@ async fn foreign_nodes_at_the_controller_listener_get_kafkas_codes_and_change_no
     let response = broker.call(&led_by_nine(Some("another"), 99)).await.unwrap();
     assert_eq!(name_of(response.error_code), "INCONSISTENT_CLUSTER_ID");
     let mut fetch = FetchRequest { cluster_id: Some("another".into()), ..fetch_as(9, -1, Uuid::ONE) };
-    (fetch.max_wait_ms, fetch.topics[0].partitions[0].fetch_offset) = (0, 0);
+    fetch.max_wait_ms = 0;
+    fetch.topics[0].partitions[0].fetch_offset = 0;
     let response = broker.call(&fetch).await.unwrap();
     assert_eq!(name_of(response.error_code), "INCONSISTENT_CLUSTER_ID");
     assert!(nodes.log(0).contains("INCONSISTENT_CLUSTER_ID"), "it is said in the log");
@@ -98,7 +100,8 @@ async fn a_follower_reports_that_it_does_not_lead_and_a_fetch_in_the_name_of_a_r
     let nodes = Nodes::start();
     assert_eq!(nodes.create(0, "led", 1, 2).await, 0);
     let partitions = nodes.all_in_sync("led", 2).await;
-    let (leader, replicas) = (partitions[0].leader_id, partitions[0].replica_nodes.clone());
+    let leader = partitions[0].leader_id;
+    let replicas = partitions[0].replica_nodes.clone();
     let topic_id = nodes.metadata(0, "led").await.topics[0].topic_id;
     for index in 0..3 {
         let is_leader = nodes.nodes[index].id == leader;

@@ -53,7 +53,8 @@ async fn kip_392_replicas_stand_in_different_racks_and_a_reader_is_sent_to_the_o
     nodes.output_of(&["produce", "spread", "--partitioner", "round-robin"], &lines("spread", 0..800));
     let topic_id = nodes.metadata(0, "spread").await.topics[0].topic_id;
     for partition in &partitions {
-        let (index, leader) = (partition.partition_index, partition.leader_id);
+        let index = partition.partition_index;
+        let leader = partition.leader_id;
         let follower = *partition.replica_nodes.iter().find(|id| **id != leader).unwrap();
         let fetch = async |at: i32, rack: &str| -> PartitionData {
             let connection = nodes.client(nodes.index_of(at)).await;
@@ -115,7 +116,8 @@ async fn a_directory_that_fails_on_one_node_hands_over_what_it_led_and_no_more()
     nodes.output_of(&produce, &lines("held", 600..900));
     nodes
         .partitions(1, "held", "what failed is led elsewhere", |it| {
-            let (leads, is_in_sync) = (it.leader_id == 1, it.isr_nodes.contains(&1));
+            let leads = it.leader_id == 1;
+            let is_in_sync = it.isr_nodes.contains(&1);
             if sick.contains(&it.partition_index) { !leads && !is_in_sync } else { leads && is_in_sync }
         })
         .await;

@@ -81,7 +81,8 @@ async fn a_committed_batch_is_acknowledged_while_the_one_sent_with_it_waits_for_
     send(0).answer().await.unwrap();
     nodes.signal((leader + 1) % 3, Signal::SIGSTOP);
     // The client shares this thread, and writes both at once.
-    let (repeat, _waiting) = (send(0), send(1));
+    let repeat = send(0);
+    let _waiting = send(1);
     let response = repeat.answer().await;
     nodes.signal((leader + 1) % 3, Signal::SIGCONT);
     let reply = &response.unwrap().responses[0].partition_responses[0];
@@ -95,7 +96,8 @@ async fn a_node_that_stops_hands_over_first_and_one_with_an_emptied_disk_is_fill
     let produce = ["produce", "moved", "--partitioner", "round-robin"];
     nodes.output_of(&produce, &lines(0..300));
     nodes.all_in_sync("moved", 3).await;
-    let (stopped, other) = (0, 1);
+    let stopped = 0;
+    let other = 1;
     let id = nodes.nodes[stopped].id;
     nodes.stop(stopped).succeeded();
     // It has handed over before it went: nobody had to notice.

@@ -21,7 +21,8 @@ async fn three_controllers_alone_and_two_brokers_go_on_when_the_active_one_is_ki
     (1..=3).for_each(|id| {
         nodes.add_by_file(id, "controller");
     });
-    let (first, second) = (nodes.add_by_file(4, "broker"), nodes.add_by_file(5, "broker"));
+    let first = nodes.add_by_file(4, "broker");
+    let second = nodes.add_by_file(5, "broker");
     nodes.start_all();
     assert_eq!(nodes.create(first, "before", 2, 2).await, 0);
     let quorum = nodes.describe(second).await;

@@ -52,7 +52,8 @@ async fn a_sole_voter_whose_controller_port_is_taken_still_serves_clients() {
 #[tokio::test]
 async fn a_controller_listener_without_client_authentication_opens_only_on_request_or_for_known_nodes() {
     let mut nodes = sole_voter();
-    let (client, controller) = (nodes.nodes[0].client, nodes.controllers[0]);
+    let client = nodes.nodes[0].client;
+    let controller = nodes.controllers[0];
     let protocols = "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT";
     let jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"a\" password=\"b\" \
             user_a=\"b\";";
@@ -83,7 +84,8 @@ async fn a_controller_listener_without_client_authentication_opens_only_on_reque
 #[tokio::test]
 async fn a_controller_listener_on_all_interfaces_stays_closed_beside_a_loopback_listener() {
     let mut nodes = sole_voter();
-    let (client, controller) = (nodes.nodes[0].client, nodes.controllers[0]);
+    let client = nodes.nodes[0].client;
+    let controller = nodes.controllers[0];
     nodes.set(0, "listeners", &format!("PLAINTEXT://127.0.0.1:{client},CONTROLLER://:{controller}"));
     nodes.set(0, "controller.quorum.voters", "");
     nodes.set(0, "controller.quorum.bootstrap.servers", &format!("127.0.0.1:{controller}"));

@@ -18,7 +18,8 @@ fn secured_nodes() -> Nodes {
     for id in 1..=3 {
         let index = nodes.add_by_file(id, "broker,controller");
         let dir = nodes.dir(index).display().to_string();
-        let (client, controller) = (nodes.nodes[index].client, nodes.controllers[index]);
+        let client = nodes.nodes[index].client;
+        let controller = nodes.controllers[index];
         let jaas = |password: &str| {
             format!(
                 "plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \

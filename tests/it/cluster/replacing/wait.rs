@@ -40,7 +40,8 @@ async fn the_highest_min_insync_replicas_of_any_broker_counts() {
     let mut nodes = Nodes::start();
     nodes.output_of(&["topics", "create", "orders", "--replica-assignment", "1:2"], "");
     // With this feature, all brokers have the cluster's value.
-    let (feature, upgrade_type) = ("eligible.leader.replicas.version".into(), SAFE_DOWNGRADE);
+    let feature = "eligible.leader.replicas.version".into();
+    let upgrade_type = SAFE_DOWNGRADE;
     let feature_updates =
         vec![FeatureUpdateKey { feature, upgrade_type, max_version_level: 0, ..Default::default() }];
     let request = UpdateFeaturesRequest { feature_updates, ..Default::default() };

@@ -23,7 +23,8 @@ fn after_one_line(mut child: Child, stdout: impl Read) -> Option<i32> {
 
 #[test]
 fn a_command_that_waits_ends_when_its_reader_does() {
-    let (broker, dir) = (Broker::new(), tempfile::tempdir().unwrap());
+    let broker = Broker::new();
+    let dir = tempfile::tempdir().unwrap();
     for target in [&broker.target, &Target::dir(dir.path())] {
         target.produce(&["t"], "1\n");
         for arguments in [

@@ -106,7 +106,8 @@ fn a_record_that_is_nested_too_deeply_is_reported_and_the_others_are_printed() {
     let target = Target::dir(dir.path());
     let nested = |depth| format!("{}1{}", "{\"a\":".repeat(depth), "}".repeat(depth));
     target.produce(&["t"], [nested(1), nested(10_000), "[".repeat(100_000), nested(1_000)].join("\n"));
-    let (fields, values) = (format!("1\n{}\n", nested(999)), format!("{}\n{}\n", nested(1), nested(1_000)));
+    let fields = format!("1\n{}\n", nested(999));
+    let values = format!("{}\n{}\n", nested(1), nested(1_000));
     let cases: [(&[&str], &str); 4] = [
         (&["-f", "%s{.a}\\n"], &fields),
         (&["--where", ".a"], &values),

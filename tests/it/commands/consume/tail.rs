@@ -86,7 +86,8 @@ fn history_is_merged_exactly_even_if_one_partition_is_far_ahead_of_another() {
     on_both(|target| {
         // Each partition is larger than the memory at which it is paused, and they overlap only in the middle.
         target.run(&["topics", "create", "t", "-p", "2", "--config", "retention.ms=-1"]).succeeded();
-        let (value, mut expected) = ("x".repeat(100_000), Vec::new());
+        let value = "x".repeat(100_000);
+        let mut expected = Vec::new();
         for (partition, first) in [("0", 0), ("1", 401)] {
             let times: Vec<i64> = (first..).step_by(2).take(250).collect();
             let lines: String = times.iter().map(|time| format!("{time} {value}\n")).collect();
@@ -102,7 +103,8 @@ fn history_is_merged_exactly_even_if_one_partition_is_far_ahead_of_another() {
 #[test]
 fn since_is_local_time() {
     let dir = tempfile::tempdir().unwrap();
-    let (target, now) = (Target::dir(dir.path()), now_ms());
+    let target = Target::dir(dir.path());
+    let now = now_ms();
     // 2026-01-01 at 00:00 and 09:00 UTC.
     let records = [
         (1_767_225_600_000, "midnight"),

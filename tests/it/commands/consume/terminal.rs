@@ -59,7 +59,8 @@ fn every_format_escapes_keys_values_and_headers_but_not_its_own_text() {
 #[test]
 fn pipes_and_raw_get_the_exact_bytes() {
     let dir = tempfile::tempdir().unwrap();
-    let (target, line) = (Target::dir(dir.path()), [VALUE, b"\xff\n"].concat());
+    let target = Target::dir(dir.path());
+    let line = [VALUE, b"\xff\n"].concat();
     target.produce(&["t"], &line);
     assert_eq!(on_terminal(&target, &["consume", "t", "-e", "--raw"]), line);
     assert_eq!(target.command(&["consume", "t", "-e"]).output().unwrap().stdout, line);

@@ -40,7 +40,8 @@ fn a_read_that_starts_within_a_missing_segment_names_that_segment() {
 
 #[test]
 fn a_local_log_does_not_replace_a_topic_of_its_name() {
-    let (cwd, broker) = (WorkingDir::new(), Server::start(&[]));
+    let cwd = WorkingDir::new();
+    let broker = Server::start(&[]);
     let address = broker.address().to_string();
     cwd.save(&segment("logs-1", 0), batch(0, None, &["file"]));
     cwd.save("lines", "topic\n");

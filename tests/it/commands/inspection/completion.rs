@@ -55,7 +55,8 @@ fn a_cluster_that_does_not_respond_has_no_names() {
 
 #[test]
 fn bash_gets_odd_group_names_quoted() {
-    let (broker, cwd) = (Server::start(&[]), WorkingDir::new());
+    let broker = Server::start(&[]);
+    let cwd = WorkingDir::new();
     cwd.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
     broker.run(&["topics", "create", "t"]).succeeded();
     for group in ["a b", "a$(touch x)", "a\x1b[2J", "--execute"] {

@@ -16,7 +16,8 @@ fn run_in(cwd: &WorkingDir, line: &[&str], variables: &[(&str, &str)]) -> Comman
 
 #[test]
 fn a_name_selects_its_cluster_in_every_kind_of_command() {
-    let (broker, cwd) = (Server::start(&[]), WorkingDir::new());
+    let broker = Server::start(&[]);
+    let cwd = WorkingDir::new();
     cwd.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
     let lines: [&[&str]; 7] = [
         &["topics", "create", "t"],
@@ -53,7 +54,8 @@ fn errors_list_the_known_names_or_name_the_file() {
 
 #[test]
 fn flags_override_the_file_and_the_file_replaces_the_environments_properties() {
-    let (broker, cwd) = (Server::start(&[]), WorkingDir::new());
+    let broker = Server::start(&[]);
+    let cwd = WorkingDir::new();
     let properties = format!("bootstrap.servers={}\nsecurity.protocol=SASL_PLAINTEXT\n", broker.address());
     cwd.save("klamm/prod.properties", properties);
     cwd.save("plain", "security.protocol=PLAINTEXT\n");
@@ -72,7 +74,8 @@ fn flags_override_the_file_and_the_file_replaces_the_environments_properties() {
 
 #[test]
 fn the_credentials_of_a_clusters_registry_are_sent_only_to_that_registry() {
-    let (listener, cwd) = (TcpListener::bind("127.0.0.1:0").unwrap(), WorkingDir::new());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let cwd = WorkingDir::new();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let registry = std::thread::spawn(move || {
         let response = |_| {

@@ -96,7 +96,8 @@ fn a_repair_names_the_process_that_holds_the_directory() {
 #[test]
 fn control_characters_are_escaped_on_a_terminal_only() {
     let cwd = WorkingDir::new();
-    let (name, value) = (segment("t-0", 0), "a\x1b]0;x\x07\u{9b}b");
+    let name = segment("t-0", 0);
+    let value = "a\x1b]0;x\x07\u{9b}b";
     cwd.save(&name, batch(0, None, &[value]));
     let on_terminal = |more: &[&str]| {
         let terminal = nix::pty::openpty(None, None).unwrap();
@@ -107,7 +108,8 @@ fn control_characters_are_escaped_on_a_terminal_only() {
             .stdout(terminal.slave)
             .status();
         assert!(status.unwrap().success());
-        let (mut screen, mut shown) = (File::from(terminal.master), Vec::new());
+        let mut screen = File::from(terminal.master);
+        let mut shown = Vec::new();
         while !shown.ends_with(b"b\r\n") && !shown.ends_with(b"}\r\n") {
             let mut byte = [0];
             screen.read_exact(&mut byte).unwrap();

@@ -37,7 +37,8 @@ fn offset_of(file: &str, group: &str) -> i64 {
 
 #[test]
 fn names_are_quoted_are_no_formulas_and_come_back_exactly() {
-    let (broker, cwd) = (Server::start(&[]), WorkingDir::new());
+    let broker = Server::start(&[]);
+    let cwd = WorkingDir::new();
     let invoke = |arguments: &[&str]| {
         cwd.klamm(&[&arguments[..2], &["-b", broker.address()], &arguments[2..]].concat())
     };

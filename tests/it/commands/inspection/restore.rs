@@ -74,8 +74,8 @@ fn markers_of_another_partition_end_no_transaction() {
 
 #[test]
 fn a_later_commit_does_not_stand_in_for_a_marker_that_is_lost() {
-    let (aborted, later) =
-        (batch(0, Some(1), &["aborted"]), [batch(2, Some(1), &["later"]), marker(3, 1, true)].concat());
+    let aborted = batch(0, Some(1), &["aborted"]);
+    let later = [batch(2, Some(1), &["later"]), marker(3, 1, true)].concat();
     for lost in [flipped(marker(1, 1, false)), vec![0; 78], Vec::new()] {
         let cwd = WorkingDir::new();
         cwd.save(&segment("t-0", 0), [&aborted[..], &lost].concat());

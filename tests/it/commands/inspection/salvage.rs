@@ -117,7 +117,8 @@ fn only_records_that_are_known_to_be_committed_are_printed() {
 #[test]
 fn a_partition_directory_or_a_segment_is_read_however_it_is_named() {
     let cwd = WorkingDir::new();
-    let (name, bytes) = (segment("d/t-0", 40), &segments()[1]);
+    let name = segment("d/t-0", 40);
+    let bytes = &segments()[1];
     for path in [name.as_str(), &segment("copy", 40), "old.bak"] {
         cwd.save(path, bytes);
     }
@@ -168,8 +169,10 @@ fn kafkas_sound_partitions_read_the_same_by_themselves() {
 
 #[test]
 fn corrupt_batches_that_a_broker_sends_are_skipped() {
-    let (broker, cwd) = (Server::start(&[]), WorkingDir::new());
-    let (log, mut starts) = (broker.dir().join(segment("t-0", 0)), Vec::new());
+    let broker = Server::start(&[]);
+    let cwd = WorkingDir::new();
+    let log = broker.dir().join(segment("t-0", 0));
+    let mut starts = Vec::new();
     for lines in ["0\n1\n", "2\n3\n4\n", "5\n", "6\n7\n", "8\n"] {
         starts.push(log.metadata().map_or(0, |file| file.len()));
         cwd.save("lines", lines);

@@ -47,7 +47,8 @@ fn tables_and_hex_views_fit_80_columns() {
 
 #[test]
 fn a_format_prints_what_consume_prints() {
-    let (cwd, dir) = (WorkingDir::new(), of_kafka("clean"));
+    let cwd = WorkingDir::new();
+    let dir = of_kafka("clean");
     for topic in ["codec-lz4", "transactions", "append-time"] {
         for format in ["%t %p %o %T %e %x %k{hex} %s{hex} %H %i\\n", "json"] {
             let consumed =
@@ -94,7 +95,8 @@ fn the_hex_view_names_every_byte_of_a_batch_once() {
 
 #[test]
 fn the_hex_view_marks_the_field_with_the_wrong_byte() {
-    let (cwd, log) = (WorkingDir::new(), [0, 2, 4].map(|offset| batch(offset, None, &["one", "two"])));
+    let cwd = WorkingDir::new();
+    let log = [0, 2, 4].map(|offset| batch(offset, None, &["one", "two"]));
     // No checksum covers the leader epoch.
     for at in (0..log[1].len()).filter(|at| !(12..16).contains(at)) {
         let mut log = log.clone();

@@ -21,7 +21,8 @@ fn files<const N: usize>(dir: &tempfile::TempDir, contents: [&[u8]; N]) -> [Stri
 
 #[test]
 fn each_input_is_decompressed_according_to_its_content() {
-    let (dir, root) = (LogDir::new(), tempfile::tempdir().unwrap());
+    let dir = LogDir::new();
+    let root = tempfile::tempdir().unwrap();
     let many: String = (0..200_000).map(|number| format!("{number}\n")).collect();
     let [gzip, plain, large] = files(&root, [&GZIP.repeat(2), b"plain\n", &zstd(&many)]);
     assert_eq!(dir.produce(&["t", "--decompress", &gzip, "-", &plain, &large], &zstd("no newline")), "");
@@ -46,7 +47,8 @@ fn a_truncated_file_is_an_error_and_its_unfinished_line_is_not_sent() {
 
 #[test]
 fn another_format_is_refused_before_anything_is_sent() {
-    let (dir, root) = (LogDir::new(), tempfile::tempdir().unwrap());
+    let dir = LogDir::new();
+    let root = tempfile::tempdir().unwrap();
     let [gzip, xz] = files(&root, [GZIP, b"\xfd7zXZ\0..."]);
     let message = dir.klamm(&["produce", "t", "--decompress", &gzip, &xz], b"").failed(1);
     assert!(message.contains("log.1") && message.contains("xzcat"), "{message}");

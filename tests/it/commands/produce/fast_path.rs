@@ -21,9 +21,10 @@ fn input(random: &mut Random) -> Vec<u8> {
         [b"\n", b"\n", b";", b":", b"::", b"\r", b" ", b"a", b"key", b"\t", b"\xc3\xa4"];
     let mut input = b"first::line\n;".to_vec();
     for _ in 0..random.below(12_000) {
-        match random.one_in(60) {
-            true => input.resize(input.len() + random.below(6_000), b'x'),
-            false => input.extend_from_slice(pieces[random.below(pieces.len())]),
+        if random.one_in(60) {
+            input.resize(input.len() + random.below(6_000), b'x')
+        } else {
+            input.extend_from_slice(pieces[random.below(pieces.len())])
         }
     }
     input
@@ -34,7 +35,8 @@ fn records_errors_and_exit_codes_are_those_of_the_general_path() {
     let mut random = Random::new();
     let dirs = [LogDir::new(), LogDir::new()];
     for round in 0..12 {
-        let (topic, input) = (format!("t{round}"), input(&mut random));
+        let topic = format!("t{round}");
+        let input = input(&mut random);
         let keys: [&[&str]; 4] =
             [&["--partitioner", "round-robin"], &["-k", "fixed"], &["-K", ":"], &["-K", "::"]];
         let mut arguments =

@@ -54,9 +54,10 @@ async fn the_one_error_names_the_line_up_to_which_nothing_is_missing() {
             message.contains(&format!("written up to line {complete} of stdin\n")),
             "{complete}: {message}"
         );
-        match written.len() > complete {
-            true => assert!(message.contains(&format!("stdin:{}", written.last().unwrap())), "{message}"),
-            false => assert_eq!(message.lines().count(), 1, "{message}"),
+        if written.len() > complete {
+            assert!(message.contains(&format!("stdin:{}", written.last().unwrap())), "{message}");
+        } else {
+            assert_eq!(message.lines().count(), 1, "{message}");
         }
     }
 }

@@ -24,10 +24,11 @@ fn the_socket_serves_only_who_shows_the_lock_open_for_writing() {
     let response = |proof: Option<(&str, bool)>| {
         let open =
             |(name, write)| fs::OpenOptions::new().read(true).write(write).open(dir.path.join(name)).unwrap();
-        let (mut stream, proof) =
-            (UnixStream::connect(dir.path.join(".klamm.sock")).unwrap(), proof.map(open));
+        let mut stream = UnixStream::connect(dir.path.join(".klamm.sock")).unwrap();
+        let proof = proof.map(open);
         let files: Vec<_> = proof.iter().map(fs::File::as_raw_fd).collect();
-        let (line, control) = ([IoSlice::new(request.as_bytes())], [ControlMessage::ScmRights(&files)]);
+        let line = [IoSlice::new(request.as_bytes())];
+        let control = [ControlMessage::ScmRights(&files)];
         sendmsg::<()>(stream.as_raw_fd(), &line, &control, MsgFlags::empty(), None).unwrap();
         let mut word = [0; 7];
         stream.read_exact(&mut word).unwrap();
@@ -47,7 +48,8 @@ fn a_command_has_all_permissions_beside_a_broker_with_authentication_and_is_audi
     dir.output_of("produce secret", "x\n");
     dir.output_of("acls allow bert consume topic:secret group:g", "");
     server.stop_with(Signal::SIGTERM).succeeded();
-    let (log, principal) = (fs::read_to_string(audit).unwrap(), format!("\"Uid:{}\"", geteuid()));
+    let log = fs::read_to_string(audit).unwrap();
+    let principal = format!("\"Uid:{}\"", geteuid());
     for request in ["Produce", "CreateAcls"] {
         assert!(
             log.lines().any(|line| line.contains(&principal) && line.contains(request)),

@@ -97,7 +97,8 @@ fn commands_apply_the_retention_of_the_last_serve() {
 
 #[test]
 fn commands_keep_what_the_defaults_of_serve_keep_also_in_a_copy() {
-    let (original, dir) = (Dir::new(), Dir::new());
+    let original = Dir::new();
+    let dir = Dir::new();
     let flags = "--set log.cleanup.policy=compact --set log.cleaner.min.compaction.lag.ms=86400000";
     let mut server = original.serve(flags);
     original.output_of("topics create aged --config retention.ms=1d", "");
@@ -186,7 +187,8 @@ fn an_import_into_a_cluster_warns_only_if_retention_would_delete_it() {
 
 #[test]
 fn defaults_from_before_a_run_of_kafka_are_not_applied() {
-    let (earlier, dir) = (Dir::new(), Dir::new());
+    let earlier = Dir::new();
+    let dir = Dir::new();
     earlier.serve("--set log.retention.ms=1").stop_with(Signal::SIGTERM);
     let of_kafka = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/clean");
     assert!(Command::new("cp").arg("-r").arg(of_kafka).arg(&dir.path).status().unwrap().success());

@@ -43,7 +43,8 @@ fn short_commands_apply_the_retention_and_compaction_that_topics_set() {
         dir.output_of("produce sized", &keyed(round));
         dir.output_of("produce newest -K :", &keyed(round));
     }
-    let (sized, newest) = (stored_bytes(&dir, "sized"), stored_bytes(&dir, "newest"));
+    let sized = stored_bytes(&dir, "sized");
+    let newest = stored_bytes(&dir, "newest");
     assert!((2_000_000..3_100_000).contains(&sized) && newest < 1_200_000, "{sized} and {newest} bytes");
     assert!(dir.output_of("consume newest -e -K :", "").ends_with(&keyed(9)[590 * 1_003..]));
     dir.output_of("verify", "");

@@ -45,7 +45,8 @@ impl Drop for EndsAll<'_> {
 }
 
 fn stress(commands: usize, kills: usize) {
-    let (mut random, (progress, progressed)) = (Random::new(), channel());
+    let mut random = Random::new();
+    let (progress, progressed) = channel();
     let world = &World { dir: Dir::new(), is_over: AtomicBool::new(false), progress };
     world.dir.output_of(
         &format!("topics create t -p {PARTITIONS} --config segment.bytes=1048576 --config retention.ms=-1"),
@@ -61,7 +62,8 @@ fn stress(commands: usize, kills: usize) {
                 _ => writers.push(scope.spawn(move || world.write(number, random))),
             }
         }
-        let (mut killed, mut server) = (0, None::<Server>);
+        let mut killed = 0;
+        let mut server = None::<Server>;
         while killed < kills && !world.is_over() {
             progressed.try_iter().for_each(drop);
             progressed
@@ -106,14 +108,17 @@ impl World {
 
     /// Runs one `produce` after the other; returns how many records each had acknowledged.
     fn write(&self, number: usize, mut random: Random) -> Vec<(String, usize)> {
-        let (_ends, mut runs) = (EndsAll(self), Vec::new());
+        let _ends = EndsAll(self);
+        let mut runs = Vec::new();
         while !self.is_over() {
-            let (name, partition) = (format!("w{number}.{}", runs.len()), random.below(PARTITIONS));
+            let name = format!("w{number}.{}", runs.len());
+            let partition = random.below(PARTITIONS);
             // Small batches keep several in flight; a producer of old records looks expired after each takeover.
             let flags = ["-a 1", "-X batch.size=500", "--timestamp -400d -X batch.size=500", "-z lz4"]
                 [random.below(4)];
             let mut writer = self.dir.start(&format!("produce t -p {partition} --report {flags} {PATIENT}"));
-            let (mut sent, mut acknowledged) = (0, 0);
+            let mut sent = 0;
+            let mut acknowledged = 0;
             for _ in 0..=random.below(12) {
                 let burst = sent..sent + 1 + random.below(100);
                 sent = burst.end;
@@ -135,9 +140,10 @@ impl World {
     fn read(&self, number: usize, mut random: Random) {
         let _ends = EndsAll(self);
         for run in (0..).take_while(|_| !self.is_over()) {
-            let line = match random.one_in(2) {
-                true => format!("consume t -e -p {}", random.below(PARTITIONS)),
-                false => format!("consume t -e -c 2000 -g r{number}.{run} {PATIENT}"),
+            let line = if random.one_in(2) {
+                format!("consume t -e -p {}", random.below(PARTITIONS))
+            } else {
+                format!("consume t -e -c 2000 -g r{number}.{run} {PATIENT}")
             };
             let output = self.dir.run(&line, "");
             if !is_killed(&output) {

@@ -49,7 +49,8 @@ fn short_commands_work_beside_a_long_one() {
 fn a_command_goes_on_when_the_holder_exits_or_is_killed() {
     for is_killed in [false, true] {
         let dir = Dir::new();
-        let (mut holder, mut other) = (dir.writer("produce a"), dir.writer("produce b"));
+        let mut holder = dir.writer("produce a");
+        let mut other = dir.writer("produce b");
         if is_killed {
             holder.stop_with(Signal::SIGKILL);
         } else {
@@ -68,7 +69,8 @@ fn a_command_goes_on_when_the_holder_exits_or_is_killed() {
 #[test]
 fn what_a_killed_holder_acknowledged_is_synced_before_its_writer_exits() {
     let dir = Dir::new();
-    let (mut holder, mut other) = (dir.writer("produce a"), dir.writer("produce b"));
+    let mut holder = dir.writer("produce a");
+    let mut other = dir.writer("produce b");
     holder.stop_with(Signal::SIGKILL);
     other.finish().succeeded();
     let synced = fs::read_to_string(dir.path.join("recovery-point-offset-checkpoint")).unwrap();
@@ -105,7 +107,8 @@ fn a_holder_that_is_blocked_on_its_stdout_keeps_serving() {
 #[test]
 fn a_suspended_holder_is_named_by_new_and_by_running_commands() {
     let dir = Dir::new();
-    let (mut holder, mut running) = (dir.writer("produce a"), dir.writer("produce b --timeout 2s"));
+    let mut holder = dir.writer("produce a");
+    let mut running = dir.writer("produce b --timeout 2s");
     holder.suspend(Signal::SIGSTOP);
     running.write("unanswered\n");
     let new = ["produce c --timeout 300ms", "serve --listen 127.0.0.1:0 --timeout 300ms"]
@@ -138,7 +141,8 @@ fn a_holder_without_a_socket_is_named_as_an_older_klamm() {
 
 #[test]
 fn a_directory_that_is_locked_as_kafka_does_it_names_the_brokers_address() {
-    let (dir, port) = (Dir::new(), free_port());
+    let dir = Dir::new();
+    let port = free_port();
     let mut server = dir.start(&format!("serve --listen 127.0.0.1:{port}"));
     server.line();
     server.stop_with(Signal::SIGTERM).succeeded();
@@ -151,7 +155,8 @@ fn a_directory_that_is_locked_as_kafka_does_it_names_the_brokers_address() {
 
 #[test]
 fn a_running_node_of_a_cluster_names_its_address() {
-    let (dirs, ports) = ([Dir::new(), Dir::new()], [free_port(), free_port()]);
+    let dirs = [Dir::new(), Dir::new()];
+    let ports = [free_port(), free_port()];
     let quorum = format!("1@127.0.0.1:{},2@127.0.0.1:{}", free_port(), free_port());
     let start = |n: usize| {
         dirs[n].start(&format!("serve --node {} --listen 127.0.0.1:{} --quorum {quorum}", n + 1, ports[n]))
@@ -190,7 +195,8 @@ fn every_command_that_lists_a_directory_takes_one() {
             .get_subcommands()
             .for_each(|below| leaves(below, &format!("{line} {}", below.get_name()), found));
     }
-    let (dir, mut found) = (Dir::new(), Vec::new());
+    let dir = Dir::new();
+    let mut found = Vec::new();
     dir.output_of("produce a", "x\n");
     leaves(&klamm_cli::command(), "", &mut found);
     // These run until they are stopped.

@@ -89,7 +89,8 @@ async fn fetch(client: &mut Client, require_stable: bool) -> (i64, &'static str)
 async fn kafka_17507_offsets_hold_when_the_marker_is_acknowledged_in_every_version() {
     let (_broker, mut client, script, id) = with_groups().await;
     for version in 0..=6 {
-        let (producer, offset) = ((i64::from(version), 0), i64::from(version) * 10 + 1);
+        let producer = (i64::from(version), 0);
+        let offset = i64::from(version) * 10 + 1;
         let (before, _) = fetch(&mut client, false).await;
         for _ in 0..2 {
             assert_eq!(commit(&mut client, version, &request(producer, id, offset)).await, "NONE");

@@ -5,7 +5,8 @@ use crate::support::{Server, eventually_blocking};
 
 #[test]
 fn a_mirror_has_the_offsets_settings_and_groups_of_its_source_and_refuses_producers() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     run_line(&source, "topics create t -p 3 --config retention.ms=-1 --config min.insync.replicas=1")
         .succeeded();
     produce(&source, "t -p 0 -z zstd", "a b c");
@@ -34,7 +35,8 @@ fn a_mirror_has_the_offsets_settings_and_groups_of_its_source_and_refuses_produc
 
 #[test]
 fn records_topics_partitions_settings_starts_and_groups_follow_until_a_signal() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a b");
     let mut following = follow(&source, &target);
     produce(&source, "t", "c");
@@ -81,7 +83,8 @@ fn a_mirror_continues_after_either_broker_has_been_killed() {
 
 #[test]
 fn a_topic_that_cannot_be_mirrored_does_not_stop_the_others() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     for topic in ["taken", "recreated", "fine", "excluded"] {
         produce(&source, topic, "a");
     }
@@ -100,7 +103,8 @@ fn a_topic_that_cannot_be_mirrored_does_not_stop_the_others() {
 
 #[test]
 fn the_status_has_the_lag_in_records_and_in_time() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a");
     mirror(&source, &target, "status --fail-above 0").failed(4);
     mirror(&source, &target, "run --once").succeeded();
@@ -118,7 +122,8 @@ fn the_status_has_the_lag_in_records_and_in_time() {
 fn the_source_and_the_target_have_their_own_credentials() {
     let [source, target] = ["anna", "bert"].map(|user| Server::start(&["--user", user]));
     let [of_source, of_target] = [&source, &target].map(|broker| broker.dir().join("client.properties"));
-    let (of_source, of_target) = (of_source.display(), of_target.display());
+    let of_source = of_source.display();
+    let of_target = of_target.display();
     produce(&source, &format!("t -F {of_source}"), "a");
     run_line(&source, &format!("acls allow carl read topic:t -F {of_source}")).succeeded();
     let message = mirror(&source, &target, &format!("run --once -F {of_target}")).failed(1);
@@ -136,7 +141,8 @@ fn the_source_and_the_target_have_their_own_credentials() {
 fn acls_and_quotas_that_were_removed_while_no_mirror_ran_are_named() {
     let [source, target] = ["anna", "bert"].map(|user| Server::start(&["--user", user]));
     let [of_source, of_target] = [&source, &target].map(|broker| broker.dir().join("client.properties"));
-    let (of_source, of_target) = (of_source.display(), of_target.display());
+    let of_source = of_source.display();
+    let of_target = of_target.display();
     let in_source = |line: &str| run_line(&source, &format!("{line} -F {of_source}")).succeeded();
     let once = |flags: &str| {
         let output =

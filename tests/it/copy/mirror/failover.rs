@@ -5,7 +5,8 @@ use crate::support::{Process, eventually_blocking, klamm, run};
 
 #[test]
 fn a_planned_promotion_copies_the_rest_and_ends_the_mirror() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a b c");
     follow(&source, &target).stop_with(Signal::SIGKILL);
     produce(&source, "t", "d");
@@ -32,7 +33,8 @@ fn a_planned_promotion_copies_the_rest_and_ends_the_mirror() {
 
 #[test]
 fn an_open_transaction_holds_a_planned_promotion_and_is_aborted_by_a_forced_one() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a");
     let open = producer(&source, "t --transactional-id x", "open\n");
     eventually_blocking("the transaction is open", || records(&source, "t --uncommitted") == "0=a 1=open");
@@ -54,7 +56,8 @@ fn an_open_transaction_holds_a_planned_promotion_and_is_aborted_by_a_forced_one(
 
 #[test]
 fn failing_back_saves_what_only_the_old_source_has() {
-    let (main, standby) = (broker(), broker());
+    let main = broker();
+    let standby = broker();
     produce(&main, "t", "a");
     mirror(&main, &standby, "run --once").succeeded();
     produce(&main, "t --transactional-id x", "stranded");
@@ -84,7 +87,8 @@ fn failing_back_saves_what_only_the_old_source_has() {
 
 #[test]
 fn failing_back_in_the_wrong_direction_shows_a_plan_and_saves_the_groups() {
-    let (main, standby) = (broker(), broker());
+    let main = broker();
+    let standby = broker();
     produce(&main, "t", "a b");
     run_line(&main, "groups reset g t --to 1 --execute").succeeded();
     mirror(&main, &standby, "run --once").succeeded();
@@ -114,7 +118,8 @@ fn failing_back_in_the_wrong_direction_shows_a_plan_and_saves_the_groups() {
 
 #[test]
 fn failing_back_saves_a_transaction_that_was_committed_after_the_promotion_had_aborted_it() {
-    let (main, standby) = (broker(), broker());
+    let main = broker();
+    let standby = broker();
     produce(&main, "t", "a");
     let mut open = producer(&main, "t --transactional-id x", "open\n");
     eventually_blocking("the transaction is open", || records(&main, "t --uncommitted") == "0=a 1=open");
@@ -134,7 +139,8 @@ fn failing_back_saves_a_transaction_that_was_committed_after_the_promotion_had_a
 
 #[test]
 fn failing_back_leaves_a_topic_alone_that_was_never_mirrored() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a");
     produce(&target, "t", "own");
     let dir = tempfile::tempdir().unwrap();

@@ -13,7 +13,8 @@ async fn visit_streams_group(broker: &Server) {
     let group = Group::new(&cluster, "app");
     let mut join = crate::coordinators::streams_groups::join("app");
     join.topology.as_mut().unwrap().subtopologies[0].state_changelog_topics.clear();
-    let (group_id, member_id) = (join.group_id.clone(), join.member_id.clone());
+    let group_id = join.group_id.clone();
+    let member_id = join.member_id.clone();
     let leave = StreamsGroupHeartbeatRequest { group_id, member_id, member_epoch: -1, ..Default::default() };
     for request in [join, leave] {
         let response = group.call(|_| request.clone(), 1, |response| response.error_code).await.unwrap();
@@ -23,7 +24,8 @@ async fn visit_streams_group(broker: &Server) {
 
 #[tokio::test]
 async fn the_offsets_of_share_and_streams_groups_follow() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a b c");
     visit_streams_group(&source).await;
     let reset = |offset: i64| {
@@ -45,7 +47,8 @@ async fn the_offsets_of_share_and_streams_groups_follow() {
 
 #[test]
 fn a_group_with_members_in_the_target_holds_a_planned_promotion() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a b c");
     mirror(&source, &target, "run --once").succeeded();
     run_line(&source, "groups reset g t --to 1 --execute").succeeded();
@@ -68,8 +71,10 @@ fn a_group_with_members_in_the_target_holds_a_planned_promotion() {
 
 #[test]
 fn a_group_that_the_source_hides_holds_a_planned_promotion() {
-    let (source, target) = (Server::start(&["--user", "anna"]), broker());
-    let (admin, files) = (source.dir().join("client.properties"), tempfile::tempdir().unwrap());
+    let source = Server::start(&["--user", "anna"]);
+    let target = broker();
+    let admin = source.dir().join("client.properties");
+    let files = tempfile::tempdir().unwrap();
     let in_source = |line: &str| run_line(&source, &format!("{line} -F {}", admin.display())).succeeded();
     in_source(&format!("users add carl --generate --client-files {}", files.path().display()));
     in_source("acls allow carl read describe-configs topic:t group:g");

@@ -5,7 +5,8 @@ use crate::support::{Server, eventually_blocking};
 
 #[test]
 fn records_that_were_deleted_before_they_were_copied_are_a_gap() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a");
     mirror(&source, &target, "run --once").succeeded();
     produce(&source, "t", "b c");
@@ -21,7 +22,8 @@ fn records_that_were_deleted_before_they_were_copied_are_a_gap() {
 fn a_partition_that_has_diverged_stops_until_it_is_saved_and_truncated() {
     // The source's log is longer than the copy, as long, or shorter.
     for (written, expected) in [("x y z", "0=a 1=x 2=y 3=z"), ("x y", "0=a 1=x 2=y"), ("x", "0=a 1=x")] {
-        let (source, target) = (broker(), broker());
+        let source = broker();
+        let target = broker();
         run_line(&source, "topics create t -p 2").succeeded();
         produce(&source, "t -p 0", "a");
         let behind = copy_of(&source);
@@ -49,7 +51,8 @@ fn a_partition_that_has_diverged_stops_until_it_is_saved_and_truncated() {
 
 #[test]
 fn a_compacted_partition_whose_tombstones_were_missed_is_copied_again() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     let settings =
         ["cleanup.policy=compact", "delete.retention.ms=1", "segment.ms=1", "min.cleanable.dirty.ratio=0"];
     run_line(&source, &format!("topics create t --config {}", settings.join(" --config "))).succeeded();

@@ -4,7 +4,8 @@ use super::*;
 
 #[test]
 fn a_topic_without_a_mirror_is_named_unless_it_is_left_out() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a");
     mirror(&source, &target, "run --once").succeeded();
     produce(&source, "late", "x");
@@ -34,7 +35,8 @@ fn a_topic_without_a_mirror_is_named_unless_it_is_left_out() {
 
 #[test]
 fn a_source_that_has_nothing_to_copy_or_is_no_other_cluster_is_an_error() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a");
     assert!(mirror(&source, &target, "run x* --once").failed(1).contains("no topic of the source matches"));
     assert!(mirror(&target, &source, "run --once").failed(1).contains("the source has no topics"));
@@ -47,7 +49,8 @@ fn a_source_that_has_nothing_to_copy_or_is_no_other_cluster_is_an_error() {
 
 #[test]
 fn a_pattern_that_matches_no_mirror_promotes_nothing() {
-    let (source, target) = (broker(), broker());
+    let source = broker();
+    let target = broker();
     produce(&source, "t", "a");
     mirror(&source, &target, "run --once").succeeded();
     for line in ["status t typo*", "promote t typo* --execute"] {
@@ -58,7 +61,9 @@ fn a_pattern_that_matches_no_mirror_promotes_nothing() {
 
 #[test]
 fn a_repeated_promotion_reports_what_the_source_has_got_since_unless_it_has_failed_back() {
-    let (main, standby, dir) = (broker(), broker(), tempfile::tempdir().unwrap());
+    let main = broker();
+    let standby = broker();
+    let dir = tempfile::tempdir().unwrap();
     produce(&main, "t", "a");
     mirror(&main, &standby, "run --once").succeeded();
     run_line(&standby, "mirror promote --force --execute").succeeded();
@@ -72,7 +77,8 @@ fn a_repeated_promotion_reports_what_the_source_has_got_since_unless_it_has_fail
 
 #[test]
 fn two_topics_never_become_mirrors_of_each_other() {
-    let (main, standby) = (broker(), broker());
+    let main = broker();
+    let standby = broker();
     produce(&main, "t", "a");
     mirror(&main, &standby, "run --once").succeeded();
     run_line(&standby, "mirror promote --force --execute").succeeded();

@@ -38,7 +38,8 @@ async fn two_copiers_and_killed_leaders_leave_the_bytes_and_epochs_of_the_source
         }
     };
     for round in 1..=3 {
-        let (leader, steps) = (leader_of(&nodes, 0).await, [1 + random.below(4), 1 + random.below(4)]);
+        let leader = leader_of(&nodes, 0).await;
+        let steps = [1 + random.below(4), 1 + random.below(4)];
         let kill = async {
             run(30 * round - 20, 1).await;
             nodes.kill(leader);
@@ -80,7 +81,8 @@ async fn the_log_start_follows_the_source_on_every_replica_even_beyond_the_log_e
 async fn a_write_that_is_corrupt_or_not_at_the_log_end_appends_nothing() {
     let mut broker = TestBroker::start().await;
     let copy = Copy::create_on(&broker, &[("cleanup.policy", "compact")]).await;
-    let (first, second) = (stored(0, 0, &["a"]), stored(7, 0, &["b"]));
+    let first = stored(0, 0, &["a"]);
+    let second = stored(7, 0, &["b"]);
     assert_eq!(copy.write(0, std::slice::from_ref(&first)).await, 1);
     let mut flipped = second.to_vec();
     *flipped.last_mut().unwrap() ^= 1;

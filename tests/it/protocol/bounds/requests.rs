@@ -52,9 +52,11 @@ async fn the_registry_reads_bodies_under_one_budget_and_none_before_authenticati
 async fn idle_connections_with_different_software_names_cost_little() {
     let (_, files_max) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, files_max, files_max).unwrap();
-    let (broker, mut clients) = (Broker::start(&[]), Vec::new());
+    let broker = Broker::start(&[]);
+    let mut clients = Vec::new();
     for number in 0..5_000.min(files_max / 4) {
-        let (client_software_name, client_software_version) = (format!("client-{number}").into(), "1".into());
+        let client_software_name = format!("client-{number}").into();
+        let client_software_version = "1".into();
         let request =
             ApiVersionsRequest { client_software_name, client_software_version, ..Default::default() };
         let mut client = broker.connect().await;

@@ -101,7 +101,8 @@ async fn share_sessions_keep_few_unknown_partitions() {
 
 /// A length-delimited Protobuf field.
 fn field(number: u8, value: &[u8]) -> Vec<u8> {
-    let (mut bytes, mut length) = (vec![number << 3 | 2], value.len());
+    let mut bytes = vec![number << 3 | 2];
+    let mut length = value.len();
     while length >= 0x80 {
         bytes.push(length as u8 | 0x80);
         length >>= 7;

@@ -59,7 +59,8 @@ impl Shell {
         let stdin = self.bash.stdin.as_mut().unwrap();
         writeln!(stdin, "{{ {command}\n}} < /dev/null; echo \"{STATUS_MARKER}$?\"")
             .map_err(|error| format!("bash has exited: {error}"))?;
-        let (mut lines, mut has_returned) = (Vec::new(), false);
+        let mut lines = Vec::new();
+        let mut has_returned = false;
         while !has_returned || lines.len() < lines_min {
             let line = self.stdout.recv_timeout(TIMEOUT);
             let line = line.map_err(|error| format!("{error}; output so far: {lines:#?}"))?;

@@ -10,7 +10,8 @@ use crate::support::{CommandOutput, Server, klamm, run};
 fn the_broker_and_the_commands_outlive_deep_schemas_and_records() {
     let address = format!("127.0.0.1:{}", free_port());
     let broker = Server::start(&["--registry", &address]);
-    let (files, url) = (tempfile::tempdir().unwrap(), format!("--schemas=http://{address}"));
+    let files = tempfile::tempdir().unwrap();
+    let url = format!("--schemas=http://{address}");
     let with_file = |words: &[&str], name: &str, text: &str| -> CommandOutput {
         fs::write(files.path().join(name), text).unwrap();
         run(klamm()

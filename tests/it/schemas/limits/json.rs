@@ -109,7 +109,8 @@ fn wide_schemas_are_read_and_compared() {
         let parts = joined(count, ",", |n| format!(r#"{{"title":"{title}","const":{n}}}"#));
         read(Kind::Json, &format!(r#"{{"anyOf":[{parts}]}}"#)).unwrap()
     };
-    let (old, new) = (alternatives(20_000, "a"), alternatives(20_001, "b"));
+    let old = alternatives(20_000, "a");
+    let new = alternatives(20_001, "b");
     assert_eq!(differences(&new, &old), [""; 0]);
     assert!(differences(&old, &new)[0].contains("SUM_TYPE_NARROWED"));
 }

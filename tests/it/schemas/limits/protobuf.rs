@@ -20,7 +20,8 @@ pub(super) fn with_option(option: &str) -> String {
 
 /// A field that has a length.
 fn field(tag: &[u8], value: &[u8]) -> Vec<u8> {
-    let (mut bytes, mut length) = (tag.to_vec(), value.len());
+    let mut bytes = tag.to_vec();
+    let mut length = value.len();
     while length >= 0x80 {
         bytes.push(length as u8 | 0x80);
         length >>= 7;

@@ -12,7 +12,8 @@ const ORDER: &str = r#"syntax = "proto3"; message Order { map<string, string> ta
 fn message_indexes_do_not_count_maps_unless_the_records_are_legacy() {
     let address = format!("127.0.0.1:{}", free_port());
     let broker = Server::start(&["--registry", &address]);
-    let (files, url) = (tempfile::tempdir().unwrap(), format!("--schemas=http://{address}"));
+    let files = tempfile::tempdir().unwrap();
+    let url = format!("--schemas=http://{address}");
     let with_file = |words: &[&str], text: &str| {
         fs::write(files.path().join("file"), text).unwrap();
         run(klamm().current_dir(&files).args(words).arg("file").env("KLAMM_BOOTSTRAP", broker.address()))

@@ -106,7 +106,8 @@ fn a_required_field_must_be_given_but_a_record_without_it_is_read() {
 
 #[test]
 fn fields_that_the_schema_lacks_are_shown_and_written_again() {
-    let (document, bytes) = (holder("M"), b"\x0a\x02\x10\x07\x1b\x08\x01\x1c");
+    let document = holder("M");
+    let bytes = b"\x0a\x02\x10\x07\x1b\x08\x01\x1c";
     let shown = decode(&document, bytes).unwrap();
     assert_eq!(shown, r#"{"v":{"@unknown":"EAc="},"@unknown":"GwgBHA=="}"#);
     assert_eq!(encode(&document, &shown).unwrap(), bytes);
@@ -124,7 +125,8 @@ fn repeated_occurrences_are_merged_as_protobuf_specifies() {
 
 #[test]
 fn fields_with_the_same_json_name_stay_apart() {
-    let (document, value) = (proto3("message M { int32 a_b = 1; int32 aB = 2; }"), r#"{"a_b":1,"aB":2}"#);
+    let document = proto3("message M { int32 a_b = 1; int32 aB = 2; }");
+    let value = r#"{"a_b":1,"aB":2}"#;
     assert_eq!(decode(&document, &encode(&document, value).unwrap()).unwrap(), value);
     let twice = proto3("message M { int32 a = 1; int32 b = 1; }");
     assert!(decode(&twice, b"").unwrap_err().contains("two fields with the number 1"));

@@ -55,7 +55,8 @@ fn what_protoc_would_not_compile_is_accepted_and_compared() {
         "enum A { UNKNOWN = 0; } enum B { UNKNOWN = 0; } message M { int32 a = 1; B b = 2; }",
         "package pg-1.shop; message M { int32 a = 1; map<string, Absent> all = 2; }",
     ] {
-        let (old, new) = (proto3(declarations), proto3(&declarations.replace("int32 a", "string a")));
+        let old = proto3(declarations);
+        let new = proto3(&declarations.replace("int32 a", "string a"));
         assert_eq!(old.check(), Ok(()), "{declarations}");
         let sides = Sides { reader: "new", writer: "old" };
         assert_eq!(differences(&old, &parsed(&old.normalized()), sides), [], "{declarations}");

@@ -177,7 +177,8 @@ fn a_record_of_an_older_schema_is_not_misread_silently() {
     let order = r#"syntax = "proto3"; message Order { map<string, string> tags = 1;
         message Paid { string by = 1; } message Refunded { string why = 1; } }"#;
     let decimal = r#"{"type":"bytes","logicalType":"decimal","precision":10,"scale":2}"#;
-    let (paid, refunded) = (r#"{"by":""}"#, r#"{"why":""}"#);
+    let paid = r#"{"by":""}"#;
+    let refunded = r#"{"why":""}"#;
     for (kind, schema, [ambiguous, current, legacy], [clear, only]) in [
         ("PROTOBUF", order, ["\x04\0\x02", refunded, paid], ["\x04\0\x04", refunded]),
         ("AVRO", decimal, ["\x02\x04", r#""5.16""#, r#""0.04""#], ["\x07", r#""0.07""#]),
@@ -202,7 +203,8 @@ fn an_id_that_two_contexts_could_mean_is_reported() {
     let shell = Shell::start();
     let register =
         |subject, field| shell.register(subject, "a.avsc", &record("R", field, r#""string""#), &[]);
-    let (amount, note) = ("{\"amount\":\"hi\"}\n", "{\"note\":\"hi\"}\n");
+    let amount = "{\"amount\":\"hi\"}\n";
+    let note = "{\"note\":\"hi\"}\n";
     register("common", "amount");
     shell.produce(&["sales", "--schema=common"], amount).succeeded();
     register(":.stage:sales-value", "note");

@@ -100,7 +100,8 @@ impl Generator {
     }
 
     fn object(&mut self, location: u64, depth: usize) -> Value {
-        let (mut schema, mut required) = (json!({"type": "object", "properties": {}}), Vec::new());
+        let mut schema = json!({"type": "object", "properties": {}});
+        let mut required = Vec::new();
         for (step, name) in (11..).zip(NAMES) {
             let presence = self.decide(within(location, step), 4);
             if presence > 1 {
@@ -121,7 +122,8 @@ impl Generator {
         let key = if self.is_modern { "dependentRequired" } else { "dependencies" };
         self.maybe(&mut schema, location, key, &[json!({"a": ["b"]})]);
         if self.decide(within(location, 22), 6) == 0 {
-            (schema["if"], schema["then"]) = (json!({"required": ["b"]}), json!({"required": ["c"]}));
+            schema["if"] = json!({"required": ["b"]});
+            schema["then"] = json!({"required": ["c"]});
         }
         schema
     }
@@ -160,9 +162,8 @@ fn value(random: &mut Random, depth: usize) -> Value {
         0 | 1 => leaves[random.below(leaves.len())].clone(),
         2 => (0..random.below(4)).map(|_| value(random, depth - 1)).collect(),
         _ => {
-            let member = |name: &&'static str| match random.one_in(2) {
-                true => Some((*name, value(random, depth - 1))),
-                false => None,
+            let member = |name: &&'static str| {
+                if random.one_in(2) { Some((*name, value(random, depth - 1))) } else { None }
             };
             NAMES.iter().filter_map(member).collect()
         }
@@ -173,7 +174,8 @@ fn value(random: &mut Random, depth: usize) -> Value {
 fn a_compatible_schema_accepts_the_documents_of_the_earlier_one() {
     let mut random = Random::new();
     let values: Vec<Json> = (0..600).map(|at| (&value(&mut random, 1 + at % 3)).into()).collect();
-    let (mut pairs, mut documents) = (0, 0);
+    let mut pairs = 0;
+    let mut documents = 0;
     for _ in 0..1_500 {
         let mut generator = Generator {
             seed: random.next(),
@@ -206,7 +208,8 @@ fn the_listed_exceptions_are_compatible_though_they_reject_a_document() {
         let [change, writer, reader, value] = line.split('\t').collect::<Vec<_>>()[..] else {
             panic!("{line}")
         };
-        let (schemas, value) = ([writer, reader].map(document), Json::parse(value.as_bytes(), 5).unwrap());
+        let schemas = [writer, reader].map(document);
+        let value = Json::parse(value.as_bytes(), 5).unwrap();
         assert!(is_compatible(Policy::Strict, &schemas[0], &schemas[1]), "{change}");
         assert_eq!(
             schemas.map(|schema| Validator::of(&schema).unwrap().is_valid(&value)),
@@ -221,7 +224,8 @@ fn the_lenient_policy_allows_optional_properties_in_any_content_model() {
     let object = |more: &str, rest: &str| {
         document(&format!(r#"{{"properties":{{"a":{{"type":"null"}}{more}}}{rest}}}"#))
     };
-    let (added, closed) = (r#","b":{"type":"string"}"#, r#","additionalProperties":false"#);
+    let added = r#","b":{"type":"string"}"#;
+    let closed = r#","additionalProperties":false"#;
     for (writer, reader, is_allowed) in [
         (object("", ""), object(added, ""), true),
         (object(added, closed), object("", closed), true),

@@ -103,8 +103,8 @@ async fn check_metrics(address: &str) {
 
 /// Only write access to the directory counts, and only on a standalone node.
 fn check_socket(dir: &Path, is_standalone: bool) {
-    let (mut stream, known) =
-        (UnixStream::connect(dir.join(SOCKET_FILE)).unwrap(), fs::metadata(dir).unwrap());
+    let mut stream = UnixStream::connect(dir.join(SOCKET_FILE)).unwrap();
+    let known = fs::metadata(dir).unwrap();
     stream.write_all(format!("klamm 1 connect {}:{}\n", known.dev(), known.ino()).as_bytes()).unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
@@ -209,9 +209,11 @@ async fn tls_and_user_secure_every_port_although_super_users_is_set() {
     let security = Security::new(Mechanism::Scram, directory.path());
     let [clients, controllers] = [(); 2].map(|()| [free_port(), free_port()]);
     let quorum = format!("1@127.0.0.1:{},2@127.0.0.1:{}", controllers[0], controllers[1]);
-    let (tls, metrics) = (format!("--tls={}", directory.path().display()), [closed_port(), closed_port()]);
+    let tls = format!("--tls={}", directory.path().display());
+    let metrics = [closed_port(), closed_port()];
     let nodes = [0, 1].map(|at| {
-        let (id, listen) = ((at + 1).to_string(), format!("127.0.0.1:{}", clients[at]));
+        let id = (at + 1).to_string();
+        let listen = format!("127.0.0.1:{}", clients[at]);
         let own = ["--node", &id, "--quorum", &quorum, "--listen", &listen, "--metrics", &metrics[at]];
         let flags = [&own[..], &[&tls, "--user", "root", "--registry", "127.0.0.1:0"]].concat();
         node::launch(

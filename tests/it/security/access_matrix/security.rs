@@ -149,7 +149,8 @@ impl Security {
                 }))
             }
         };
-        let (tls, login) = (http.tls.clone(), login.map(Arc::new));
+        let tls = http.tls.clone();
+        let login = login.map(Arc::new);
         let options = ConnectionOptions::default();
         (ConnectionOptions { tls, login, connect_timeout: options.request_timeout, ..options }, http)
     }

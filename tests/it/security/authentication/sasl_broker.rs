@@ -62,7 +62,8 @@ pub async fn try_start_on(
     let options = NodeOptions { clock: Arc::<ManualClock>::clone(&clock), ..NodeOptions::new(config) };
     let broker = RunningNode::start(options).await?;
     let at = |index: usize| broker.ready().listeners[index].to_string().parse().unwrap();
-    let (open, guarded) = (at(0), at(1));
+    let open = at(0);
+    let guarded = at(1);
     Ok(SaslBroker { _broker: broker, clock, open, guarded, socket, _dir: root })
 }
 

@@ -58,7 +58,8 @@ fn directories_with_the_same_authority_have_different_passwords() {
 
 #[test]
 fn a_directory_keeps_a_derived_password_even_without_its_client_files() {
-    let (root, file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    let root = tempfile::tempdir().unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
     let dir = root.path();
     run(klamm().args(["topics", "create", "t", "-d"]).arg(dir)).succeeded();
     write_earlier_authority(dir);

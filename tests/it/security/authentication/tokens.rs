@@ -124,7 +124,8 @@ async fn tokens_are_shown_to_their_owners_and_renewers_alone() {
     let broker = SaslBroker::with_passwords(&[&guard[..], &[KEY]].concat()).await;
     broker.add("bert", Hash::Sha256, "berts", 4_096).await;
     let [anna, x] = [plain("anna", "annas"), plain("x", "y")].map(|login| broker.log_in(login));
-    let (anna, x) = (anna.await.unwrap(), x.await.unwrap());
+    let anna = anna.await.unwrap();
+    let x = x.await.unwrap();
     let bert = broker.log_in(super::scram(Hash::Sha256, "bert", "berts")).await.unwrap();
     let id = make(&anna).await.token_id.to_string();
     for (connection, owners, expected) in [

@@ -24,7 +24,8 @@ fn entries(text: &str) -> Vec<Value> {
 #[test]
 fn a_file_has_a_line_for_each_request_that_was_denied() {
     let root = tempfile::tempdir().unwrap();
-    let (dir, log) = (root.path().join("data"), root.path().join("audit.json"));
+    let dir = root.path().join("data");
+    let log = root.path().join("audit.json");
     let arguments = [&USERS[..], &["--listen", "127.0.0.1:0", "--audit-log", log.to_str().unwrap()]].concat();
     let broker = Server::at(&dir, &arguments);
     add_carl(&dir);

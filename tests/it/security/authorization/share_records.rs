@@ -16,7 +16,8 @@ async fn a_share_consumer_neither_fetches_nor_acknowledges_in_a_topic_that_it_ma
     let mut anna = connect(&broker, "anna");
     let topics =
         vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()], ..Default::default() }];
-    let (group_id, member_id) = (Some("g".into()), Some("m".into()));
+    let group_id = Some("g".into());
+    let member_id = Some("m".into());
     let mut request = ShareFetchRequest { group_id, member_id, max_records: 1, topics, ..Default::default() };
     assert_eq!(anna.call(2, &request).await.error_code, 0);
 

@@ -31,7 +31,8 @@ impl Authority {
     /// One that was good once.
     pub fn issue_expired(&self, name: &str, hosts: &[&str]) -> Issued {
         let mut params = params(name, hosts);
-        (params.not_before, params.not_after) = (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));
+        params.not_before = date_time_ymd(2001, 1, 1);
+        params.not_after = date_time_ymd(2002, 1, 1);
         self.sign(&params)
     }
 

@@ -50,8 +50,8 @@ async fn handshake(server: TlsSettings, client: &TlsSettings) -> (String, String
         allow_dn_changes: false,
         allow_san_changes: false,
     };
-    let (server, client) =
-        (TlsServer::new(&listener, &read).unwrap(), TlsClient::new(client, &read).unwrap());
+    let server = TlsServer::new(&listener, &read).unwrap();
+    let client = TlsClient::new(client, &read).unwrap();
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let tcp = TcpStream::connect(port.local_addr().unwrap()).await.unwrap();
     let (greeted, connected) =
@@ -65,7 +65,8 @@ async fn handshake(server: TlsSettings, client: &TlsSettings) -> (String, String
 /// Why a client and a broker that trust `trusted` refuse `chain`; empty if they accept it.
 async fn rejections(chain: &[&Holder], trusted: &Holder) -> [String; 2] {
     let other = make("shop.example", None, no_authority);
-    let (presenter, verifier) = (settings(chain, &other), settings(&[&other], trusted));
+    let presenter = settings(chain, &other);
+    let verifier = settings(&[&other], trusted);
     [handshake(presenter.clone(), &verifier).await.1, handshake(verifier, &presenter).await.0]
 }
 

@@ -70,7 +70,8 @@ async fn commands_take_client_properties_for_tls_from_flags_files_and_the_enviro
 #[tokio::test(flavor = "multi_thread")]
 async fn what_keeps_a_client_from_tls_is_reported_at_once_with_the_setting() {
     let world = World::new().await;
-    let (tls, trusting) = ("security.protocol=SSL", format!("ssl.ca.location={}", world.path("ca.pem")));
+    let tls = "security.protocol=SSL";
+    let trusting = format!("ssl.ca.location={}", world.path("ca.pem"));
     let own = format!("ssl.truststore.location={}", world.path("anna.pem"));
     for (properties, code, word) in [
         (&[tls, &own][..], 1, "ssl.truststore.location"),

@@ -126,12 +126,16 @@ async fn name(connector: &TlsConnector, address: &str) -> std::io::Result<String
 
 #[tokio::test]
 async fn a_client_certificate_gives_the_principal_where_the_listener_requests_one() {
-    let (authority, stranger) = (Authority::new("authority"), Authority::new("stranger"));
-    let (broker, anna) = (authority.issue("broker", HOSTS), authority.issue("Anna", &[]));
-    let (expired, forged) = (authority.issue_expired("Anna", &[]), stranger.issue("Anna", &[]));
+    let authority = Authority::new("authority");
+    let stranger = Authority::new("stranger");
+    let broker = authority.issue("broker", HOSTS);
+    let anna = authority.issue("Anna", &[]);
+    let expired = authority.issue_expired("Anna", &[]);
+    let forged = stranger.issue("Anna", &[]);
     let trusted = authority.pem();
     let by_rule = ("ssl.principal.mapping.rules", "RULE:^CN=(A[a-z]+),.*$/$1/L");
-    let (user, nobody) = (Some("User:CN=Anna,O=klamm"), Some("User:ANONYMOUS"));
+    let user = Some("User:CN=Anna,O=klamm");
+    let nobody = Some("User:ANONYMOUS");
     for (auth, rules, shown, principal) in [
         ("none", None, Some(&anna), nobody),
         ("requested", None, None, nobody),
@@ -236,7 +240,8 @@ async fn damage_within_tls_costs_its_own_connection_alone() {
 #[tokio::test]
 async fn a_listener_whose_certificate_cannot_be_used_does_not_start() {
     let authority = Authority::new("authority");
-    let (broker, other) = (authority.issue("broker", HOSTS), authority.issue("other", HOSTS));
+    let broker = authority.issue("broker", HOSTS);
+    let other = authority.issue("other", HOSTS);
     let mixed = Issued { certificate: broker.certificate, key: other.key };
     let root = tempfile::tempdir().unwrap();
     let start = async |flags: Vec<(String, String)>| {

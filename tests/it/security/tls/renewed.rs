@@ -26,7 +26,8 @@ struct World {
 
 impl World {
     async fn new() -> Self {
-        let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new("authority"));
+        let directory = tempfile::tempdir().unwrap();
+        let authority = Authority::new("authority");
         save(&directory, "node.pem", &authority.issue("node", HOSTS));
         let settings = [
             ("listeners", "SSL://127.0.0.1:0".to_owned()),
@@ -65,9 +66,10 @@ async fn new_certificates_are_taken_where_they_fit_and_connections_go_on() {
     let second = world.shown().await;
     assert!(first != second);
     // None of these may take its place.
-    let (other, fewer) =
-        (world.authority.issue("other", HOSTS), world.authority.issue("node", &["localhost"]));
-    let (one, two) = (world.authority.issue("node", HOSTS), world.authority.issue("node", HOSTS));
+    let other = world.authority.issue("other", HOSTS);
+    let fewer = world.authority.issue("node", &["localhost"]);
+    let one = world.authority.issue("node", HOSTS);
+    let two = world.authority.issue("node", HOSTS);
     let mixed = Issued { certificate: one.certificate, key: two.key };
     let nothing = Issued { certificate: String::new(), key: String::new() };
     for (what, issued) in

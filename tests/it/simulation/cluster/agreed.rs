@@ -204,13 +204,15 @@ impl World {
     /// What Kafka's own simulation asks of the quorum, for the node to which something has just happened.
     pub fn check_quorum(&mut self, node: usize) {
         let Some(quorum) = &self.nodes[node].quorum else { return };
-        let (role, epoch) = (quorum.role(), quorum.epoch());
+        let role = quorum.role();
+        let epoch = quorum.epoch();
         let high_watermark = quorum.high_watermark();
         if role == RoleName::Leader {
             let now = self.now;
             let first = self.leaders.entry(epoch).or_insert((node, now)).0;
             if first != node {
-                let (first, second) = (first + 1, node + 1);
+                let first = first + 1;
+                let second = node + 1;
                 self.broken(&format!("SingleLeader: {first} and {second} lead in epoch {epoch}"));
             }
             self.check_still_leads(node, epoch);
@@ -234,7 +236,8 @@ impl World {
     fn check_still_leads(&self, node: usize, epoch: LeaderEpoch) {
         let Some((_, (other, since))) = self.leaders.range(LeaderEpoch(epoch.0 + 1)..).next() else { return };
         if self.now - since > super::world::LEADS_ON_MS_MAX && self.nodes[node].paused_until < *since {
-            let (node, other) = (node + 1, other + 1);
+            let node = node + 1;
+            let other = other + 1;
             self.broken(&format!("{node} goes on leading in epoch {epoch}, long after {other} was elected"));
         }
     }

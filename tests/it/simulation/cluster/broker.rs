@@ -149,7 +149,9 @@ impl World {
     }
 
     fn follow(&mut self, node: usize, partition: usize, topic: usize, registered: &PartitionRegistration) {
-        let (id, now_ms, flaw) = (node as i32 + 1, self.local_time(node), self.flaw);
+        let id = node as i32 + 1;
+        let now_ms = self.local_time(node);
+        let flaw = self.flaw;
         let slot = &mut self.nodes[node].replicas[partition];
         if !registered.replicas.contains(&id) {
             *slot = None;
@@ -181,7 +183,8 @@ impl World {
         let Some(replica) = &self.nodes[node].replicas[partition] else { return };
         let truth = &mut self.truths[replica.topic].1[partition];
         let outcome = truth.take_office(registered.leader_epoch, replica);
-        let (epoch, end) = (registered.leader_epoch, replica.end());
+        let epoch = registered.leader_epoch;
+        let end = replica.end();
         let unclean_starts =
             registered.replicas.iter().filter_map(|id| self.nodes[*id as usize - 1].unclean_start);
         if outcome.is_err() && truth.is_excused(epoch, unclean_starts, self.min_isr) {
@@ -196,13 +199,15 @@ impl World {
     fn push_turn(&mut self, node: usize, partition: usize, after: i64) {
         let state = &self.nodes[node];
         let Some(replica) = &state.replicas[partition] else { return };
-        let (life, turn) = (state.life_number, replica.turn);
+        let life = state.life_number;
+        let turn = replica.turn;
         self.push(after, Event::Turn { node, life, partition, turn });
     }
 
     /// A follower fetches.
     pub fn turn(&mut self, node: usize, partition: usize) {
-        let (number, flaw) = (self.number(), self.flaw);
+        let number = self.number();
+        let flaw = self.flaw;
         let state = &mut self.nodes[node];
         let life = state.life_number;
         // The epoch that the metadata gives this broker, as its sources say it to leaders.
@@ -246,9 +251,11 @@ impl World {
 
     /// A leader answers a follower, and counts what it says.
     pub fn serve(&mut self, from: usize, to: usize, pending: PendingFetch) {
-        let (now_ms, flaw) = (self.local_time(to), self.flaw);
+        let now_ms = self.local_time(to);
+        let flaw = self.flaw;
         let state = &mut self.nodes[to];
-        let (statuses, partition) = (&state.statuses, pending.partition);
+        let statuses = &state.statuses;
+        let partition = pending.partition;
         let statuses = |id| status_of(statuses, id);
         let Some(replica) = &mut state.replicas[partition] else { return };
         let mut body = replica.serve(&pending, &statuses, now_ms, flaw);
@@ -272,7 +279,8 @@ impl World {
         }
         let delay = self.delay(to, from);
         let from_life = self.nodes[to].life_number;
-        let (life, number) = (pending.life, pending.number);
+        let life = pending.life;
+        let number = pending.number;
         self.push(delay, Event::Fetched { from: to, from_life, to: from, life, partition, number, body });
     }
 
@@ -313,7 +321,8 @@ impl World {
         let Some(mut replica) = self.nodes[to].replicas[partition].take() else { return };
         replica.fetching = 0;
         replica.turn += 1;
-        let (before, before_end) = (replica.high_watermark, replica.end());
+        let before = replica.high_watermark;
+        let before_end = replica.end();
         let damaged = (!self.is_calm && self.random.one_in(256)).then(|| self.random.below(3));
         let source = &self.nodes[from];
         let is_same = source.is_up() && source.life_number == from_life;
@@ -335,7 +344,8 @@ impl World {
 
     /// Moves the high watermark of a leader, and acknowledges what waited for it. Where it is then.
     fn advance(&mut self, node: usize, partition: usize) -> i64 {
-        let (terms, flaw) = (self.terms(node), self.flaw);
+        let terms = self.terms(node);
+        let flaw = self.flaw;
         let state = &mut self.nodes[node];
         let statuses = |id| status_of(&state.statuses, id);
         let Some(replica) = &mut state.replicas[partition] else { return 0 };
@@ -393,7 +403,8 @@ impl World {
             replica.unanswered.push_back(replica.end());
         }
         if reads_on {
-            let (before, end) = (replica.high_watermark, replica.end());
+            let before = replica.high_watermark;
+            let end = replica.end();
             replica.high_watermark = end;
             self.check_replica(node, partition);
             if let Some(replica) = &mut self.nodes[node].replicas[partition] {

@@ -123,7 +123,8 @@ impl World {
         let one_way = self.random.one_in(3);
         for from in 0..self.nodes.len() {
             for to in 0..self.nodes.len() {
-                let (is_from, is_to) = (side & (1 << from) != 0, side & (1 << to) != 0);
+                let is_from = side & (1 << from) != 0;
+                let is_to = side & (1 << to) != 0;
                 if (is_from && !is_to) || (!one_way && !is_from && is_to) {
                     self.cut[from] |= 1 << to;
                 }
@@ -177,7 +178,8 @@ impl World {
     /// Where machines are pursued, some lose their power while they begin.
     pub fn fail_start_soon(&mut self, node: usize) {
         if self.is_pursued && !self.is_calm && self.random.one_in(3) {
-            let (life, after) = (self.nodes[node].life_number, 1 + self.random.below(60) as i64);
+            let life = self.nodes[node].life_number;
+            let after = 1 + self.random.below(60) as i64;
             self.push(after, Event::FailStart { node, life });
         }
     }
@@ -226,7 +228,8 @@ impl World {
         directory.borrow_mut().crash(kept.min(usize::MAX >> 8));
         for partition in 0..PARTITIONS {
             let Some(replica) = &mut self.nodes[node].replicas[partition] else { continue };
-            let (flushed, all) = (replica.flushed, replica.records.len());
+            let flushed = replica.flushed;
+            let all = replica.records.len();
             let keep = match self.random.below(4) {
                 _ if !is_torn => all,
                 0 => 0,

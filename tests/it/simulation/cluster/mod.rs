@@ -76,14 +76,17 @@ struct Run {
 fn one(seed: u64, config: &Arc<BrokerConfig>, run: Run, is_traced: bool) -> World {
     let Run { steps, flaw, is_pursued, kinds } = run;
     let mut world = World::new(seed, config, flaw, is_traced);
-    (world.is_pursued, world.kinds) = (is_pursued, kinds);
+    world.is_pursued = is_pursued;
+    world.kinds = kinds;
     world.run_and_recover(steps);
     world
 }
 
 /// Runs seeds on all cores, until one breaks something: then it is run again with its last steps.
 fn runs(seeds: std::ops::Range<u64>, how: Run) -> Sums {
-    let (next, sums, config) = (AtomicU64::new(seeds.start), Sums::default(), config());
+    let next = AtomicU64::new(seeds.start);
+    let sums = Sums::default();
+    let config = config();
     let run = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);

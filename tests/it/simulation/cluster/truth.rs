@@ -116,7 +116,8 @@ impl World {
         let known = truth.committed.len();
         let mut outcome = truth.commit(replica);
         if truth.committed.len() > known {
-            (truth.committed_step, truth.last_known_epoch) = (self.steps, None);
+            truth.committed_step = self.steps;
+            truth.last_known_epoch = None;
         }
         if let (Ok(()), Role::Leader(leader)) = (&outcome, &replica.role) {
             outcome = truth.check_isr(leader);

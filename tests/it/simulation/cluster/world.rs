@@ -198,8 +198,11 @@ impl World {
         state.life = Life::Registering;
         state.incarnation = incarnation;
         state.previous_epoch = state.clean_mark.unwrap_or(-1);
-        (state.is_applying, state.is_open, state.wants_stop) = (false, false, false);
-        (state.proposing, state.isr_number) = (0, 0);
+        state.is_applying = false;
+        state.is_open = false;
+        state.wants_stop = false;
+        state.proposing = 0;
+        state.isr_number = 0;
         state.proposed.clear();
         state.statuses.clear();
         let life = state.life_number;

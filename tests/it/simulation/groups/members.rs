@@ -109,7 +109,8 @@ impl World {
             }],
             ..OffsetCommitRequest::default()
         };
-        let (member_id, exists) = (member.id.clone(), self.image.topic(&topic).is_some());
+        let member_id = member.id.clone();
+        let exists = self.image.topic(&topic).is_some();
         if !exists {
             return;
         }
@@ -229,14 +230,16 @@ impl World {
         match ErrorCode::from_wire(joined.error_code) {
             ErrorCode::None => {}
             ErrorCode::MemberIdRequired => {
-                (member.id, member.phase) = (joined.member_id, Phase::Out);
+                member.id = joined.member_id;
+                member.phase = Phase::Out;
                 return;
             }
             code => return self.start_again(number, code),
         }
         let chosen = joined.protocol_name.as_deref().unwrap_or_default();
         assert!(member.protocols.contains(&chosen), "seed {}: {chosen} is not spoken by all", self.seed);
-        (member.id, member.generation) = (joined.member_id.clone(), joined.generation_id);
+        member.id = joined.member_id.clone();
+        member.generation = joined.generation_id;
         member.seen = None;
         let leads = joined.leader == joined.member_id && !joined.members.is_empty();
         let assignments = if leads { self.assign(number, &joined) } else { Vec::new() };

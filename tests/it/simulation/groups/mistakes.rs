@@ -45,7 +45,8 @@ impl World {
                 let metadata = join.protocols[0].metadata.clone();
                 for name in ["range", "cooperative-sticky"] {
                     if !join.protocols.iter().any(|known| known.name == *name) {
-                        let (name, metadata) = (Str::from(name), metadata.clone());
+                        let name = Str::from(name);
+                        let metadata = metadata.clone();
                         join.protocols.push(JoinGroupRequestProtocol {
                             name,
                             metadata,

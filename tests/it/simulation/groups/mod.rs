@@ -267,7 +267,8 @@ impl World {
         for (_, number) in std::mem::take(&mut self.pending) {
             if let Some(member) = self.members.get_mut(&number) {
                 member.mailbox.clear();
-                (member.phase, member.generation) = (Phase::Out, -1);
+                member.phase = Phase::Out;
+                member.generation = -1;
                 member.owned.clear();
             }
         }
@@ -360,7 +361,8 @@ impl World {
 
     fn grow_topic(&mut self, name: &str) {
         let Some(topic) = self.image.topic(name) else { return };
-        let (topic_id, partitions) = (topic.id, topic.partitions.len() as i32);
+        let topic_id = topic.id;
+        let partitions = topic.partitions.len() as i32;
         self.change_metadata(vec![partition_record(topic_id, partitions)]);
     }
 
@@ -464,7 +466,8 @@ impl World {
             Some((group.generation, reads))
         };
         let before: Vec<_> = GROUPS.iter().map(|group_id| group_of(self, group_id)).collect();
-        let (exists, deletes) = (self.image.topic(topic).is_some(), self.pick(2) == 0);
+        let exists = self.image.topic(topic).is_some();
+        let deletes = self.pick(2) == 0;
         match (exists, deletes) {
             (false, _) => self.create_topic(topic),
             (true, true) => self.delete_topic(topic),
@@ -630,9 +633,11 @@ fn who_joins_and_never_syncs_is_put_out_and_the_others_go_on() {
         world.start_member(None);
     }
     for member in world.members.values_mut() {
-        (member.group, member.protocols) = (group.clone(), vec!["range"]);
+        member.group = group.clone();
+        member.protocols = vec!["range"];
     }
-    let (others, silent) = ([1, 2], 3);
+    let others = [1, 2];
+    let silent = 3;
     let has_joined = |world: &World| {
         let reported = world.members[&silent].mailbox.front();
         matches!(reported, Some(Response::JoinGroup(joined)) if joined.error_code == 0)

@@ -35,7 +35,8 @@ fn runs(weather: Weather) {
         one(seed.parse().unwrap(), weather, steps, true);
         return;
     }
-    let (mut events, mut agreed) = (0, 0);
+    let mut events = 0;
+    let mut agreed = 0;
     for seed in 0..number("KLAMM_SEEDS", SEEDS) {
         let world = one(seed, weather, steps, false);
         events += world.steps;
@@ -47,7 +48,8 @@ fn runs(weather: Weather) {
 
 fn one(seed: u64, weather: Weather, steps: u64, traced: bool) -> World {
     let mut shape = Random::from_seed(seed ^ 0x5eed);
-    let (voters, observers) = (1 + shape.below(5), shape.below(4));
+    let voters = 1 + shape.below(5);
+    let observers = shape.below(4);
     let mut world = World::new(seed, voters, observers, weather, traced, None);
     world.run(steps);
     world.must_recover();
@@ -134,7 +136,8 @@ fn a_controller_is_added_and_the_active_one_removed_under_load() {
         world.change_voters(3);
         world.run_for(10_000);
         assert!(world.votes(3, 4), "seed {seed}: the new one has no vote");
-        let (removed, agreed) = (world.leaders()[0], world.agreed());
+        let removed = world.leaders()[0];
+        let agreed = world.agreed();
         world.change_voters(removed);
         world.run_for(10_000);
         assert!((0..4).all(|node| world.votes(node, 3) != (node == removed)), "seed {seed}");
@@ -162,7 +165,8 @@ fn kip_1186_a_controller_joins_the_voters_where_it_is_configured_to() {
 fn an_unknown_node_that_claims_to_be_leader_or_candidate_is_ignored() {
     for seed in 0..5 {
         let mut world = calm_quorum(seed, 3, 0);
-        let (leaders, epochs) = (world.leaders(), world.epochs());
+        let leaders = world.leaders();
+        let epochs = world.epochs();
         let epoch = LeaderEpoch(epochs[0].0 + 100);
         let stranger = ReplicaKey::new(99, Uuid([9; 16]));
         let voter = ReplicaKey::new(-1, Uuid::ZERO);

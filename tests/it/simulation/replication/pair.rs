@@ -51,7 +51,8 @@ impl Replica {
         let dir = tempfile::tempdir().unwrap();
         let id = TopicPartition::from_dir_name("t-0").unwrap();
         let home = LogDirContext::new(RealDisk::new());
-        let (path, options) = (dir.path().join("t-0"), LogOptions::default());
+        let path = dir.path().join("t-0");
+        let options = LogOptions::default();
         let log = Log::create(&home, &path, id.clone(), None, options, NOW_MS).unwrap();
         let surroundings = Arc::new(ReplicaContext::new(BrokerId(node), ManualClock::new(NOW_MS)));
         let config = Arc::new(TopicConfig { min_insync_replicas: 2, ..TopicConfig::default() });
@@ -141,7 +142,8 @@ fn sent<'a>(bytes: &'a [u8], outcome: &ReadOutcome) -> FetchedData<'a> {
 }
 
 fn pair() -> (Replica, Replica) {
-    let (one, two) = (Replica::new(1), Replica::new(2));
+    let one = Replica::new(1);
+    let two = Replica::new(2);
     for replica in [&one, &two] {
         assert!(replica.partition.become_leader_or_follower(&registration(1, 1, &[1, 2])));
     }
@@ -314,7 +316,8 @@ fn bit_flips_and_truncation_in_the_leaders_files_never_spread() {
             leader.append(&[value]).unwrap();
         }
         let whole = leader.bytes();
-        let (mut damaged, size) = (whole.to_vec(), whole.len() / 3);
+        let mut damaged = whole.to_vec();
+        let size = whole.len() / 3;
         if random.one_in(4) {
             damaged.truncate(random.below(whole.len()));
         } else {

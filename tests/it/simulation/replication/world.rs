@@ -61,7 +61,8 @@ pub struct World {
 impl World {
     pub fn new(seed: u64, flaw: Option<Flaw>, is_traced: bool) -> Self {
         let mut random = Random::from_seed(seed);
-        let (brokers, min_isr) = (3 + random.below(3) as i32, 1 + random.below(2));
+        let brokers = 3 + random.below(3) as i32;
+        let min_isr = 1 + random.below(2);
         let mut controller = Controller::new(brokers, min_isr);
         controller.trusts_unclean_restarts = flaw == Some(Flaw::TrustsUncleanRestarts);
         controller.ignores_broker_epochs = flaw == Some(Flaw::IgnoresBrokerEpochs);
@@ -167,7 +168,8 @@ impl World {
     /// A broker learns what the controller has decided, one decision after the other or several at once.
     fn learn(&mut self) {
         let id = self.any();
-        let (last, view) = (self.controller.views.len() - 1, self.at(id).view);
+        let last = self.controller.views.len() - 1;
+        let view = self.at(id).view;
         if self.at(id).is_up && view < last {
             let next = if self.random.one_in(3) { last } else { view + 1 };
             self.follow(id, next);
@@ -176,7 +178,8 @@ impl World {
 
     fn follow(&mut self, id: i32, next: usize) {
         let view = Rc::clone(&self.controller.views[next]);
-        let (now_ms, flaw) = (self.now_ms, self.flaw);
+        let now_ms = self.now_ms;
+        let flaw = self.flaw;
         let partition = view.partition.clone();
         self.note(|| {
             format!(
@@ -214,7 +217,8 @@ impl World {
 
     /// Moves a leader's high watermark; notes what became committed, and answers who waited for it.
     fn advance(&mut self, id: i32) {
-        let (terms, flaw) = (self.terms(), self.flaw);
+        let terms = self.terms();
+        let flaw = self.flaw;
         let view = self.view_of(id);
         let standings = |id: i32| view.brokers.get(&id).copied();
         let broker = self.at(id);
@@ -235,7 +239,8 @@ impl World {
     /// What a replica holds below its high watermark, from `before` on, is what all hold there.
     fn committed_by(&mut self, id: i32, before: i64) {
         let broker = &self.brokers[id as usize - 1];
-        let (log, end) = (&broker.log, broker.high_watermark);
+        let log = &broker.log;
+        let end = broker.high_watermark;
         let mut news = Vec::new();
         for offset in before..end {
             let value = log[offset as usize].value;
@@ -255,7 +260,8 @@ impl World {
             return;
         }
         let id = self.any();
-        let (terms, value) = (self.terms(), self.next_value);
+        let terms = self.terms();
+        let value = self.next_value;
         self.next_value += 1;
         let broker = self.at(id);
         let Role::Leader(leader) = &broker.role else { return };
@@ -283,7 +289,8 @@ impl World {
 
     fn fetch(&mut self) {
         let id = self.any();
-        let (number, flaw) = (self.next_fetch, self.flaw);
+        let number = self.next_fetch;
+        let flaw = self.flaw;
         self.next_fetch += 1;
         let broker = self.at(id);
         let Role::Follower { leader, epoch } = broker.role else { return };
@@ -396,7 +403,8 @@ impl World {
         let (id, fetch) = self.to_judge.swap_remove(at);
         let view = self.view_of(id);
         let standings = |id: i32| view.brokers.get(&id).copied();
-        let (is_mixed, now_ms) = (self.flaw == Some(Flaw::MixesReplicaStates), self.now_ms);
+        let is_mixed = self.flaw == Some(Flaw::MixesReplicaStates);
+        let now_ms = self.now_ms;
         let broker = self.at(id);
         let offsets = broker.offsets();
         let Role::Leader(leader) = &mut broker.role else { return };
@@ -411,7 +419,8 @@ impl World {
     }
 
     fn shrink(&mut self) {
-        let (id, terms) = (self.any(), self.terms());
+        let id = self.any();
+        let terms = self.terms();
         let broker = self.at(id);
         let offsets = broker.offsets();
         if let Role::Leader(leader) = &mut broker.role {
@@ -442,7 +451,8 @@ impl World {
 
     fn fence_or_not(&mut self) {
         let id = self.any();
-        let (is_up, is_active) = (self.at(id).is_up, self.controller.is_active(id));
+        let is_up = self.at(id).is_up;
+        let is_active = self.controller.is_active(id);
         if is_up && !is_active {
             self.controller.unfence(id);
             self.note(|| format!("{id} is unfenced"));
@@ -463,7 +473,8 @@ impl World {
         }
         // What it had asked for came before its end, or never.
         self.messages.retain(|it| !matches!(it, Message::Alter { from, .. } if *from == id));
-        let (flushed, len) = (self.at(id).flushed, self.at(id).log.len());
+        let flushed = self.at(id).flushed;
+        let len = self.at(id).log.len();
         let keep = match self.random.below(4) {
             _ if is_clean => len,
             0 => 0,

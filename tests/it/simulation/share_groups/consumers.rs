@@ -79,7 +79,8 @@ impl World {
             }
             member.member_epoch = response.member_epoch;
             if response.error_code != 0 {
-                (member.member_epoch, member.assigned) = (0, Vec::new());
+                member.member_epoch = 0;
+                member.assigned = Vec::new();
             } else if let Some(assignment) = response.assignment {
                 member.assigned =
                     assignment.topic_partitions.into_iter().flat_map(|topic| topic.partitions).collect();

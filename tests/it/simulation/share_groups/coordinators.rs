@@ -224,8 +224,8 @@ impl World {
             let StateChange::Initialize(start_offset) = *change else {
                 panic!("nobody has asked for {task:?}")
             };
-            let (key, state) =
-                (key_of(topic_partition.1 as usize), State::initial(task.state_epoch, start_offset));
+            let key = key_of(topic_partition.1 as usize);
+            let state = State::initial(task.state_epoch, start_offset);
             let report = Rc::clone(&report);
             self.call_states(
                 state::Request { operation: Operation::Initialize, key, state },

@@ -80,7 +80,8 @@ impl Fate {
         let least = if is_deposed { 1 } else { self.released_count + 1 };
         let possible = least..=limit.min(self.count + 1);
         assert!(possible.contains(&count), "offset {offset} has the delivery count {count}: {self:?}");
-        (self.count, self.handed_out_in) = (self.count.max(count), self.handed_out_in.max(epoch));
+        self.count = self.count.max(count);
+        self.handed_out_in = self.handed_out_in.max(epoch);
     }
 
     pub fn taken(&mut self, verdict: AcknowledgeType) {

@@ -105,7 +105,8 @@ impl World {
         let leader = &mut self.leaders[epoch];
         leader.sequence += 1;
         leader.under_way = Some(std::mem::take(&mut leader.receipts));
-        let (key, sequence) = (key_of(leader.partition), leader.sequence);
+        let key = key_of(leader.partition);
+        let sequence = leader.sequence;
         let state = State { leader_epoch: epoch as i32, sequence: Some(sequence), progress };
         self.call_states(Request { operation, key, state }, move |world, response| {
             world.persisted(epoch, sequence, response);
@@ -118,7 +119,8 @@ impl World {
         let is_stored = response.is_ok() || self.has(Flaw::ForgetsFailedWrites);
         let leader = &mut self.leaders[epoch];
         let Some(receipts) = leader.under_way.take_if(|_| leader.sequence == sequence) else { return };
-        (leader.is_confirmed, leader.asleep_until_ms) = (is_stored, 0);
+        leader.is_confirmed = is_stored;
+        leader.asleep_until_ms = 0;
         leader.share.iter_mut().for_each(|share| share.end_write(is_stored));
         match response.map_err(StateError::code) {
             Ok(state) if leader.share.is_none() => self.resume(epoch, state),
@@ -158,7 +160,8 @@ impl World {
             return;
         }
         self.within(30, move |world| {
-            let (is_written, limit) = (!world.fails(5), world.delivery.delivery_count_limit);
+            let is_written = !world.fails(5);
+            let limit = world.delivery.delivery_count_limit;
             for offset in letters.iter().flat_map(|letters| letters.offsets.clone()).filter(|_| is_written) {
                 world.fate(epoch, offset).dead_letter(offset, epoch as i32, limit);
                 world.count("dead letters", true);
@@ -185,16 +188,19 @@ impl World {
     }
 
     fn acquire(&mut self, epoch: usize, consumer: usize) -> Option<Vec<i64>> {
-        let (records_max, is_strict) = (1 + self.random.below(16) as i64, self.random.one_in(2));
+        let records_max = 1 + self.random.below(16) as i64;
+        let is_strict = self.random.one_in(2);
         let expected =
             AcquireRequest { member: &name_of(consumer).into(), records_max, batch_size: 4, is_strict };
-        let (room, is_readable) = (1 + self.random.below(8), !self.fails(20));
+        let room = 1 + self.random.below(8);
+        let is_readable = !self.fails(20);
         let reads = if is_readable { usize::MAX } else { self.random.below(6) };
         let (was_written, acquisition, sent) = self.step(epoch, |share, terms, reading| {
             let mut reading = Reading { room, reads, ..reading };
             (share.is_written(), share.acquire(&mut reading, expected, terms), reading.sent)
         })?;
-        let (leader, now_ms) = (&mut self.leaders[epoch], self.now.wall_ms);
+        let leader = &mut self.leaders[epoch];
+        let now_ms = self.now.wall_ms;
         if sent.is_empty() && is_readable {
             leader.asleep_until_ms = now_ms.saturating_add(acquisition.again_after_ms.unwrap_or(i64::MAX));
         }
@@ -220,7 +226,8 @@ impl World {
         let time =
             record.unwrap_or_else(|| panic!("offset {offset} is not for the group")).filter(|_| self.delays);
         assert!(time <= Some(self.now.wall_ms), "offset {offset} is handed out before its time");
-        let (is_deposed, limit) = (partition.leader != epoch, self.delivery.delivery_count_limit);
+        let is_deposed = partition.leader != epoch;
+        let limit = self.delivery.delivery_count_limit;
         let holder = (consumer, self.lock_end_ms());
         self.leaders[epoch].locks.handed_out(offset, count, holder, self.now.timer_ms);
         self.fate(epoch, offset).handed_out(offset, count, (epoch as i32, is_deposed), limit);

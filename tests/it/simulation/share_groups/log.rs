@@ -24,7 +24,8 @@ impl Log {
     pub fn produce(&mut self, random: &mut Random, now_ms: i64, has_far_times: bool) {
         let is_skipped = random.one_in(8);
         let count = if is_skipped && random.one_in(4) { 12_000 } else { 1 + random.below(8) as i64 };
-        let (first, last) = (self.end, self.end + count - 1);
+        let first = self.end;
+        let last = self.end + count - 1;
         let size = if random.one_in(6) { 1 << 20 } else { 100 };
         self.batches.insert(last, LogBatch { first, last, size, is_skipped });
         self.end = last + 1;

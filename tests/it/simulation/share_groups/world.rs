@@ -210,7 +210,8 @@ impl World {
         self.alter_offsets(offsets);
         self.until("the reset", |world| world.coordinators.is_altered);
         for (partition, offset) in self.partitions.iter_mut().zip(offsets) {
-            (partition.reset_to, partition.fates) = (offset, BTreeMap::new());
+            partition.reset_to = offset;
+            partition.fates = BTreeMap::new();
         }
     }
 

@@ -278,7 +278,8 @@ impl World {
                 }
                 if *commits {
                     process.position = process.planned;
-                    let (program, position) = (process.program, process.position);
+                    let program = process.program;
+                    let position = process.position;
                     self.acknowledged[program] = self.acknowledged[program].max(position);
                     self.tally.committed += 1;
                     self.note_end(number, End::Committed);

@@ -141,7 +141,8 @@ impl World {
     }
 
     fn decide(&mut self, coordinator: usize, act: impl FnOnce(&mut Shard, StepContext<'_>) -> Effects) {
-        let (next_id, is_empty) = (&mut self.next_producer_id, self.random.one_in(10));
+        let next_id = &mut self.next_producer_id;
+        let is_empty = self.random.one_in(10);
         let around = StepContext {
             now: klamm_coordinator::Now { wall_ms: 1_700_000_000_000 + self.now, timer_ms: self.now },
             image: &self.image,
@@ -238,7 +239,8 @@ impl World {
             // Of the first protocol nothing tells a late marker from that of the next transaction.
             if marker.transaction_version == 2 && !self.is_calm && self.random.one_in(30) {
                 let after = self.random.below(3_000) as i64;
-                let (marker, partition) = (marker.clone(), partition.clone());
+                let marker = marker.clone();
+                let partition = partition.clone();
                 self.push(after, Event::Marker { marker, partition, from });
             }
             if self.loses() {

@@ -31,7 +31,8 @@ impl World {
             .iter()
             .filter(|at| at.log.last_stable_offset() != at.log.log_end_offset())
             .map(|at| {
-                let (stable, end) = (at.log.last_stable_offset(), at.log.log_end_offset());
+                let stable = at.log.last_stable_offset();
+                let end = at.log.log_end_offset();
                 format!("{} is stable up to {stable} of {end}", at.name)
             })
             .collect();
@@ -91,7 +92,8 @@ impl World {
                 if seen != expected {
                     let at =
                         seen.iter().zip(&expected).take_while(|(seen, expected)| seen == expected).count();
-                    let (seen, expected) = (&seen[at.saturating_sub(2)..], &expected[at.saturating_sub(2)..]);
+                    let seen = &seen[at.saturating_sub(2)..];
+                    let expected = &expected[at.saturating_sub(2)..];
                     self.broken(&format!(
                         "{name} has committed {position}; from place {at} of partition {partition} on there are \
                          {seen:?}, and {expected:?} should be"

@@ -25,7 +25,8 @@ impl World {
         match &call.request {
             Request::Position => self.report_position(&call),
             Request::Write { partition, sequence, .. } => {
-                let (partition, sequence) = (*partition as usize, *sequence);
+                let partition = *partition as usize;
+                let sequence = *sequence;
                 self.open(call, partition, sequence);
             }
             Request::Commit(_) => {
@@ -122,7 +123,8 @@ impl World {
         base_sequence: i32,
         values: &[Copied],
     ) -> Result<(), AppendError> {
-        let (id, epoch) = (ProducerId(call.producer.0), ProducerEpoch(call.producer.1));
+        let id = ProducerId(call.producer.0);
+        let epoch = ProducerEpoch(call.producer.1);
         let producer = ProducerState { id, epoch, base_sequence, is_transactional: true };
         let mut batch = BatchBuilder::new(Compression::NONE).by(producer);
         let key = name_of(call.program);
@@ -146,7 +148,8 @@ impl World {
         guard: Option<VerificationGuard>,
         position: i64,
     ) -> Result<(), AppendError> {
-        let (producer_id, producer_epoch) = (ProducerId(call.producer.0), ProducerEpoch(call.producer.1));
+        let producer_id = ProducerId(call.producer.0);
+        let producer_epoch = ProducerEpoch(call.producer.1);
         if !self.asks_nobody(call) {
             self.partitions[partition].log.check_verified((producer_id, producer_epoch), guard)?;
         }
@@ -234,7 +237,8 @@ impl World {
         if self.flaw == Some(Flaw::RefusesRepeats) && is_repeat && marker.transaction_version == 2 {
             return self.report(from, marker, name, MarkerResult::Obsolete, 1);
         }
-        let (id, epoch) = (marker.producer_id, marker.producer_epoch);
+        let id = marker.producer_id;
+        let epoch = marker.producer_epoch;
         let bytes =
             BatchBuilder::end_marker(id, epoch, self.now, marker.commits, marker.coordinator_epoch).unwrap();
         let origin = AppendOrigin::TransactionMarker { transaction_version: marker.transaction_version };

@@ -48,7 +48,8 @@ fn jepsen_torn_transactions_and_lost_or_double_copies_are_not_there() {
         return;
     }
     let seeds = number("KLAMM_SIMULATION_SEEDS").unwrap_or(SEEDS);
-    let (next, all) = (AtomicU64::new(0), Mutex::new(Tally::default()));
+    let next = AtomicU64::new(0);
+    let all = Mutex::new(Tally::default());
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {

@@ -223,7 +223,8 @@ impl World {
         for _ in 0..events {
             self.step();
         }
-        (self.is_calm, self.calm_since) = (true, self.now);
+        self.is_calm = true;
+        self.calm_since = self.now;
         self.sweep();
         let deadline = self.now + 120_000;
         while !self.is_at_rest() {
@@ -311,7 +312,8 @@ impl World {
     fn elect(&mut self, partition: usize) {
         self.tally.elections += 1;
         let log = &self.partitions[partition].log;
-        let (committed, end) = (log.high_watermark(), log.log_end_offset());
+        let committed = log.high_watermark();
+        let end = log.log_end_offset();
         let lost = self.random.below((end - committed) as usize + 1) as i64;
         let waiting = self.partitions[partition].elect(Offset(end.0 - lost), self.now);
         for (_, then) in waiting {

@@ -29,7 +29,8 @@ fn keyed(records: &[(&str, &str)]) -> Bytes {
 /// `count` records, each with one of ten keys and its number as its value; one a batch.
 async fn fill(client: &mut Client, topic: &str, count: usize) {
     for number in 0..count {
-        let (key, value) = (format!("key-{}", number % 10), number.to_string());
+        let key = format!("key-{}", number % 10);
+        let value = number.to_string();
         assert_eq!(client.produce(topic, 0, keyed(&[(&key, &value)])).await.error_code, 0);
     }
 }

@@ -49,7 +49,8 @@ impl Ground {
     }
 
     fn offsets(&self) -> Vec<i64> {
-        let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
+        let start = self.log.log_start_offset();
+        let end = self.log.log_end_offset();
         read_all(&self.log, start, end, 1 << 20).iter().map(|entry| entry.offset).collect()
     }
 }

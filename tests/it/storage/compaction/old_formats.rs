@@ -11,7 +11,8 @@ use super::world::{START_MS, append, batch, clean_with, create, limits, rules};
 
 /// Offset, timestamp and codec of the records below offset 6. Fails on an old message.
 fn old_records(log: &Log) -> Vec<(i64, i64, Codec)> {
-    let (mut found, mut scratch) = (Vec::new(), Scratch::new());
+    let mut found = Vec::new();
+    let mut scratch = Scratch::new();
     let bytes =
         log.read(log.log_start_offset(), log.log_end_offset(), 1 << 20, true).unwrap().region.read().unwrap();
     for batch in batches(&bytes).map(Result::unwrap).filter(|batch| batch.header.base_offset < Offset(6)) {

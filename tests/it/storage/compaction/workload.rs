@@ -142,7 +142,9 @@ impl Run {
     /// One round, which may be ended half-way; what it promises is checked.
     fn clean(&mut self) {
         let mut steps = if self.random.one_in(3) { self.random.below(12) } else { usize::MAX };
-        let (rules, limits, now_ms) = (self.rules, self.limits, self.now_ms);
+        let rules = self.rules;
+        let limits = self.limits;
+        let now_ms = self.now_ms;
         let upper = self.log.dirtiness(&rules, now_ms).unwrap().first_uncleanable_offset;
         assert!(upper <= self.log.last_stable_offset().max(self.log.log_start_offset()));
         let cleaned = clean_with(&mut self.log, &rules, &limits, now_ms, |_| {
@@ -181,7 +183,8 @@ impl Run {
     /// What a reader sees is what was sent, where it was sent; the last value of each key is the map's; nothing
     /// that was not cleaned is missing; tombstones stay for as long as they must.
     fn check(&mut self) {
-        let (start, stable) = (self.log.log_start_offset(), self.log.last_stable_offset());
+        let start = self.log.log_start_offset();
+        let stable = self.log.last_stable_offset();
         let max_bytes = [1, 700, 1 << 20][self.random.below(3)];
         let seen = read_committed(&self.log, start, max_bytes);
         let decided = |sent: &&Sent| {
@@ -278,7 +281,8 @@ impl Run {
                 self.disk.remove_file(&partition_dir().join(name)).unwrap();
             }
         }
-        let (end, stable) = (self.log.log_end_offset(), self.log.last_stable_offset());
+        let end = self.log.log_end_offset();
+        let stable = self.log.last_stable_offset();
         self.log = open(&self.disk, self.options, hints, self.now_ms);
         assert_eq!(self.log.log_end_offset(), end);
         assert_eq!(producers(&self.log), before);
@@ -304,7 +308,8 @@ impl Run {
     }
 
     fn delete_records(&mut self) {
-        let (start, stable) = (self.log.log_start_offset().0, self.log.last_stable_offset().0);
+        let start = self.log.log_start_offset().0;
+        let stable = self.log.last_stable_offset().0;
         if stable > start {
             let to = start + self.random.below((stable - start) as usize) as i64;
             self.log.delete_records_before(Offset(to)).unwrap();

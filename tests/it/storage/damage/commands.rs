@@ -127,8 +127,8 @@ pub fn serve(dirs: &[&Path]) -> CommandOutput {
     let invoke = |line: &str| {
         Process::with_input(klamm().args(line.split(' ')).args(["-b", broker.address()]), "new\n").finish()
     };
-    let (read, written) =
-        (invoke("consume t -e"), invoke("produce t -X delivery.timeout.ms=3000 -X request.timeout.ms=2000"));
+    let read = invoke("consume t -e");
+    let written = invoke("produce t -X delivery.timeout.ms=3000 -X request.timeout.ms=2000");
     let served = broker.stop_with(Signal::SIGTERM);
     let warnings = served.err.lines().filter(|line| line.contains("WARN") || line.contains("ERROR"));
     let err = warnings.chain(read.err.lines()).chain(written.err.lines()).collect::<Vec<_>>().join("\n");
@@ -154,7 +154,8 @@ pub fn judge(command: Command, dir: &Path, expected: &Expected<'_>) -> Result<()
     let require = |holds: bool, rule: &str| if holds { Ok(()) } else { Err(format!("{rule}: {output:?}")) };
     require(matches!(output.code, Some(0 | 1 | 3)), "it crashes or hangs")?;
     require(command.writes() || is_unchanged(), "a reader changes files")?;
-    let (is_done, has_reported) = (output.code == Some(0), !output.err.is_empty());
+    let is_done = output.code == Some(0);
+    let has_reported = !output.err.is_empty();
     if command.kind == Kind::Check {
         let has_found = !is_done || (expected.is_crash && output.out.contains("note: "));
         return require(

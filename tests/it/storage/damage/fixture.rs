@@ -59,13 +59,14 @@ pub fn committed(offsets: impl IntoIterator<Item = i64>) -> String {
 /// In each segment: three batches, an aborted transaction, a committed one, four batches.
 fn write_records(directory: &Path) {
     let options = LogOptions { index_interval_bytes: 100, segment_ms: i64::MAX, ..LogOptions::default() };
-    let (home, partition) =
-        (LogDirContext::new(RealDisk::new()), TopicPartition::from_dir_name("t-0").unwrap());
+    let home = LogDirContext::new(RealDisk::new());
+    let partition = TopicPartition::from_dir_name("t-0").unwrap();
     let (mut log, _) =
         Log::open(&home, directory, partition, options, OpenHints::default(), FIRST_MS).unwrap();
     for segment in 0..4 {
         log.roll(FIRST_MS).unwrap();
-        let (aborting, committing) = (ProducerId(5_000 + segment), ProducerId(6_000 + segment));
+        let aborting = ProducerId(5_000 + segment);
+        let committing = ProducerId(6_000 + segment);
         while log.log_end_offset().0 < (segment + 1) * SEGMENT_OFFSETS {
             let offset = log.log_end_offset().0;
             let marker = |producer, commits| {
@@ -108,7 +109,8 @@ pub fn segment(number: i64, ending: &str) -> String {
 
 /// All regular files below `dir` but the lock's.
 pub fn files_of(dir: &Path) -> Files {
-    let (mut files, mut directories) = (Files::new(), vec![dir.to_owned()]);
+    let mut files = Files::new();
+    let mut directories = vec![dir.to_owned()];
     while let Some(directory) = directories.pop() {
         for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
             if path.is_dir() {

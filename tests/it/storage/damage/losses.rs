@@ -142,7 +142,8 @@ fn an_emptied_metadata_directory_is_damage() {
 #[test]
 fn a_repair_names_a_broken_link_and_leaves_its_directory() {
     let dir = sound();
-    let (path, directory) = (dir.path().join(segment(1, "log")), dir.path().join("t-0"));
+    let path = dir.path().join(segment(1, "log"));
+    let directory = dir.path().join("t-0");
     fs::remove_file(&path).unwrap();
     std::os::unix::fs::symlink("unmounted/segment", &path).unwrap();
     let before = files_of(&directory);

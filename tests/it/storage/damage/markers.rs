@@ -52,7 +52,8 @@ impl History {
 
     /// A copy in which `change` has been applied to the file of `offset`, given the bytes of its batch.
     fn damaged(&self, offset: usize, change: impl Fn(&mut Vec<u8>, Range<usize>)) -> TempDir {
-        let (mut files, (name, batch)) = (self.files.clone(), &self.batches[offset]);
+        let mut files = self.files.clone();
+        let (name, batch) = &self.batches[offset];
         change(files.get_mut(name).unwrap(), batch.clone());
         let dir = tempfile::tempdir().unwrap();
         write_files(dir.path(), &files);
@@ -98,8 +99,8 @@ fn is(name: &Path, extension: &str) -> bool {
 
 fn write_log(directory: &Path, script: &str, version: i16) {
     let options = LogOptions { segment_ms: i64::MAX, ..LogOptions::default() };
-    let (context, partition) =
-        (LogDirContext::new(RealDisk::new()), TopicPartition::from_dir_name("t-0").unwrap());
+    let context = LogDirContext::new(RealDisk::new());
+    let partition = TopicPartition::from_dir_name("t-0").unwrap();
     let (mut log, _) =
         Log::open(&context, directory, partition, options, OpenHints::default(), FIRST_MS).unwrap();
     let mut producers: BTreeMap<i64, ProducerState> = BTreeMap::new();
@@ -108,7 +109,8 @@ fn write_log(directory: &Path, script: &str, version: i16) {
             log.roll(FIRST_MS).unwrap();
             continue;
         }
-        let (offset, mut plain) = (log.log_end_offset(), ProducerState::NONE);
+        let offset = log.log_end_offset();
+        let mut plain = ProducerState::NONE;
         let producer = match word[..1].parse() {
             Ok(id) => producers.entry(id).or_insert(ProducerState {
                 id: ProducerId(5_000 + id),
@@ -170,7 +172,8 @@ fn run_writer(dir: &Path) -> CommandOutput {
 fn a_repair_restores_a_marker_with_any_byte_changed() {
     let histories = [1, 2].map(|version| History::new(ONE_PRODUCER, version));
     for at in 0..MARKER_BYTES {
-        let (history, marker) = (&histories[at % 2], if at % 3 == 0 { 1 } else { 3 });
+        let history = &histories[at % 2];
+        let marker = if at % 3 == 0 { 1 } else { 3 };
         let dir = history.damaged(marker, |bytes, batch| bytes[batch.start + at] ^= 1);
         remove_transaction_indexes(dir.path());
         on(dir.path(), "verify --repair DIR", "").succeeded();

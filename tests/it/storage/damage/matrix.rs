@@ -32,7 +32,8 @@ struct Cell {
 
 fn cells(seed: u64) -> Vec<Cell> {
     let is_whole = std::env::var_os("KLAMM_WHOLE_MATRIX").is_some();
-    let (mut random, mut cells) = (Random::from_seed(seed), Vec::new());
+    let mut random = Random::from_seed(seed);
+    let mut cells = Vec::new();
     for (file_number, file) in targets().into_iter().enumerate() {
         for (fault_number, fault) in Fault::ALL.into_iter().enumerate().filter(|(_, it)| it.applies_to(&file))
         {
@@ -59,14 +60,16 @@ impl Cell {
         if !self.is_clean {
             fs::remove_file(dir.path().join(CLEAN_MARK)).unwrap();
         }
-        let (damaged, consumed) = (files_of(dir.path()), CONSUME.run(dir.path()));
+        let damaged = files_of(dir.path());
+        let consumed = CONSUME.run(dir.path());
         // No checkpoint says how far the metadata log was synced.
         let is_crash =
             !self.is_clean && !self.file.starts_with("t-0/0") && !self.file.starts_with("__consumer");
         let mut broken = Vec::new();
         for command in &self.commands {
             let copy = command.writes().then(|| copy_of(&damaged));
-            let (out, records) = (&outputs[command.line], &outputs[CONSUME.line]);
+            let out = &outputs[command.line];
+            let records = &outputs[CONSUME.line];
             let expected = Expected { out, records, consumed: &consumed, is_crash };
             if let Err(why) = judge(*command, copy.as_ref().unwrap_or(&dir).path(), &expected) {
                 let Self { file, fault, is_clean, chance, .. } = self;

@@ -141,7 +141,8 @@ fn moved_log(disk: &Arc<FaultyDisk>) -> Log {
 fn a_power_cut_at_any_call_of_a_move_across_file_systems_keeps_the_records_and_the_log_start() {
     let disk = FaultyDisk::new();
     let directories = claimed(&disk);
-    let (partition, options) = (TopicPartition::from_dir_name("t-0").unwrap(), LogOptions::default());
+    let partition = TopicPartition::from_dir_name("t-0").unwrap();
+    let options = LogOptions::default();
     let mut log = directories.all()[0].create_log(partition, Some(Uuid([7; 16])), options, 0).unwrap();
     for value in [b"a", b"b", b"c"] {
         log.append_as_leader(&batch([&value[..]]), LeaderEpoch(0), AppendOrigin::Client, 0).unwrap();

@@ -48,7 +48,8 @@ async fn a_writer_reports_what_it_waits_for_and_ends_after_its_timeout() {
 #[tokio::test]
 async fn commands_on_a_directory_do_not_wait_for_a_log_that_cannot_be_opened() {
     let disks = Disks::filled(&["a"]).await;
-    let (dir, segment) = (disks.shown("a"), "a/t-0/00000000000000000000.log");
+    let dir = disks.shown("a");
+    let segment = "a/t-0/00000000000000000000.log";
     disks.remove(segment);
     symlink(disks.path("unmounted/segment"), disks.path(segment)).unwrap();
     let read = run(klamm().args(["consume", "t", "-g", "g", "-d", &dir]));

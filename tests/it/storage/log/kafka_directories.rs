@@ -22,7 +22,8 @@ fn testdata(name: &str) -> PathBuf {
 fn copy_directory(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for name in names(from) {
-        let (from, to) = (from.join(&name), to.join(&name));
+        let from = from.join(&name);
+        let to = to.join(&name);
         if from.is_dir() {
             copy_directory(&from, &to);
         } else {
@@ -186,7 +187,8 @@ fn recovery_of_a_sound_log_changes_nothing_but_what_a_restart_had_left_out_of_an
         );
         let end = offsets(&testdata("clean").join("recovery-point-offset-checkpoint"))[&partition(&name)];
         assert_eq!(log.log_end_offset(), end, "{name}");
-        let (before, after) = (content(&log_dir), content(&root.path().join("t-0")));
+        let before = content(&log_dir);
+        let after = content(&root.path().join("t-0"));
         for (file, bytes) in &before {
             if file.ends_with(".log") || file.ends_with(".txnindex") || file.ends_with("metadata") {
                 assert_eq!(Some(bytes), after.get(file), "{name}/{file}");
@@ -286,7 +288,8 @@ fn write_again(name: &str, options: LogOptions, stops: &[i64]) {
         }
     }
     log.close_clean().unwrap();
-    let (kafkas, ours) = (content(&source), content(&path));
+    let kafkas = content(&source);
+    let ours = content(&path);
     // Kafka notes the epoch of a leader that wrote nothing, too.
     let epochs = |files: &BTreeMap<String, Vec<u8>>| {
         let mut epochs = klamm_storage::checkpoint::parse_epochs(&files["leader-epoch-checkpoint"]).unwrap();

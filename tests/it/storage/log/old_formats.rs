@@ -17,7 +17,8 @@ fn kafkas_log() -> Vec<u8> {
 
 #[test]
 fn a_follower_appends_whole_old_messages_and_rejects_damaged_ones() {
-    let (world, bytes) = (World::new(), kafkas_log());
+    let world = World::new();
+    let bytes = kafkas_log();
     let mut log = world.create();
     log.append_as_follower(&bytes[..bytes.len() - 1], LeaderEpoch(0), NOW).unwrap();
     assert_eq!(log.log_end_offset(), Offset(3));

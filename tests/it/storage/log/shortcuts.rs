@@ -58,7 +58,9 @@ fn batches_that_need_a_decision_of_their_own_are_not_joined() {
 
 #[test]
 fn indexes_are_whole_after_a_stop_a_kill_and_files_that_were_closed() {
-    let (stopped, killed, spared) = (World::new(), World::new(), World::on(RealDisk::with_files_max(0)));
+    let stopped = World::new();
+    let killed = World::new();
+    let spared = World::on(RealDisk::with_files_max(0));
     let value = "x".repeat(5_000);
     let [mut first, second, _third] = [&stopped, &killed, &spared].map(|world| {
         let mut log = world.create();

@@ -238,7 +238,8 @@ fn fail_everywhere(count: &mut Count, name: &str, (disk, before): (&Arc<FaultyDi
 fn a_call_that_fails_under_a_broker_costs_its_directory_and_nothing_acknowledged() {
     let runtime = Runtime::new().unwrap();
     let mut count = Count::default();
-    let (disk, mut acknowledged) = (FaultyDisk::new(), Acknowledged::nothing());
+    let disk = FaultyDisk::new();
+    let mut acknowledged = Acknowledged::nothing();
     fail_everywhere(&mut count, "first start", (&disk, &acknowledged));
     // The lives that begin on what was there are for the long run.
     if seeds(0) > 0 {

@@ -147,7 +147,8 @@ impl Run {
         self.topic_ids += 1;
         let topic_id = Uuid([self.topic_ids; 16]);
         let born = self.disk.changes();
-        let (options, now_ms) = (self.setup.options, self.now_ms);
+        let options = self.setup.options;
+        let now_ms = self.now_ms;
         let log = self.directories().create_log(partition(name), Some(topic_id), options, now_ms).unwrap();
         self.epochs.insert(name.to_owned(), 0);
         self.hold(name, log);

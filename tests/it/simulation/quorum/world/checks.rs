@@ -12,7 +12,9 @@ impl World {
     /// What must hold after every event.
     pub(super) fn check(&mut self, node: usize) {
         let Some(quorum) = &self.nodes[node].quorum else { return };
-        let (role, epoch, high_watermark) = (quorum.role(), quorum.epoch(), quorum.high_watermark());
+        let role = quorum.role();
+        let epoch = quorum.epoch();
+        let high_watermark = quorum.high_watermark();
         if role == RoleName::Leader {
             let id = node as i32 + 1;
             let first = *self.leaders.entry(epoch).or_insert(id);

@@ -594,7 +594,8 @@ impl World {
             self.next_token += 1;
             let token = self.next_token;
             self.tokens.insert(token, (usize::MAX, 0, 0));
-            let (incarnation, request) = (self.nodes[leader].incarnation, request.clone());
+            let incarnation = self.nodes[leader].incarnation;
+            let request = request.clone();
             self.act(leader, incarnation, |quorum, now| quorum.change_voters(now, token, request));
         }
     }
