@@ -186,6 +186,16 @@ fn a_segment_of_another_partition_hides_no_record_under_a_name_of_its_own() {
 }
 
 #[test]
+fn a_damaged_checkpoint_is_rewritten_while_a_segment_is_from_another_partition() {
+    let cwd = two_partitions([3, 3, 3]);
+    cwd.copy_in(6, &["log"]);
+    cwd.save("d/cleaner-offset-checkpoint", "garbage");
+    cwd.klamm(&["verify", "--repair", "d"]).failed(3);
+    assert!(fs::read_to_string(cwd.path("d/cleaner-offset-checkpoint")).unwrap().starts_with("0\n"));
+    cwd.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]).failed(1);
+}
+
+#[test]
 fn a_segment_that_only_a_snapshot_contradicts_gets_a_warning() {
     let cwd = two_partitions([3, 3, 3]);
     cwd.copy_in(3, &["log", "index", "timeindex"]);
