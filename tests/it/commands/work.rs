@@ -69,7 +69,7 @@ impl Held {
         Self { process, gate }
     }
 
-    /// Returns what the worker says to it.
+    /// Returns the message about the first signal.
     fn interrupt(&self) -> String {
         self.process.signal(Signal::SIGINT);
         self.process.log_line()
@@ -281,7 +281,7 @@ fn a_second_interrupt_ends_what_runs_and_gives_it_back() {
     let broker = queue("a\n", &[]);
     let mut held = Held::start(&broker, 1);
     held.interrupt();
-    held.interrupt();
+    held.process.signal(Signal::SIGINT);
     assert_eq!(held.process.wait().code, Some(130));
     assert_eq!(work(&broker, &["-e"], PRINT_JOB).succeeded(), "a 2\n");
 }
