@@ -184,39 +184,100 @@ fn command_crates_do_not_depend_on_the_broker() {
     }
 }
 
-/// For each top-level module of a crate, the others that it names through `crate::` or `super::`.
-fn imports(name: &str) -> BTreeMap<String, BTreeSet<String>> {
-    let mut imports = BTreeMap::<String, BTreeSet<String>>::new();
-    for source in sources_below(&format!("src/{name}")).iter().filter(|source| source.path != "lib.rs") {
-        let depth = source.path.split('/').count() - usize::from(source.path.ends_with("/mod.rs"));
-        let code: String = source.code().into_iter().map(|(_, line)| line).collect();
-        let named = imports.entry(source.module().to_owned()).or_default();
-        for root in ["crate::".to_owned(), "super::".repeat(depth)] {
-            for rest in code.split(&root).skip(1) {
-                let paths = rest.strip_prefix('{').map_or(vec![rest], |list| {
-                    list.split(';').take(1).flat_map(|list| list.split(',')).collect()
-                });
-                let heads = paths
-                    .iter()
-                    .filter_map(|path| path.trim().split(|c: char| !c.is_alphanumeric() && c != '_').next());
-                named.extend(heads.filter(|head| *head != source.module()).map(str::to_owned));
+/// The paths that `text` begins with, as their segments: `a::{b, c::D}` gives `[a, b]` and `[a, c, D]`. An alias is a last segment.
+fn paths_at(text: &str) -> Vec<Vec<&str>> {
+    let mut paths = Vec::new();
+    let mut path = Vec::new();
+    let mut prefix_lengths = Vec::new();
+    for piece in text.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_') {
+        let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric() && c != '_');
+        path.extend(Some(word).filter(|word| !word.is_empty()));
+        match (&piece[word.len()..], prefix_lengths.last()) {
+            (":", _) | (" ", Some(_)) => {}
+            ("{", _) => prefix_lengths.push(path.len()),
+            (end @ ("," | "}"), Some(&length)) => {
+                if path.len() > length {
+                    paths.push(path.clone());
+                }
+                if end == "}" {
+                    prefix_lengths.pop();
+                }
+                path.truncate(prefix_lengths.last().copied().unwrap_or(0));
             }
+            _ => break,
+        }
+    }
+    paths.extend(Some(path).filter(|path| !path.is_empty()));
+    paths
+}
+
+/// For each top-level module of a crate, the others that it names through `crate::` or `super::`, directly or by a name that
+/// `lib.rs` re-exports.
+fn imports(sources: &[Source]) -> BTreeMap<&str, BTreeSet<&str>> {
+    let code =
+        |source: &Source| source.code().into_iter().map(|(_, line)| line).collect::<Vec<_>>().join(" ");
+    let is_module = |source: &&Source| {
+        source.path != "lib.rs" && !source.path.contains("tests") && source.module() != "build"
+    };
+    let modules: BTreeSet<&str> = sources.iter().filter(is_module).map(Source::module).collect();
+    let lib = code(sources.iter().find(|source| source.path == "lib.rs").unwrap());
+    let mut homes: BTreeMap<&str, &str> = modules.iter().map(|module| (*module, *module)).collect();
+    for path in lib.split("use ").skip(1).flat_map(paths_at) {
+        let head = path.iter().find(|segment| !["crate", "self"].contains(segment));
+        if let Some(module) = head.and_then(|head| modules.get(*head).copied()) {
+            homes.entry(path[path.len() - 1]).or_insert(module);
+        }
+    }
+    let mut imports = BTreeMap::<&str, BTreeSet<&str>>::new();
+    for source in sources.iter().filter(is_module) {
+        let depth = source.path.split('/').count() - usize::from(source.path.ends_with("/mod.rs"));
+        let code = code(source);
+        let named = imports.entry(source.module()).or_default();
+        for root in ["crate::".to_owned(), "super::".repeat(depth)] {
+            let paths = code.split(&root).skip(1).flat_map(paths_at);
+            named
+                .extend(paths.filter_map(|path| homes.get(path[0])).filter(|home| **home != source.module()));
         }
     }
     imports
 }
 
-#[test]
-fn the_modules_of_the_server_the_storage_and_the_log_reader_have_no_import_cycle() {
-    for name in ["server", "storage", "log-reader"] {
-        let mut left = imports(name);
-        while let Some(leaf) =
-            left.keys().find(|name| left[*name].iter().all(|other| !left.contains_key(other))).cloned()
-        {
-            left.remove(&leaf);
-        }
-        assert!(left.is_empty(), "these modules of {name} are in a cycle, or import one: {:?}", left.keys());
+/// The modules that are in a cycle, or on a path between two.
+fn cycles(sources: &[Source]) -> Vec<&str> {
+    let mut left = imports(sources);
+    while let Some(end) = left.keys().copied().find(|module| {
+        left[module].iter().all(|other| !left.contains_key(other))
+            || left.values().all(|named| !named.contains(module))
+    }) {
+        left.remove(end);
     }
+    left.into_keys().collect()
+}
+
+#[test]
+fn a_cycle_through_a_re_export_is_found() {
+    let sources = [
+        ("lib.rs", "pub use b::{inner::Thing, Other};"),
+        ("a.rs", "use crate::{c::{X, Y}, Thing};"),
+        ("b/inner.rs", "fn f() { super::super::a::g() }"),
+        ("c.rs", ""),
+        ("d.rs", "use crate::a;"),
+    ];
+    let sources = sources.map(|(path, text)| Source { path: path.to_owned(), text: text.to_owned() });
+    assert_eq!(cycles(&sources), ["a", "b"]);
+}
+
+#[test]
+fn the_top_level_modules_of_a_crate_have_no_import_cycle() {
+    let mut findings = Vec::new();
+    for (name, _) in manifests() {
+        let sources = sources_below(&format!("src/{name}"));
+        let modules = cycles(&sources);
+        if !modules.is_empty() {
+            findings.push(format!("src/{name}: an import cycle among {modules:?}"));
+        }
+    }
+    report(&findings);
 }
 
 #[test]
