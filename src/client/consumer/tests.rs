@@ -51,7 +51,8 @@ fn list_offsets(mut asked: MockRequest, start: i64, local_start: i64) -> MockRes
     let request: ListOffsetsRequest = asked.read();
     let offset = if request.topics[0].partitions[0].timestamp == -4 { local_start } else { start };
     let partition = ListOffsetsPartitionResponse { offset, ..Default::default() };
-    let topic = ListOffsetsTopicResponse { partitions: vec![partition], ..Default::default() };
+    let topic =
+        ListOffsetsTopicResponse { name: "t".into(), partitions: vec![partition], ..Default::default() };
     asked.answer(&ListOffsetsResponse { topics: vec![topic], ..Default::default() })
 }
 

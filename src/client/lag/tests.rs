@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use klamm_protocol::messages::fetch_request::FetchPartition;
 use klamm_protocol::messages::fetch_response::{AbortedTransaction, FetchableTopicResponse};
+use klamm_protocol::messages::list_offsets_request::ListOffsetsRequest;
 use klamm_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
@@ -97,8 +98,15 @@ async fn cluster(logs: Vec<Log>) -> Cluster {
             ApiKey::Metadata => asked.answer(&metadata(logs.len())),
             ApiKey::ListOffsets => {
                 let offset = logs.iter().map(|log| log.local_start).max().unwrap();
-                let partition = ListOffsetsPartitionResponse { offset, ..Default::default() };
-                let topic = ListOffsetsTopicResponse { partitions: vec![partition], ..Default::default() };
+                let partition_index =
+                    asked.read::<ListOffsetsRequest>().topics[0].partitions[0].partition_index;
+                let partition =
+                    ListOffsetsPartitionResponse { partition_index, offset, ..Default::default() };
+                let topic = ListOffsetsTopicResponse {
+                    name: "t".into(),
+                    partitions: vec![partition],
+                    ..Default::default()
+                };
                 asked.answer(&ListOffsetsResponse { topics: vec![topic], ..Default::default() })
             }
             _ => {
