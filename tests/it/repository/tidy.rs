@@ -12,6 +12,7 @@ const PURE: &[(&str, &[&str])] = &[
     ("security", &[]),
     ("record", &[]),
     ("protocol", &["protocol/build/main.rs"]),
+    ("json", &[]),
     ("schemas", &[]),
     ("query", &["query/limits.rs"]),
     ("metadata", &[]),
