@@ -174,8 +174,8 @@ async fn copy(
     partition: TopicPartition,
     given: &Given,
 ) -> anyhow::Result<Vec<Gap>> {
-    let asked = [partition.clone()];
-    let mut position = target.positions(&asked).await?.remove(0)?;
+    let requested = [partition.clone()];
+    let mut position = target.positions(&requested).await?.remove(0)?;
     let is_given =
         |last: LastBatch| given.batches.iter().any(|batch| LastBatch::from(&header(batch)) == last);
     if position.last.is_some_and(|last| last.next_offset > given.start && !is_given(last)) {
@@ -183,7 +183,7 @@ async fn copy(
         target
             .cut(&Cut { partition: partition.clone(), offset, leader_epoch: None, cause: CutCause::Diverged })
             .await?;
-        position = target.positions(&asked).await?.remove(0)?;
+        position = target.positions(&requested).await?.remove(0)?;
     }
     let (mut from, mut gaps) = (position.end, Vec::new());
     for batch in given.batches.iter().filter(|batch| header(batch).base_offset.0 >= position.end) {
@@ -205,14 +205,16 @@ async fn copy(
 fn records(disk: &Arc<FaultyDisk>) -> anyhow::Result<BTreeMap<String, Vec<BatchHeader>>> {
     let reader = DirectoryReader::open(Arc::<FaultyDisk>::clone(disk), Path::new(DIR))?;
     let mut all = BTreeMap::new();
-    for folder in reader.dirs()?.iter().filter(|folder| !folder.partition.topic.as_str().starts_with("__")) {
-        let Some(log) = reader.log(&folder.partition)? else { continue };
+    for directory in
+        reader.dirs()?.iter().filter(|directory| !directory.partition.topic.as_str().starts_with("__"))
+    {
+        let Some(log) = reader.log(&directory.partition)? else { continue };
         let (mut cursor, mut headers) = (log.cursor(log.log_start_offset()?), Vec::new());
         while let Some(bytes) = cursor.read(1 << 20, Offset(i64::MAX))? {
             headers
                 .extend(batches(&bytes).map(|batch| batch.unwrap().header).filter(|it| it.record_count > 0));
         }
-        all.insert(folder.partition.topic.to_string(), headers);
+        all.insert(directory.partition.topic.to_string(), headers);
     }
     Ok(all)
 }
