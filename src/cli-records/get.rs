@@ -16,15 +16,15 @@ use klamm_cli_base::schemas::RegistryArgs;
 use klamm_client::Partitioner;
 use klamm_types::{TopicName, TopicPartition};
 
-use crate::consume::backward::Backward;
-use crate::consume::flags::{FilterFlags, FormatFlags};
-use crate::consume::held::{Held, Order, Place};
-use crate::consume::range::Range;
-use crate::consume::reader::Reader;
-use crate::consume::single::{Printing, RecordPrinter};
-use crate::consume::source::{Source, Span};
-use crate::tail::merge;
-use crate::tail::view::View;
+use crate::read::backward::Backward;
+use crate::read::flags::{FilterFlags, FormatFlags};
+use crate::read::held::{Held, Order, Place};
+use crate::read::merge;
+use crate::read::range::Range;
+use crate::read::reader::Reader;
+use crate::read::single::{Printing, RecordPrinter};
+use crate::read::source::{Source, Span};
+use crate::read::view::View;
 
 /// The number of offsets in the first round of reading backward.
 const FIRST_OFFSETS: i64 = 64;

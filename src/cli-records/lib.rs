@@ -1,10 +1,14 @@
 //! The commands that write and read records: `produce`, `consume`, `tail`, `get`, `pipe`, `work` and `audit`.
 
 pub mod audit;
+mod audit_tally;
 pub mod consume;
 pub mod get;
+mod member;
 pub mod pipe;
 pub mod produce;
+mod program;
+mod read;
 mod retention;
 pub mod tail;
 pub mod work;

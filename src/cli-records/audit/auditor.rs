@@ -14,7 +14,7 @@ use klamm_types::{TopicName, random};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::audit::tally::{Count, Counted, Side, Tally, VERSION};
+use crate::audit_tally::{Count, Counted, Side, Tally, VERSION};
 
 /// How often counts are written.
 const REPORT: Duration = Duration::from_secs(10);

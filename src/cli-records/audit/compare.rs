@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::audit::tally::{BUCKET_MS, Bucket, Count, Side};
+use crate::audit_tally::{BUCKET_MS, Bucket, Count, Side};
 
 /// An unclosed session that has not reported for this long is presumed dead.
 const SILENCE_MAX_MS: i64 = 180_000;
@@ -259,7 +259,7 @@ fn verdict(produced: &Sum, consumed: &Sum) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::audit::tally::{Tally, VERSION};
+    use crate::audit_tally::{Tally, VERSION};
 
     const LATER: i64 = 10 * BUCKET_MS;
 

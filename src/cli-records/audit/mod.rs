@@ -1,12 +1,11 @@
 //! `klamm audit`: checks that the records produced were also consumed.
 //!
-//! `produce --audit` and `consume --audit` count records by topic and by the minute of their timestamps (`tally.rs`)
+//! `produce --audit` and `consume --audit` count records by topic and by the minute of their timestamps (`audit_tally.rs`)
 //! and write the counts to an audit topic (`auditor.rs`). This command reads that topic and compares the two sides
 //! (`compare.rs`).
 
 mod auditor;
 mod compare;
-mod tally;
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -21,10 +20,9 @@ use klamm_client::{ConsumerEvent, Fetched, ReadState};
 use klamm_record::BatchError;
 use klamm_types::{Clock as _, SystemClock, TopicName, parse_duration, parse_time};
 use serde_json::json;
-use tally::{Count, VERSION};
-pub(crate) use tally::{Side, Tally};
 
-use crate::consume::read_to_end;
+use crate::audit_tally::{Count, Side, VERSION};
+use crate::read::source::read_to_end;
 
 /// Compare the records consumed with the records produced.
 ///

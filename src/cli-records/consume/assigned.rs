@@ -8,15 +8,15 @@ use klamm_cli_base::output::Output;
 use klamm_client::{Assignment, ClientConfig, ConsumerEvent, Fetched};
 use klamm_types::{Clock as _, SystemClock, TopicPartition, Uuid};
 
-use super::filter::Filter;
-use super::held::Order;
-use super::pipeline::Pipeline;
-use super::print::Printer;
-use super::range::Range;
-use super::reader::{Cursors, Next, Reader, advance, from_beginning};
-use super::single::RecordPrinter;
-use super::source::{Source, Span, is_among};
 use super::{Args, ReadOptions, read_options};
+use crate::read::filter::Filter;
+use crate::read::held::Order;
+use crate::read::pipeline::Pipeline;
+use crate::read::range::Range;
+use crate::read::reader::{Cursors, Next, Reader, advance, from_beginning};
+use crate::read::single::RecordPrinter;
+use crate::read::sink::Printer;
+use crate::read::source::{Source, Span, is_among};
 
 /// How often a following consumer checks its topics for new partitions, and how long it waits for the response.
 const METADATA_REFRESH_INTERVAL: Duration = Duration::from_secs(5);

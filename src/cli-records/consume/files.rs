@@ -11,8 +11,8 @@ use klamm_storage::METADATA_TOPIC;
 use klamm_storage::log_files::parse_file_name;
 use klamm_types::TopicName;
 
-use super::source::is_among;
 use super::{Args, read_options};
+use crate::read::source::is_among;
 
 /// Opens the files that are read as they are now, if there are any, and rewrites `args` to name their topics.
 pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Option<Directory>> {

@@ -5,32 +5,11 @@
 //! compaction gaps.
 
 mod assigned;
-pub(crate) mod backward;
-mod decoding;
-mod directory;
 mod files;
-mod filter;
-pub(crate) mod flags;
 mod group;
-pub(crate) mod held;
-mod interrupt;
-mod joining;
-mod notices;
-mod pipeline;
-mod positions;
-mod print;
-pub(crate) mod range;
-pub(crate) mod reader;
-pub(crate) mod single;
-pub(crate) mod source;
-mod subscription;
-pub(crate) mod watch;
 
 use std::time::Duration;
 
-use flags::{FilterFlags, FormatFlags};
-pub(crate) use interrupt::Interrupt;
-pub(crate) use joining::{GroupSession, membership_failure, next_event};
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
@@ -39,14 +18,13 @@ use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_client::IsolationLevel;
 use klamm_types::{TopicName, parse_duration};
-pub(crate) use notices::Notices;
-use print::Printer;
-pub(crate) use print::RecordFormat;
-use range::Range;
-pub(crate) use source::read_to_end;
-pub(crate) use subscription::{partitions_of, subscription};
 
-use crate::audit::{AuditArgs, Auditor, Side};
+use crate::audit::{AuditArgs, Auditor};
+use crate::audit_tally::Side;
+use crate::read::decoding;
+use crate::read::flags::{self, FilterFlags, FormatFlags};
+use crate::read::range::Range;
+use crate::read::sink::Printer;
 
 /// Consume records from topics and print them.
 #[derive(Debug, clap::Args)]

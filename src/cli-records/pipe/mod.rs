@@ -1,8 +1,6 @@
 //! `klamm pipe`: an exactly-once consume-transform-produce loop around any program. `processor.rs` explains the
 //! guarantee.
 
-pub(crate) mod command;
-mod delimiters;
 mod partitions;
 mod processor;
 mod starts;
@@ -11,12 +9,10 @@ use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use delimiters::DelimiterCheck;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::denial;
 use klamm_cli_base::exit::{Exit, usage};
-use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::input::{Delimited, InputFormat, Splitter};
 use klamm_cli_base::format::output::OutputFormat;
 use klamm_cli_base::format::{JSON, has_no_verb};
@@ -29,7 +25,11 @@ use klamm_types::{TopicName, parse_duration, random};
 use partitions::BatchPolicy;
 use processor::{OnError, Plan, Processor, State};
 
-use crate::consume::{GroupSession, Interrupt, Notices, RecordFormat, subscription};
+use crate::member::{GroupSession, subscription};
+use crate::program::{DelimiterCheck, delimiters};
+use crate::read::interrupt::Interrupt;
+use crate::read::notices::Notices;
+use crate::read::sink::RecordFormat;
 
 /// Transform records from one topic to another with any program, exactly once.
 ///
@@ -331,16 +331,6 @@ fn splitter(args: &Args) -> anyhow::Result<Splitter> {
                 }
             })
         }
-    }
-}
-
-fn delimiters(delimiter: &str, key_delimiter: Option<&str>) -> anyhow::Result<(Vec<u8>, Option<Vec<u8>>)> {
-    let delimiter = unescape(delimiter).map_err(|error| usage(format!("'--delimiter': {error}")))?;
-    match key_delimiter.map(unescape) {
-        Some(Ok(empty)) if empty.is_empty() => Err(usage("'--key-delimiter' is empty")),
-        Some(Ok(key_delimiter)) => Ok((delimiter, Some(key_delimiter))),
-        Some(Err(error)) => Err(usage(format!("'--key-delimiter': {error}"))),
-        None => Ok((delimiter, None)),
     }
 }
 

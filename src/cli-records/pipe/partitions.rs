@@ -11,8 +11,8 @@ use klamm_client::{Assignment, Committed, Fetched, ReadState};
 use klamm_record::BatchError;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
-use super::DelimiterCheck;
-use crate::consume::RecordFormat;
+use crate::program::DelimiterCheck;
+use crate::read::sink::RecordFormat;
 
 /// The maximum input for one run of the command, exceeded by at most one record.
 const BATCH_BYTES_MAX: usize = 32 << 20;

@@ -22,11 +22,13 @@ use klamm_client::{
 use klamm_record::HeaderRef;
 use klamm_types::{Clock, TopicPartition, print_duration};
 
-use super::DelimiterCheck;
-use super::command::{CommandEvent, Running, failure_message};
 use super::partitions::{Batch, BatchPolicy, Partitions, Start};
 use super::starts;
-use crate::consume::{Interrupt, Notices, RecordFormat, membership_failure, next_event};
+use crate::member::{membership_failure, next_event};
+use crate::program::{CommandEvent, DelimiterCheck, Running, failure_message};
+use crate::read::interrupt::Interrupt;
+use crate::read::notices::Notices;
+use crate::read::sink::RecordFormat;
 use crate::retention::{Retentions, age_ms};
 
 /// The command's output is buffered up to this size before a transaction is opened for it.

@@ -11,7 +11,7 @@ use klamm_protocol::ErrorCode;
 use klamm_types::TopicPartition;
 
 use super::partitions::Start;
-use crate::consume::partitions_of;
+use crate::member::partitions_of;
 
 /// Looks up the start offsets and, with `ends`, the current end offsets. It waits while a transaction has a pending
 /// offset commit (UNSTABLE_OFFSET_COMMIT); if that producer was killed, this lasts until the transaction times out.

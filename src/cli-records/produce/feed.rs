@@ -33,7 +33,7 @@ use super::signatures::Compressed;
 use super::source::{Source, Wake};
 use super::transaction::{TransactionOptions, TransactionState};
 use super::waker::Waker;
-use crate::audit::Tally;
+use crate::audit_tally::Tally;
 use crate::retention::Retentions;
 
 /// How long `--json` waits for its first line before creating the topic anyway, for consumers that start early.

@@ -43,7 +43,8 @@ use rate::Rate;
 use record::Fixed;
 use transaction::{CommitInterval, TransactionOptions};
 
-use crate::audit::{AuditArgs, Auditor, Side};
+use crate::audit::{AuditArgs, Auditor};
+use crate::audit_tally::Side;
 
 /// The default transaction timeout, which is the brokers' default `transaction.max.timeout.ms`.
 const INPUT_TIMEOUT: Duration = Duration::from_secs(15 * 60);

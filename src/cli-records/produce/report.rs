@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 
 use super::extent::Extent;
 use super::feed::Feed;
-use crate::audit::Tally;
+use crate::audit_tally::Tally;
 
 /// Further errors are only counted.
 const PRINTED_ERRORS_MAX: u64 = 20;

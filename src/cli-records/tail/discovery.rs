@@ -16,8 +16,8 @@ use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid, task};
 use tokio::sync::watch;
 
 use super::topics::Wanted;
-use crate::consume::source::Source;
-use crate::consume::watch::Watch;
+use crate::read::source::Source;
+use crate::read::source::watch::Watch;
 
 /// The pause between two Metadata requests. It grows with the size of the response, to spare large clusters.
 const METADATA_INTERVAL: Duration = Duration::from_secs(1);

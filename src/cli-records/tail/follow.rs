@@ -13,12 +13,12 @@ use klamm_types::{TopicName, Uuid};
 use tokio::sync::mpsc;
 
 use super::discovery::{self, Listing};
-use super::merge::HELD_BYTES;
 use super::topics::Wanted;
-use crate::consume::held::{Held, Order};
-use crate::consume::reader::{Cursors, Next, Reader, advance, from_beginning};
-use crate::consume::single::RecordPrinter;
-use crate::consume::source::{Source, Span};
+use crate::read::held::{Held, Order};
+use crate::read::merge::HELD_BYTES;
+use crate::read::reader::{Cursors, Next, Reader, advance, from_beginning};
+use crate::read::single::RecordPrinter;
+use crate::read::source::{Source, Span};
 
 struct Follower<'a, 'r, 'p> {
     reader: &'a mut Reader<'r>,

@@ -1,15 +1,13 @@
 //! `klamm tail`: prints the last records of topics, and follows them.
 //!
-//! `topics` resolves the arguments. The existing records are found by `consume::backward` (`-n`) or read by `merge`
+//! `topics` resolves the arguments. The existing records are found by `backward` (`-n`) or read by `merge`
 //! (`--since`); `follow` prints the new ones, in the partitions that `discovery` finds. `view` is the format for
 //! terminals.
 
 mod discovery;
 mod follow;
-pub(crate) mod merge;
 mod since;
 mod topics;
-pub(crate) mod view;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,13 +20,14 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_types::parse_duration;
 use topics::Wanted;
-use view::View;
 
-use crate::consume::flags::{FilterFlags, FormatFlags};
-use crate::consume::held::Order;
-use crate::consume::range::{Range, Start};
-use crate::consume::reader::Reader;
-use crate::consume::single::{Printing, RecordPrinter};
+use crate::read::flags::{FilterFlags, FormatFlags};
+use crate::read::held::Order;
+use crate::read::merge;
+use crate::read::range::{Range, Start};
+use crate::read::reader::Reader;
+use crate::read::single::{Printing, RecordPrinter};
+use crate::read::view::View;
 
 const LINES_DEFAULT: usize = 10;
 

@@ -11,9 +11,9 @@ use klamm_storage::METADATA_TOPIC;
 use klamm_types::{TopicName, TopicPartition};
 use regex::Regex;
 
-use crate::consume::reader::Reader;
-use crate::consume::source::{Source, is_among};
-use crate::consume::subscription;
+use crate::member::subscription;
+use crate::read::reader::Reader;
+use crate::read::source::{Source, is_among};
 
 /// Inclusive ranges of partitions; none means all.
 type Ranges = Vec<(i32, i32)>;

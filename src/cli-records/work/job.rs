@@ -20,7 +20,7 @@ use nix::unistd::{AccessFlags, access};
 use tokio::sync::watch;
 
 use super::Args;
-use crate::pipe::command::{CommandEvent, Running, command};
+use crate::program::{CommandEvent, Running, command};
 
 /// The environment space for key and headers. Linux cannot execute a program with a variable larger than 128 KiB.
 const ENVIRONMENT_BYTES_MAX: usize = 64 << 10;

@@ -23,8 +23,9 @@ use klamm_client::{ClientConfig, Cluster, Group};
 use klamm_types::{TopicName, parse_duration};
 use worker::Worker;
 
-use crate::consume::RecordFormat;
-use crate::pipe::{DelimiterCheck, record_format_of};
+use crate::pipe::record_format_of;
+use crate::program::DelimiterCheck;
+use crate::read::sink::RecordFormat;
 
 /// Run a program for each record of a topic: a job queue with retries and a dead-letter queue.
 ///

@@ -22,9 +22,9 @@ use super::guard::{Decision, Guard, Verdict};
 use super::job::{self, Delivery, Outcome};
 use super::setup::Queue;
 use super::tally::Tally;
-use crate::consume::RecordFormat;
-use crate::pipe::DelimiterCheck;
-use crate::pipe::command::failure_message;
+use crate::program::DelimiterCheck;
+use crate::program::failure_message;
+use crate::read::sink::RecordFormat;
 
 /// The exit code that rejects a record.
 const REJECT: i32 = 2;

@@ -8,7 +8,7 @@ use klamm_types::TopicPartition;
 
 use super::Member;
 use crate::consume::CommitWhen;
-use crate::consume::subscription::partitions_of;
+use crate::member::partitions_of;
 
 impl Member<'_> {
     /// With `-e`, whether all assigned partitions are read to their ends or, if there are none, whether the other

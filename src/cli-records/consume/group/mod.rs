@@ -6,6 +6,7 @@
 //! On SIGINT, SIGTERM and SIGHUP the member leaves the group, so that the others take over immediately.
 
 mod ends;
+mod positions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,11 +23,14 @@ use klamm_client::{
 };
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, TopicName, TopicPartition, random};
+use positions::Positions;
 
-use super::positions::Positions;
-use super::print::{Pause, PrintError, Printer};
-use super::subscription::subscription;
-use super::{Args, CommitWhen, GroupSession, Interrupt, Notices, membership_failure, next_event};
+use super::{Args, CommitWhen};
+use crate::member::subscription;
+use crate::member::{GroupSession, membership_failure, next_event};
+use crate::read::interrupt::Interrupt;
+use crate::read::notices::Notices;
+use crate::read::sink::{Pause, PrintError, Printer};
 
 /// The minimum timeout of the final commit.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);

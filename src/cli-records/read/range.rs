@@ -23,7 +23,7 @@ pub(crate) enum Start {
 
 /// The exclusive end of the range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
+pub(crate) enum End {
     /// This many offsets before the end.
     Back(i64),
     Offset(i64),
@@ -33,9 +33,9 @@ pub(super) enum End {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Range {
-    pub(super) start: Start,
+    pub(crate) start: Start,
     /// `None` follows the log.
-    pub(super) end: Option<End>,
+    pub(crate) end: Option<End>,
 }
 
 impl Default for Range {
@@ -53,7 +53,7 @@ impl Range {
     }
 
     /// Parses all `-o` flags together.
-    pub(super) fn parse_all(given: &[String], now_ms: i64) -> Result<Self, String> {
+    pub(crate) fn parse_all(given: &[String], now_ms: i64) -> Result<Self, String> {
         match given {
             [] => Ok(Self::default()),
             [one] if !one.starts_with("s@") && !one.starts_with("e@") => Self::parse(one, now_ms),
@@ -117,7 +117,7 @@ impl Range {
 
     /// Resolves the range for a partition that contains `earliest..latest`. `first_at` finds the first offset at or
     /// after a time. The end is capped at `latest`.
-    pub(super) fn resolve<E>(
+    pub(crate) fn resolve<E>(
         &self,
         earliest: i64,
         latest: i64,
@@ -140,12 +140,12 @@ impl Range {
     }
 
     /// The timestamp to look up for the start, if any.
-    pub(super) fn time(&self) -> Option<i64> {
+    pub(crate) fn time(&self) -> Option<i64> {
         if let Start::TimeMs(time) = self.start { Some(time) } else { None }
     }
 
     /// The timestamps to filter by, if the end is a time.
-    pub(super) fn window(&self) -> Option<std::ops::Range<i64>> {
+    pub(crate) fn window(&self) -> Option<std::ops::Range<i64>> {
         let Some(End::TimeMs(until)) = self.end else { return None };
         Some(self.time().unwrap_or(i64::MIN)..until)
     }

@@ -15,8 +15,8 @@ use klamm_types::{Clock as _, SystemClock};
 use super::filter::Filter;
 use super::flags::{self, FilterFlags, FormatFlags};
 use super::held::{Added, Held};
-use super::print::{PrintError, Printer};
 use super::reader::Reader;
+use super::sink::{PrintError, Printer};
 
 /// Appends a decoded record to a buffer, in place of the format that the flags select.
 pub(crate) type Layout = Box<dyn FnMut(&Fetched, &RecordRef<'_>, &mut Vec<u8>)>;
@@ -82,7 +82,7 @@ pub(crate) struct RecordPrinter<'a> {
 }
 
 impl<'a> RecordPrinter<'a> {
-    pub(super) fn new(printer: &'a mut Printer) -> Self {
+    pub(crate) fn new(printer: &'a mut Printer) -> Self {
         Self { printer, layout: None, key: None, is_lenient: false, has_warned: false, buffer: Vec::new() }
     }
 

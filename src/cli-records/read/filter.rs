@@ -7,13 +7,13 @@ use regex::bytes::Regex;
 
 /// A condition on a record. A record is printed only if it matches all filters.
 #[derive(Debug, Clone)]
-pub(super) enum Filter {
+pub(crate) enum Filter {
     Matches { is_negated: bool, what: Field, pattern: Regex },
     Timestamp(Range<i64>),
 }
 
 #[derive(Debug, Clone)]
-pub(super) enum Field {
+pub(crate) enum Field {
     Key,
     Value,
     HeaderKey,
@@ -25,7 +25,7 @@ pub(super) enum Field {
 
 impl Filter {
     /// Parses `[!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN`. Without a prefix, the pattern applies to the value.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let (is_negated, rest) = text.strip_prefix('!').map_or((false, text), |rest| (true, rest));
         let (what, pattern) = match rest.split_once(':') {
             Some(("k", pattern)) => (Field::Key, pattern),
@@ -44,7 +44,7 @@ impl Filter {
         Ok(Self::Matches { is_negated, what, pattern })
     }
 
-    pub(super) fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
+    pub(crate) fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
         let (is_negated, what, pattern) = match self {
             Self::Matches { is_negated, what, pattern } => (*is_negated, what, pattern),
             Self::Timestamp(window) => return window.contains(&record.timestamp_ms),

@@ -3,6 +3,8 @@
 //! The command runs in its own process group, so that its children are terminated with it. One thread writes its input;
 //! another reads its output and waits for it to exit.
 
+mod delimiters;
+
 use std::ffi::OsString;
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
@@ -11,6 +13,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+pub(crate) use delimiters::{DelimiterCheck, delimiters};
 use klamm_types::Clock;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;

@@ -5,19 +5,19 @@ use klamm_cli_base::internal_topics::InternalTopic;
 use klamm_cli_base::schemas::{self, Decoded};
 use klamm_record::RecordRef;
 
-pub(super) struct Decoder {
+pub(crate) struct Decoder {
     schemas: Option<schemas::Decoder>,
     /// `--decode`.
     decodes_internal: bool,
 }
 
 impl Decoder {
-    pub(super) fn of_schemas(schemas: schemas::Decoder) -> Self {
+    pub(crate) fn of_schemas(schemas: schemas::Decoder) -> Self {
         Self { schemas: Some(schemas), decodes_internal: false }
     }
 
     /// Makes `decoder` decode internal topics too. One of `topics` must be such a topic, or a pattern.
-    pub(super) fn with_internal_topics(decoder: Option<Self>, topics: &[String]) -> anyhow::Result<Self> {
+    pub(crate) fn with_internal_topics(decoder: Option<Self>, topics: &[String]) -> anyhow::Result<Self> {
         if !topics.iter().any(|topic| topic.starts_with('^') || InternalTopic::named(topic).is_some()) {
             let names = InternalTopic::ALL.map(|(name, _)| name).join(", ");
             return Err(usage(format!(
@@ -28,7 +28,7 @@ impl Decoder {
         Ok(Self { schemas: decoder.and_then(|decoder| decoder.schemas), decodes_internal: true })
     }
 
-    pub(super) fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, String> {
+    pub(crate) fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, String> {
         let mut decoded = Decoded::default();
         match (InternalTopic::named(topic).filter(|_| self.decodes_internal), &mut self.schemas) {
             (Some(internal), _) => {

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use klamm_client::{Assignment, Consumer, ConsumerEvent};
 
-use crate::consume::held::{Held, Order, Place, place_of};
-use crate::consume::reader::{Next, Reader};
-use crate::consume::single::RecordPrinter;
-use crate::consume::source::Span;
+use super::held::{Held, Order, Place, place_of};
+use super::reader::{Next, Reader};
+use super::single::RecordPrinter;
+use super::source::Span;
 
 /// Beyond this much memory for held records, partitions are paused.
-pub(super) const HELD_BYTES: usize = 16 << 20;
+pub(crate) const HELD_BYTES: usize = 16 << 20;
 /// Beyond this much, records are printed even if older ones may follow.
 const HELD_BYTES_MAX: usize = 128 << 20;
 const READ_BYTES_MIN: usize = 16 << 10;

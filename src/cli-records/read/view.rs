@@ -16,8 +16,8 @@ use klamm_types::{Clock as _, SystemClock};
 use serde::de::IgnoredAny;
 use unicode_width::UnicodeWidthStr as _;
 
-use crate::consume::single::Layout;
-use crate::consume::source::Span;
+use super::single::Layout;
+use super::source::Span;
 
 // The 16 basic colors depend on the theme, and each is illegible on some common background. These have a contrast of
 // at least 3.8 to 1 against both black and white.

@@ -12,7 +12,7 @@ use klamm_protocol::ErrorCode;
 use klamm_record::batches;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
-use super::print::PrintError;
+use super::sink::PrintError;
 
 /// Prints each condition once, even if every partition reports it, and tracks the resulting exit code.
 pub(crate) struct Notices {
@@ -73,16 +73,16 @@ impl Notices {
         self.has_failed = true;
     }
 
-    pub(super) fn is_gone(&self, topic: &TopicName) -> bool {
+    pub(crate) fn is_gone(&self, topic: &TopicName) -> bool {
         self.gone.contains(topic)
     }
 
     /// Records that the topic exists again.
-    pub(super) fn found(&mut self, topic: &TopicName) {
+    pub(crate) fn found(&mut self, topic: &TopicName) {
         self.gone.remove(topic);
     }
 
-    pub(super) fn deleted(&mut self, topic: &TopicName, output: &mut Output) {
+    pub(crate) fn deleted(&mut self, topic: &TopicName, output: &mut Output) {
         if self.gone.insert(topic.clone()) {
             output.warn(format_args!(
                 "topic {topic} was deleted; if it is recreated, it will be read from the beginning"
@@ -144,7 +144,7 @@ impl Notices {
     }
 
     /// Converts a failure to print `fetched` into the command's error.
-    pub(super) fn explain(&self, error: PrintError, fetched: &Fetched, output: &mut Output) -> anyhow::Error {
+    pub(crate) fn explain(&self, error: PrintError, fetched: &Fetched, output: &mut Output) -> anyhow::Error {
         let (topic, partition) = (&fetched.topic, fetched.partition);
         match error {
             PrintError::Output(error) => error.into(),

@@ -18,7 +18,7 @@ use klamm_client::{Fetched, ReadState};
 use klamm_record::{BatchError, batches};
 use parking_lot::Mutex;
 
-use super::print::{Printer, RecordFormat, Selection};
+use super::sink::{Printer, RecordFormat, Selection};
 
 /// More threads do not help, since one thread reads and one writes.
 const THREADS_MAX: usize = 8;
@@ -34,7 +34,7 @@ const CHUNKS_PER_JOB: usize = 6;
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Default)]
-pub(super) struct Pipeline {
+pub(crate) struct Pipeline {
     /// Started with the first large fetch.
     threads: Option<Threads>,
     /// Jobs in the order of their output.
@@ -62,17 +62,17 @@ struct Chunk {
 }
 
 impl Pipeline {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         let threads = self.threads.as_ref().map_or(0, |threads| threads.count);
         self.pending.len() > threads * JOBS_PER_THREAD || self.pending_bytes > PENDING_BYTES_MAX
     }
 
     /// Returns false if the pipeline is empty and the caller should print `fetched` itself.
-    pub(super) fn submit(&mut self, fetched: &Fetched, printer: &Printer) -> bool {
+    pub(crate) fn submit(&mut self, fetched: &Fetched, printer: &Printer) -> bool {
         if self.is_empty() && (fetched.batches.len() < FETCHED_BYTES_MIN || !printer.is_stateless()) {
             return false;
         }
@@ -91,7 +91,7 @@ impl Pipeline {
     }
 
     /// Writes the output of the oldest job. Returns the part that the printer has to print itself.
-    pub(super) fn write_oldest(
+    pub(crate) fn write_oldest(
         &mut self,
         printer: &mut Printer,
         output: &mut Output,

@@ -1,10 +1,12 @@
 //! Notices records that a command cannot tell apart in its input, because they contain a delimiter.
 
+use klamm_cli_base::exit::usage;
+use klamm_cli_base::format::escape::unescape;
 use klamm_client::Fetched;
 use klamm_record::RecordRef;
 use memchr::memmem;
 
-use crate::consume::RecordFormat;
+use crate::read::sink::RecordFormat;
 
 /// Checks records until it has found one.
 #[derive(Debug, Default)]
@@ -19,7 +21,7 @@ pub(crate) struct DelimiterCheck {
 
 impl DelimiterCheck {
     pub(crate) fn new(delimiter: &str, key_delimiter: Option<&str>) -> anyhow::Result<Self> {
-        let (delimiter, key_delimiter) = super::delimiters(delimiter, key_delimiter)?;
+        let (delimiter, key_delimiter) = delimiters(delimiter, key_delimiter)?;
         Ok(Self { delimiter, key_delimiter, ..Self::default() })
     }
 
@@ -77,5 +79,18 @@ impl DelimiterCheck {
     /// The warning about the first such record, once.
     pub(crate) fn take_warning(&mut self) -> Option<String> {
         self.warning.take()
+    }
+}
+
+pub(crate) fn delimiters(
+    delimiter: &str,
+    key_delimiter: Option<&str>,
+) -> anyhow::Result<(Vec<u8>, Option<Vec<u8>>)> {
+    let delimiter = unescape(delimiter).map_err(|error| usage(format!("'--delimiter': {error}")))?;
+    match key_delimiter.map(unescape) {
+        Some(Ok(empty)) if empty.is_empty() => Err(usage("'--key-delimiter' is empty")),
+        Some(Ok(key_delimiter)) => Ok((delimiter, Some(key_delimiter))),
+        Some(Err(error)) => Err(usage(format!("'--key-delimiter': {error}"))),
+        None => Ok((delimiter, None)),
     }
 }

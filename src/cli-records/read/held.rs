@@ -136,7 +136,7 @@ impl Held {
     }
 
     /// Adds the records of `fetched` that `selects` accepts.
-    pub(super) fn add<E: From<(i64, BatchError)>>(
+    pub(crate) fn add<E: From<(i64, BatchError)>>(
         &mut self,
         fetched: &Fetched,
         reading: &mut ReadState,
@@ -176,7 +176,7 @@ impl Held {
         run.with_first(&mut self.scratch, |record| look(&run.origin, &run.header, record)).map(Some)
     }
 
-    pub(super) fn remove_oldest(&mut self) -> Result<(), BatchError> {
+    pub(crate) fn remove_oldest(&mut self) -> Result<(), BatchError> {
         let Some(mut top) = self.runs.peek_mut() else { return Ok(()) };
         let (run, partition) = (&mut top.0, &mut self.partitions);
         let before = run.size();

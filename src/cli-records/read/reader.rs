@@ -13,10 +13,11 @@ use klamm_cli_base::transactions::hidden;
 use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched};
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
 
-use super::print::Printer;
+use super::interrupt::Interrupt;
+use super::notices::Notices;
 use super::range::Range;
+use super::sink::Printer;
 use super::source::{Source, Span};
-use super::{Interrupt, Notices};
 
 pub(crate) struct Reader<'a> {
     pub(crate) runtime: &'a Runtime,
@@ -26,7 +27,7 @@ pub(crate) struct Reader<'a> {
     /// Reading stops if no record arrives for this long.
     pub(crate) idle: Option<Duration>,
     /// When records were last printed.
-    pub(super) idle_since: Duration,
+    pub(crate) idle_since: Duration,
     pub(crate) notices: Notices,
     /// Partitions that were offline at startup and are not read.
     skipped: Vec<TopicPartition>,
@@ -144,7 +145,7 @@ impl Reader<'_> {
         std::iter::from_fn(|| self.runtime.block_on(consumer.next())).collect()
     }
 
-    pub(super) fn print(&mut self, fetched: &Fetched, printer: &mut Printer) -> anyhow::Result<()> {
+    pub(crate) fn print(&mut self, fetched: &Fetched, printer: &mut Printer) -> anyhow::Result<()> {
         let printed = printer.print(fetched, self.output);
         printed.map_err(|error| self.notices.explain(error, fetched, self.output))
     }
@@ -164,7 +165,7 @@ impl Reader<'_> {
         self.ready(consumer, wake_at).map_or_else(|| self.wait(consumer, wake_at, woken), Ok)
     }
 
-    pub(super) fn ready(&self, consumer: &mut Consumer, wake_at: Duration) -> Option<Next> {
+    pub(crate) fn ready(&self, consumer: &mut Consumer, wake_at: Duration) -> Option<Next> {
         if self.interrupt.is_set() {
             return Some(Next::Stop);
         }
@@ -175,7 +176,7 @@ impl Reader<'_> {
     }
 
     /// Flushes stdout before blocking.
-    pub(super) fn wait(
+    pub(crate) fn wait(
         &mut self,
         consumer: &mut Consumer,
         wake_at: Duration,

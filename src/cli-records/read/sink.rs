@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 use super::decoding::Decoder;
 use super::filter::Filter;
-use crate::audit::Tally;
+use crate::audit_tally::Tally;
 
 /// The size of a write to stdout.
 const WRITE_BYTES: usize = 128 << 10;
@@ -27,7 +27,7 @@ const WRITE_BYTES: usize = 128 << 10;
 const SLOW_WRITE_BYTES: usize = 16 << 10;
 
 /// Called between writes; returns true if printing should pause.
-pub(super) type Pause<'a> = &'a dyn Fn() -> bool;
+pub(crate) type Pause<'a> = &'a dyn Fn() -> bool;
 
 #[derive(Clone)]
 pub(crate) enum RecordFormat {
@@ -43,7 +43,7 @@ pub(crate) enum RecordFormat {
 
 impl RecordFormat {
     /// The same format, with control characters in records escaped.
-    pub(super) fn for_terminal(self) -> Self {
+    pub(crate) fn for_terminal(self) -> Self {
         match self {
             Self::Format(format) => Self::Format(format.for_terminal()),
             Self::Json | Self::TerminalJson => Self::TerminalJson,
@@ -63,7 +63,7 @@ impl RecordFormat {
     }
 
     /// Like `write`. `record` already has the parts of `decoded`.
-    pub(super) fn write_decoded(
+    pub(crate) fn write_decoded(
         &self,
         (fetched, batch, record): (&Fetched, &BatchHeader, &RecordRef<'_>),
         decoded: &Decoded,
@@ -95,33 +95,33 @@ impl RecordFormat {
 }
 
 /// Prints the selected records, up to a maximum count.
-pub(super) struct Printer {
-    pub(super) record_format: RecordFormat,
-    pub(super) selection: Selection,
+pub(crate) struct Printer {
+    pub(crate) record_format: RecordFormat,
+    pub(crate) selection: Selection,
     /// `-c`.
-    pub(super) count_max: u64,
+    pub(crate) count_max: u64,
     /// `-u`.
-    pub(super) is_unbuffered: bool,
-    pub(super) reading: ReadState,
+    pub(crate) is_unbuffered: bool,
+    pub(crate) reading: ReadState,
     /// Decodes records with their schemas.
-    pub(super) decoder: Option<Decoder>,
+    pub(crate) decoder: Option<Decoder>,
     /// The audit counts, which include records that were filtered out.
-    pub(super) tally: Option<Arc<Mutex<Tally>>>,
-    pub(super) printed: u64,
+    pub(crate) tally: Option<Arc<Mutex<Tally>>>,
+    pub(crate) printed: u64,
     /// The offset after the last record that was printed or filtered out by the latest [`Printer::print`], and the
     /// leader epoch of its batch.
-    pub(super) position: Option<(i64, i32)>,
+    pub(crate) position: Option<(i64, i32)>,
     /// Whether the latest [`Printer::print`] paused at `position` with records remaining.
-    pub(super) has_paused: bool,
+    pub(crate) has_paused: bool,
     buffer: Vec<u8>,
 }
 
 #[derive(Default, Clone)]
-pub(super) struct Selection {
-    pub(super) filters: Vec<Filter>,
-    pub(super) conditions: Conditions,
+pub(crate) struct Selection {
+    pub(crate) filters: Vec<Filter>,
+    pub(crate) conditions: Conditions,
     /// Whether a record was skipped because it exceeds a query limit.
-    pub(super) has_skipped: bool,
+    pub(crate) has_skipped: bool,
 }
 
 impl Selection {
@@ -129,7 +129,7 @@ impl Selection {
         self.filters.is_empty() && self.conditions.is_empty()
     }
 
-    pub(super) fn has(
+    pub(crate) fn has(
         &mut self,
         fetched: &Fetched,
         decoded: &Decoded,
@@ -141,7 +141,7 @@ impl Selection {
     }
 
     /// Reports and skips a record that exceeds a limit. An error in the query itself is fatal, as it would recur.
-    pub(super) fn skip(
+    pub(crate) fn skip(
         &mut self,
         fetched: &Fetched,
         offset: i64,
@@ -162,7 +162,7 @@ impl Selection {
 }
 
 #[derive(Debug)]
-pub(super) enum PrintError {
+pub(crate) enum PrintError {
     Damaged {
         offset: i64,
         source: BatchError,
@@ -192,7 +192,7 @@ impl From<io::Error> for PrintError {
 }
 
 impl Printer {
-    pub(super) fn new(record_format: RecordFormat, selection: Selection, count_max: u64) -> Self {
+    pub(crate) fn new(record_format: RecordFormat, selection: Selection, count_max: u64) -> Self {
         Self {
             record_format,
             selection,
@@ -208,22 +208,22 @@ impl Printer {
         }
     }
 
-    pub(super) fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.printed >= self.count_max
     }
 
     /// Whether a record's output depends on nothing but the record, so that other threads can prepare it.
-    pub(super) fn is_stateless(&self) -> bool {
+    pub(crate) fn is_stateless(&self) -> bool {
         let counts = matches!(&self.record_format, RecordFormat::Format(format) if format.counts_records());
         !counts && !self.is_unbuffered && self.decoder.is_none() && self.tally.is_none()
     }
 
-    pub(super) fn print(&mut self, fetched: &Fetched, output: &mut Output) -> Result<(), PrintError> {
+    pub(crate) fn print(&mut self, fetched: &Fetched, output: &mut Output) -> Result<(), PrintError> {
         self.print_until(fetched, output, None)
     }
 
     /// Prints `fetched` until `pause` returns true after a write. With `pause`, writes to a pipe are small.
-    pub(super) fn print_until(
+    pub(crate) fn print_until(
         &mut self,
         fetched: &Fetched,
         output: &mut Output,
@@ -259,7 +259,7 @@ impl Printer {
     }
 
     /// The position that printing `fetched` would reach, without printing it.
-    pub(super) fn end_position(&mut self, fetched: &Fetched) -> Result<(i64, i32), PrintError> {
+    pub(crate) fn end_position(&mut self, fetched: &Fetched) -> Result<(i64, i32), PrintError> {
         let mut left = self.count_max - self.printed;
         let mut position = fetched.next_position();
         if self.count_max == u64::MAX {

@@ -1,5 +1,8 @@
 //! One interface for reading records from a cluster or from a log directory.
 
+mod directory;
+pub(crate) mod watch;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -20,7 +23,6 @@ use klamm_log_reader::LogReader;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
-use super::directory;
 use super::range::Range;
 
 pub(crate) enum Source {

@@ -13,7 +13,7 @@ use klamm_client::ClientConfig;
 
 use super::decoding;
 use super::filter::Filter;
-use super::print::{Printer, RecordFormat, Selection};
+use super::sink::{Printer, RecordFormat, Selection};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FormatFlags {
@@ -73,12 +73,12 @@ impl FormatFlags {
 }
 
 impl FilterFlags {
-    pub(super) fn has_conditions(&self) -> bool {
+    pub(crate) fn has_conditions(&self) -> bool {
         !self.conditions.is_empty()
     }
 }
 
-pub(super) fn printer(
+pub(crate) fn printer(
     args: &FormatFlags,
     filters: &FilterFlags,
     count: Option<u64>,
@@ -113,7 +113,7 @@ pub(super) fn printer(
 }
 
 /// A decoder for the registry that the user names or the brokers advertise. Its requests run on `asking`.
-pub(super) fn decoder(
+pub(crate) fn decoder(
     (format, filters): (&FormatFlags, &FilterFlags),
     registry: &RegistryArgs,
     connection: &Connection,
