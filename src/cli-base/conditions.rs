@@ -1,16 +1,11 @@
 //! `--where`: filters records by conditions, and counts the records that cannot be evaluated.
 
-use std::sync::Once;
-
 use klamm_query::{Outcome, Query, QueryError};
 use klamm_record::RecordRef;
 
 use crate::exit::usage;
 use crate::output::{Output, warn_directly};
 use crate::schemas::Decoded;
-
-/// Some commands compile their conditions twice: to check their flags, and to run.
-static ASSIGNMENT_WARNING: Once = Once::new();
 
 /// Conditions that must all match.
 #[derive(Debug, Default, Clone)]
@@ -45,18 +40,15 @@ impl Conditions {
         let mut queries = Vec::new();
         for text in texts {
             let query = Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}")))?;
-            if query.tests_assignment() {
-                ASSIGNMENT_WARNING.call_once(|| {
-                    warn_directly(format_args!(
-                        "'--where {text}': '=' assigns, which is always true; '==' compares"
-                    ));
-                });
-            }
             queries.push(query);
+        }
+        if let Some((text, _)) = texts.iter().zip(&queries).find(|(_, query)| query.tests_assignment()) {
+            warn_directly(format_args!("'--where {text}': '=' assigns, which is always true; '==' compares"));
         }
         Ok(Self { queries, ..Self::default() })
     }
 
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.queries.is_empty()
     }

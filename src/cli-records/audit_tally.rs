@@ -95,17 +95,24 @@ pub(crate) struct Tally {
 
 impl Tally {
     /// Counts a record, given its partition and, if known, its offset.
-    pub(crate) fn count(&mut self, topic: &str, place: (i32, Option<i64>), timestamp_ms: i64, now_ms: i64) {
+    pub(crate) fn count(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        offset: Option<i64>,
+        timestamp_ms: i64,
+        now_ms: i64,
+    ) {
         let (bucket, is_late) = self.bucket(topic, timestamp_ms, now_ms);
         bucket.count += 1;
         bucket.late += u64::from(is_late);
-        match place {
-            (partition, Some(offset)) => {
+        match offset {
+            Some(offset) => {
                 bucket.sum = bucket.sum.wrapping_add(digest_of(partition, offset));
                 let span = bucket.offsets.entry(partition).or_insert((offset, offset, 0));
                 *span = (span.0.min(offset), span.1.max(offset), span.2 + 1);
             }
-            (_, None) => bucket.without_offset += 1,
+            None => bucket.without_offset += 1,
         }
     }
 
@@ -160,10 +167,10 @@ mod tests {
         let (mut one, mut other) = (Tally::default(), Tally::default());
         let records: Vec<(i32, i64, i64)> = (0..100).map(|n| ((n % 3) as i32, n, n * 1_000)).collect();
         for &(partition, offset, at) in &records {
-            one.count("t", (partition, Some(offset)), at, at);
+            one.count("t", partition, Some(offset), at, at);
         }
         for &(partition, offset, at) in records.iter().rev() {
-            other.count("t", (partition, Some(offset)), at, 1_000_000);
+            other.count("t", partition, Some(offset), at, 1_000_000);
         }
         let (one, other) = (one.changed(), other.changed());
         assert_eq!(
@@ -178,7 +185,7 @@ mod tests {
         let mut third = Tally::default();
         for &(partition, offset, at) in &records[..60] {
             // One record twice instead of another.
-            third.count("t", (partition, Some(if offset == 8 { 5 } else { offset })), at, at);
+            third.count("t", partition, Some(if offset == 8 { 5 } else { offset }), at, at);
         }
         assert_ne!(third.changed()[0].bucket_counts.digest, one[0].bucket_counts.digest);
     }
@@ -186,10 +193,10 @@ mod tests {
     #[test]
     fn only_what_changed_is_said_again_and_an_unknown_place_leaves_no_digest() {
         let mut tally = Tally::default();
-        tally.count("t", (0, Some(1)), 5, 5);
+        tally.count("t", 0, Some(1), 5, 5);
         assert_eq!(tally.changed().len(), 1);
         assert_eq!(tally.changed(), []);
-        tally.count("t", (0, None), 6, 6);
+        tally.count("t", 0, None, 6, 6);
         tally.unknown("t", 7, 7);
         let [changed] = tally.changed().try_into().unwrap();
         assert_eq!((changed.bucket_counts.count, changed.bucket_counts.unknown), (2, 1));
@@ -199,7 +206,7 @@ mod tests {
     #[test]
     fn what_is_written_is_read_again() {
         let mut tally = Tally::default();
-        tally.count("t", (4, Some(1)), 5, 5);
+        tally.count("t", 4, Some(1), 5, 5);
         let count = Count {
             audit: VERSION,
             side: Side::Consumed,

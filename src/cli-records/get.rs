@@ -17,12 +17,12 @@ use klamm_client::Partitioner;
 use klamm_types::{TopicName, TopicPartition};
 
 use crate::read::backward::Backward;
-use crate::read::flags::{FilterFlags, FormatFlags};
+use crate::read::flags::{FilterFlags, FormatFlags, Setup};
 use crate::read::held::{Held, Order, Place};
 use crate::read::merge;
 use crate::read::range::Range;
 use crate::read::reader::Reader;
-use crate::read::single::{Printing, RecordPrinter};
+use crate::read::record::FetchedRecord;
 use crate::read::source::{Source, Span};
 use crate::read::view::View;
 
@@ -112,7 +112,7 @@ struct Search {
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let search = search(args)?;
-    let printing = Printing {
+    let setup = Setup {
         format: &args.format,
         filters: &FilterFlags::default(),
         registry: &args.registry,
@@ -121,25 +121,14 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         is_uncommitted: args.uncommitted,
         is_for_people: args.format.is_default() && output.is_terminal(),
     };
+    let mut sink = setup.sink(output.is_terminal())?;
+    sink.renderer.selection.key = Some(search.key.clone());
     let mut absence = None;
-    let exit = printing.run(output, |reader, printer| {
-        printer.key = Some(search.key.clone());
-        let (partitions, hint) = partitions(&search, reader, printer)?;
-        let spans = reader.stable_spans(partitions, &Range::default())?;
-        let tombstone = if args.all {
-            if printing.is_for_people {
-                printer.layout = Some(View::new(&spans, false, ColorChoice::Auto).into_layout());
-            }
-            merge::print_all(&spans, reader, printer).map(|()| None)?
-        } else {
-            print_newest(&spans, reader, printer)?
-        };
-        let key = args.key.display();
-        absence = (printer.printed() == 0).then(|| match tombstone {
-            Some(place) => format!("key {key} was deleted: its newest record, {place}, is a tombstone"),
-            None => format!("key {key} is not in {hint}"),
-        });
-        Ok(())
+    let exit = setup.run(sink, output, |config, sink, output| {
+        Reader::run(&args.connection, None, config, sink, output, |reader| {
+            absence = get(args, &search, setup.is_for_people, reader)?;
+            Ok(())
+        })
     })?;
     // If records could not be read, the key may be among them.
     match (with_findings(exit), absence) {
@@ -149,6 +138,30 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         (exit, _) => Ok(exit),
     }
+}
+
+/// Prints the key's records. If there are none, returns the explanation.
+fn get(
+    args: &Args,
+    search: &Search,
+    is_for_people: bool,
+    reader: &mut Reader<'_>,
+) -> anyhow::Result<Option<String>> {
+    let (partitions, hint) = partitions(search, reader)?;
+    let spans = reader.stable_spans(partitions, &Range::default())?;
+    let tombstone = if args.all {
+        if is_for_people {
+            reader.sink.renderer.set_view(View::new(&spans, false, ColorChoice::Auto));
+        }
+        merge::print_all(reader, &spans).map(|()| None)?
+    } else {
+        print_newest(&spans, reader)?
+    };
+    let key = args.key.display();
+    Ok((reader.sink.printed == 0).then(|| match tombstone {
+        Some(place) => format!("key {key} was deleted: its newest record, {place}, is a tombstone"),
+        None => format!("key {key} is not in {hint}"),
+    }))
 }
 
 fn search(args: &Args) -> anyhow::Result<Search> {
@@ -185,13 +198,9 @@ fn decode_key(text: &[u8], encoding: KeyEncoding) -> Option<Vec<u8>> {
 }
 
 /// The partitions to search, and how to describe them if the key is not there.
-fn partitions(
-    search: &Search,
-    reader: &mut Reader<'_>,
-    printer: &RecordPrinter<'_>,
-) -> anyhow::Result<(Vec<TopicPartition>, String)> {
+fn partitions(search: &Search, reader: &Reader<'_>) -> anyhow::Result<(Vec<TopicPartition>, String)> {
     let Search { topic, key, ranges, partitioner } = search;
-    let mut found = reader.runtime.block_on(reader.source.partitions(std::slice::from_ref(topic), ranges))?;
+    let mut found = reader.partitions(std::slice::from_ref(topic), ranges)?;
     // Without the metadata log, the number of partitions is unknown.
     let is_count_known =
         !matches!(&reader.source, Source::Directory { directory, .. } if directory.image().is_none());
@@ -200,7 +209,7 @@ fn partitions(
         format!("{}topic {topic}", if ranges.is_empty() { "" } else { "these partitions of " });
     if let Some(index) = partitioner.and_then(|partitioner| partitioner.partition_of(key, found.len())) {
         found = vec![found.swap_remove(index)];
-        let schema = if printer.has_decoder() { ", the key has a schema," } else { "" };
+        let schema = if reader.sink.decoder.is_some() { ", the key has a schema," } else { "" };
         described = format!(
             "its partition, {}; if the producer used another partitioner{schema} or the topic has gained partitions, \
              search with '--all-partitions'",
@@ -211,16 +220,12 @@ fn partitions(
 }
 
 /// Prints the newest of the key's last records in each span. If that is a tombstone, returns its location instead.
-fn print_newest(
-    spans: &[Span],
-    reader: &mut Reader<'_>,
-    printer: &mut RecordPrinter<'_>,
-) -> anyhow::Result<Option<String>> {
+fn print_newest(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<Option<String>> {
     reader.source.skip_corrupt();
     let (mut backward, mut last) = (Backward::for_last(spans, FIRST_OFFSETS), BTreeMap::<Place, Held>::new());
     while backward.read(reader, |reader, fetched| {
         let held = last.entry((Arc::clone(&fetched.topic), fetched.partition));
-        reader.hold(fetched, held.or_insert_with(|| Held::new(Order::Merged, 1)), printer)
+        reader.hold(fetched, held.or_insert_with(|| Held::new(Order::Merged, 1)))
     })? {
         let has_failed = reader.notices.exit() == Exit::Failed;
         backward.step(|_, window| window.selected == 0 && !has_failed);
@@ -231,14 +236,14 @@ fn print_newest(
     }
     let mut candidates = Vec::new();
     for ((topic, partition), mut held) in last {
-        let found = held.with_oldest(|_, _, record| {
+        let found = held.with_oldest(|FetchedRecord { record, .. }| {
             let place = || format!("at offset {} of {topic}-{partition}", record.offset);
             (record.timestamp_ms, record.value.is_none().then(place))
         })?;
         candidates.extend(found.map(|(timestamp_ms, tombstone)| (timestamp_ms, tombstone, held)));
     }
     match candidates.into_iter().max_by_key(|(timestamp_ms, ..)| *timestamp_ms) {
-        Some((_, None, mut held)) => reader.print_held(&mut held, printer, |_| true).map(|()| None),
+        Some((_, None, mut held)) => reader.print_held(&mut held, |_| true).map(|()| None),
         newest => Ok(newest.and_then(|(_, tombstone, _)| tombstone)),
     }
 }

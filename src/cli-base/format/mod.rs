@@ -4,6 +4,7 @@ pub mod escape;
 pub mod input;
 pub mod json;
 pub mod output;
+mod record;
 #[cfg(test)]
 mod roundtrip;
 pub mod terminal;
@@ -11,8 +12,9 @@ mod verbs;
 
 use std::borrow::Cow;
 
-use klamm_record::{HeaderRef, TimestampType};
+use klamm_record::{BatchHeader, HeaderRef, RecordRef, TimestampType};
 use klamm_schemas::prefix::SchemaId;
+pub use record::RecordFormat;
 
 /// The only named format; all others are strings of verbs.
 pub const JSON: &str = "json";
@@ -43,6 +45,32 @@ pub struct RecordView<'a> {
     pub headers: Vec<HeaderRef<'a>>,
     pub batch: BatchInfo,
     pub log: LogOffsets,
+}
+
+impl<'a> RecordView<'a> {
+    /// A record that is not decoded, in a log whose offsets are unknown.
+    #[inline]
+    pub fn new(topic: &'a str, partition: i32, batch: &BatchHeader, record: &RecordRef<'a>) -> Self {
+        Self {
+            topic,
+            partition,
+            offset: record.offset.0,
+            timestamp_ms: record.timestamp_ms,
+            timestamp_type: batch.timestamp_type(),
+            key: record.key,
+            value: record.value,
+            is_decoded: (false, false),
+            schema_ids: [None; 2],
+            headers: record.headers.iter().collect(),
+            batch: BatchInfo {
+                leader_epoch: batch.leader_epoch.0,
+                producer_id: batch.producer_id.0,
+                producer_epoch: batch.producer_epoch.0,
+                attributes: batch.attributes,
+            },
+            log: LogOffsets::default(),
+        }
+    }
 }
 
 /// Fields of the record's batch.

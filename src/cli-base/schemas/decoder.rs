@@ -84,7 +84,11 @@ struct Part {
 }
 
 impl Decoded {
+    /// Nothing is decoded.
+    pub const NONE: &Self = &Self { key: None, value: None, schema_ids: [None; 2], compared: None };
+
     /// `record` with its decoded parts substituted.
+    #[inline]
     pub fn over<'a>(&'a self, record: &RecordRef<'a>) -> RecordRef<'a> {
         let (key, value) = (self.key.as_deref(), self.value.as_deref());
         RecordRef { key: key.or(record.key), value: value.or(record.value), ..*record }

@@ -266,7 +266,7 @@ mod tests {
     fn reported(ledger: &mut Ledger, side: Side, name: &str, session: &str, offsets: &[i64]) {
         let mut tally = Tally::default();
         for offset in offsets {
-            tally.count("t", (0, Some(*offset)), 1, 1);
+            tally.count("t", 0, Some(*offset), 1, 1);
         }
         let unknown = usize::from(session.contains("unsure"));
         (0..unknown).for_each(|_| tally.unknown("t", 1, 1));

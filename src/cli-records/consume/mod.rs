@@ -14,17 +14,15 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::parse_ranges;
-use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::RegistryArgs;
-use klamm_client::IsolationLevel;
 use klamm_types::{TopicName, parse_duration};
 
 use crate::audit::{AuditArgs, Auditor};
 use crate::audit_tally::Side;
-use crate::read::decoding;
-use crate::read::flags::{self, FilterFlags, FormatFlags};
+use crate::read::decoding::Decoder;
+use crate::read::flags::{FilterFlags, FormatFlags, Setup};
 use crate::read::range::Range;
-use crate::read::sink::Printer;
+use crate::read::sink::Sink;
 
 /// Consume records from topics and print them.
 #[derive(Debug, clap::Args)]
@@ -145,43 +143,23 @@ pub struct Args {
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let files = files::open(&mut args, output)?;
     let args = &args;
-    let mut config = args.connection.client_config(output)?;
-    config.consumer.skips_corrupt = args.skip_damaged;
-    if args.uncommitted {
-        config.consumer.isolation = IsolationLevel::ReadUncommitted;
-    }
-    let mut printer = printer(args, output.is_terminal())?;
-    // The printing thread fetches schemas between records, on this runtime.
-    let asking = Runtime::new(1)?;
-    if args.registry.is_specified(&args.connection) || args.filters.has_conditions() {
-        printer.decoder = flags::decoder(
-            (&args.format, &args.filters),
-            &args.registry,
-            &args.connection,
-            &config,
-            &asking,
-            output,
-        )?;
-    }
-    if args.decode {
-        printer.decoder =
-            Some(decoding::Decoder::with_internal_topics(printer.decoder.take(), &args.topics)?);
-    }
-    let group_id = args.group.clone().or_else(|| config.group.id.clone());
-    let group_id = group_id.filter(|_| files.is_none() && !args.skip_damaged);
-    let group = group_id.as_deref();
-    let auditor = Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)?;
-    printer.tally = auditor.as_ref().map(Auditor::tally);
-    let outcome = match group {
-        Some(group) => group::run(args, group, config, &mut printer, output),
-        None => assigned::run(args, files, config, &mut printer, output),
-    };
-    printer.selection.conditions.report(output);
-    // Write the audit counts even if consuming failed.
-    let counted = auditor.map_or(Ok(()), Auditor::close);
-    let exit = outcome?;
-    counted?;
-    Ok(if exit == Exit::Done { Exit::failed_if(printer.selection.has_skipped) } else { exit })
+    setup(args).run(sink(args, output.is_terminal())?, output, |mut config, sink, output| {
+        config.consumer.skips_corrupt = args.skip_damaged;
+        if args.decode {
+            sink.decoder = Some(Decoder::with_internal_topics(sink.decoder.take(), &args.topics)?);
+        }
+        let group_id = args.group.clone().or_else(|| config.group.id.clone());
+        let group = group_id.as_deref().filter(|_| files.is_none() && !args.skip_damaged);
+        let auditor = Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)?;
+        sink.tally = auditor.as_ref().map(Auditor::tally);
+        let outcome = match group {
+            Some(group) => group::run(args, group, config, sink, output),
+            None => assigned::run(args, files, config, sink, output),
+        };
+        // Write the audit counts even if consuming failed.
+        let counted = auditor.map_or(Ok(()), Auditor::close);
+        outcome.and_then(|exit| counted.map(|()| exit))
+    })
 }
 
 struct ReadOptions {
@@ -225,11 +203,23 @@ fn last(text: &str) -> Result<usize, String> {
     count.parse().map_err(|_| "expected a number of records".to_owned())
 }
 
-fn printer(args: &Args, is_terminal: bool) -> anyhow::Result<Printer> {
-    let mut printer = flags::printer(&args.format, &args.filters, args.count, is_terminal)?;
-    printer.is_unbuffered = args.unbuffered;
-    printer.reading.shows_control = args.control_records;
-    Ok(printer)
+fn setup(args: &Args) -> Setup<'_> {
+    Setup {
+        format: &args.format,
+        filters: &args.filters,
+        registry: &args.registry,
+        connection: &args.connection,
+        count: args.count,
+        is_uncommitted: args.uncommitted,
+        is_for_people: false,
+    }
+}
+
+fn sink(args: &Args, is_terminal: bool) -> anyhow::Result<Sink> {
+    let mut sink = setup(args).sink(is_terminal)?;
+    sink.is_unbuffered = args.unbuffered;
+    sink.reading.shows_control = args.control_records;
+    Ok(sink)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -251,19 +241,19 @@ mod tests {
         args: Args,
     }
 
-    fn parse(line: &[&str]) -> anyhow::Result<(ReadOptions, Printer)> {
+    fn parse(line: &[&str]) -> anyhow::Result<(ReadOptions, Sink)> {
         let args = Command::try_parse_from(std::iter::once("consume").chain(line.iter().copied()))?.args;
-        Ok((read_options(&args, 0)?, printer(&args, false)?))
+        Ok((read_options(&args, 0)?, sink(&args, false)?))
     }
 
     #[test]
     fn flags_come_to_what_they_say() {
-        let (read_options, printer) = parse(&["a", "b", "-p", "0,2-4", "-o", "-5", "-e", "-c", "3"]).unwrap();
+        let (read_options, sink) = parse(&["a", "b", "-p", "0,2-4", "-o", "-5", "-e", "-c", "3"]).unwrap();
         assert_eq!(
             (read_options.topics.len(), read_options.partitions, read_options.ends),
             (2, vec![(0, 0), (2, 4)], true)
         );
-        assert_eq!(printer.count_max, 3);
+        assert_eq!(sink.remaining(), 3);
         assert!(parse(&["a", "-o", "1:5"]).unwrap().0.ends);
         assert!(!parse(&["a"]).unwrap().0.ends);
     }

@@ -1,5 +1,6 @@
 //! Setup that `consume -g` and `pipe` share for joining a group, on a cluster or a log directory.
 
+pub(crate) mod offsets;
 mod subscription;
 
 use std::time::Duration;
@@ -13,7 +14,7 @@ use klamm_client::{
     ClientConfig, Cluster, Consumer, ConsumerEvent, Group, GroupOptions, MembershipError, Subscription,
 };
 use klamm_protocol::ErrorCode;
-pub(crate) use subscription::{partitions_of, subscription};
+pub(crate) use subscription::subscription;
 
 /// Shorter than the default: heartbeats to a directory have no network delay, and after a member is killed the next run
 /// must wait for its session to time out.

@@ -14,7 +14,6 @@ use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::denial;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::input::{Delimited, InputFormat, Splitter};
-use klamm_cli_base::format::output::OutputFormat;
 use klamm_cli_base::format::{JSON, has_no_verb};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
@@ -26,10 +25,9 @@ use partitions::BatchPolicy;
 use processor::{OnError, Plan, Processor, State};
 
 use crate::member::{GroupSession, subscription};
-use crate::program::{DelimiterCheck, delimiters};
+use crate::program::{Input, delimiters};
 use crate::read::interrupt::Interrupt;
 use crate::read::notices::Notices;
-use crate::read::sink::RecordFormat;
 
 /// Transform records from one topic to another with any program, exactly once.
 ///
@@ -247,14 +245,13 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
 }
 
 fn plan(args: &Args) -> anyhow::Result<Plan> {
-    let input_format = input_format(args)?;
+    let input = match format_of(args, args.stdin.as_ref(), "stdin") {
+        Some((format, flag)) => Input::formatted(format, flag, false)?,
+        None => Input::delimited(&args.delimiter, args.key_delimiter.as_deref(), false)?,
+    };
     Ok(Plan {
         command: args.command.clone(),
-        delimiters: match format_of(args, args.stdin.as_ref(), "stdin") {
-            Some(_) => DelimiterCheck::of_format(&input_format),
-            None => DelimiterCheck::new(&args.delimiter, args.key_delimiter.as_deref())?,
-        },
-        input_format,
+        input,
         splitter: splitter(args)?,
         policy: BatchPolicy { records_max: args.batch, every: args.every.unwrap_or_default() },
         on_error: args.on_error,
@@ -274,50 +271,14 @@ fn format_of<'a>(
     own.or(both).or(args.json.then_some((JSON, "json")))
 }
 
-fn check_verbs(format: &str, flag: &str) -> anyhow::Result<()> {
-    match has_no_verb(format) {
-        true => Err(usage(format!(
-            "'--{flag} {format}': the format has no % directive; use '{JSON}' or a format string such as '%k: %s\\n'"
-        ))),
-        false => Ok(()),
-    }
-}
-
-/// The format of the command's input.
-fn input_format(args: &Args) -> anyhow::Result<RecordFormat> {
-    record_format_of(
-        format_of(args, args.stdin.as_ref(), "stdin"),
-        &args.delimiter,
-        args.key_delimiter.as_deref(),
-    )
-}
-
-/// Builds a record format from a format string and its flag name, or else from delimiters.
-pub(crate) fn record_format_of(
-    format: Option<(&str, &str)>,
-    delimiter: &str,
-    key_delimiter: Option<&str>,
-) -> anyhow::Result<RecordFormat> {
-    match format {
-        Some((JSON, _)) => Ok(RecordFormat::Json),
-        Some((format, flag)) => {
-            check_verbs(format, flag)?;
-            let compiled = OutputFormat::compile(format, false);
-            Ok(RecordFormat::Format(compiled.map_err(|error| usage(format!("'--{flag}': {error}")))?))
-        }
-        None => {
-            let (delimiter, key_delimiter) = delimiters(delimiter, key_delimiter)?;
-            Ok(RecordFormat::Format(OutputFormat::delimited(&delimiter, key_delimiter.as_deref(), false)))
-        }
-    }
-}
-
 /// The parser for the command's output.
 fn splitter(args: &Args) -> anyhow::Result<Splitter> {
     match format_of(args, args.stdout.as_ref(), "stdout") {
         Some((JSON, _)) => Ok(Splitter::Json),
+        Some((format, flag)) if has_no_verb(format) => Err(usage(format!(
+            "'--{flag} {format}': the format has no % directive; use '{JSON}' or a format string such as '%k: %s\\n'"
+        ))),
         Some((format, flag)) => {
-            check_verbs(format, flag)?;
             let compiled = InputFormat::compile(format, args.null);
             Ok(Splitter::Format(compiled.map_err(|error| usage(format!("'--{flag}': {error}")))?))
         }
@@ -337,6 +298,7 @@ fn splitter(args: &Args) -> anyhow::Result<Splitter> {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
+    use klamm_cli_base::format::RecordFormat;
 
     use super::*;
 
@@ -354,10 +316,16 @@ mod tests {
     #[test]
     fn both_sides_have_one_form_unless_one_has_its_own() {
         let plan = plan_of("a b -g g --json --stdout %v\\n -- jq .value").unwrap();
-        assert!(matches!((&plan.input_format, &plan.splitter), (RecordFormat::Json, Splitter::Format(_))));
+        assert!(matches!(
+            (&plan.input.format, &plan.splitter),
+            (RecordFormat::Json { .. }, Splitter::Format(_))
+        ));
         assert_eq!(plan.command, ["jq", ".value"]);
         let plan = plan_of("a b -g g --stdin json -- cat").unwrap();
-        assert!(matches!((&plan.input_format, &plan.splitter), (RecordFormat::Json, Splitter::Delimited(_))));
+        assert!(matches!(
+            (&plan.input.format, &plan.splitter),
+            (RecordFormat::Json { .. }, Splitter::Delimited(_))
+        ));
         let plan = plan_of("a b -g g --batch 1 -D  -- cat").unwrap();
         assert!(matches!(&plan.splitter, Splitter::Whole { .. }));
     }

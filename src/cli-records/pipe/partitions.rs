@@ -11,8 +11,8 @@ use klamm_client::{Assignment, Committed, Fetched, ReadState};
 use klamm_record::BatchError;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
-use crate::program::DelimiterCheck;
-use crate::read::sink::RecordFormat;
+use crate::program::Input;
+use crate::read::record::FetchedRecord;
 
 /// The maximum input for one run of the command, exceeded by at most one record.
 const BATCH_BYTES_MAX: usize = 32 << 20;
@@ -202,8 +202,7 @@ impl Partitions {
         &mut self,
         partition: &TopicPartition,
         records_max: u64,
-        input_format: &RecordFormat,
-        delimiters: &mut DelimiterCheck,
+        input: &mut Input,
     ) -> anyhow::Result<Batch> {
         let mut batch = Batch::default();
         let Some(state) = self.of.get(partition) else { return Ok(batch) };
@@ -214,15 +213,15 @@ impl Partitions {
                 if is_full {
                     return Ok(ControlFlow::Break(()));
                 }
-                let (offset, start) = (record.offset.0, batch.input.len());
-                let written = input_format.write((fetched, header, record), batch.records, &mut batch.input);
+                let offset = record.offset.0;
+                let record = FetchedRecord { fetched, batch: header, record };
+                let written = input.write(record, batch.records, &mut batch.input);
                 written.map_err(|why| {
                     anyhow::anyhow!("the record at offset {offset} does not fit the format: {why}")
                 })?;
-                delimiters.check(fetched, record, &batch.input[start..]);
                 batch.offsets = (if batch.records == 0 { offset } else { batch.offsets.0 }, offset);
                 batch.records += 1;
-                batch.next = (offset + 1, header.leader_epoch.0);
+                batch.next = record.next_position();
                 Ok::<_, Failure>(ControlFlow::Continue(()))
             });
             if whole.map_err(|Failure(error)| error.context(partition.to_string()))?.is_break() {

@@ -24,11 +24,10 @@ use klamm_types::{Clock, TopicPartition, print_duration};
 
 use super::partitions::{Batch, BatchPolicy, Partitions, Start};
 use super::starts;
-use crate::member::{membership_failure, next_event};
-use crate::program::{CommandEvent, DelimiterCheck, Running, failure_message};
+use crate::member::{membership_failure, next_event, offsets};
+use crate::program::{CommandEvent, Input, Running, failure_message};
 use crate::read::interrupt::Interrupt;
 use crate::read::notices::Notices;
-use crate::read::sink::RecordFormat;
 use crate::retention::{Retentions, age_ms};
 
 /// The command's output is buffered up to this size before a transaction is opened for it.
@@ -51,9 +50,8 @@ pub(super) enum OnError {
 pub(super) struct Plan {
     pub(super) command: Vec<OsString>,
     /// The formats of the command's input and output.
-    pub(super) input_format: RecordFormat,
+    pub(super) input: Input,
     pub(super) splitter: Splitter,
-    pub(super) delimiters: DelimiterCheck,
     pub(super) policy: BatchPolicy,
     pub(super) on_error: OnError,
     pub(super) ends: bool,
@@ -203,12 +201,12 @@ impl Processor<'_> {
         if !state.assigned.is_empty() || !self.plan.ends {
             return Ok(!state.assigned.is_empty());
         }
-        let options = &self.config.consumer;
+        let isolation = self.config.consumer.isolation;
         let ends = match state.others_end.take() {
             Some(ends) => ends,
-            None => starts::ends_of_all(&self.cluster, &self.subscription, options).await?,
+            None => offsets::ends_of_all(&self.cluster, &self.subscription, isolation).await?,
         };
-        let is_done = starts::has_reached(&self.group, &ends, options).await?;
+        let is_done = offsets::has_reached(&self.group, &ends, isolation).await?;
         state.others_end = Some(ends);
         Ok(is_done)
     }
@@ -351,9 +349,9 @@ impl Processor<'_> {
 
     /// Processes one batch: either commits its output and offset, or aborts and leaves it to be retried.
     async fn batch(&mut self, partition: &TopicPartition) -> anyhow::Result<()> {
-        let Plan { policy, input_format, delimiters, .. } = &mut self.plan;
-        let mut batch = self.state.assigned.batch(partition, policy.records_max, input_format, delimiters)?;
-        delimiters.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
+        let Plan { policy, input, .. } = &mut self.plan;
+        let mut batch = self.state.assigned.batch(partition, policy.records_max, input)?;
+        input.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
         let (input, batch) = (std::mem::take(&mut batch.input), &batch);
         if batch.records == 0 {
             self.state.assigned.advance(partition, batch, false, self.clock.elapsed());

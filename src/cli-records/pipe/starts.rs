@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context as _, bail};
-use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at};
+use anyhow::bail;
+use klamm_cli_base::queries::LATEST;
 use klamm_cli_base::transactions::hidden::HighWatermarks;
-use klamm_client::{Cluster, ConsumerOptions, Group, IsolationLevel, OffsetReset, Subscription, Topics};
+use klamm_client::{ConsumerOptions, Group, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_types::TopicPartition;
 
 use super::partitions::Start;
-use crate::member::partitions_of;
+use crate::member::offsets;
 
 /// Looks up the start offsets and, with `ends`, the current end offsets. It waits while a transaction has a pending
 /// offset commit (UNSTABLE_OFFSET_COMMIT); if that producer was killed, this lasts until the transaction times out.
@@ -39,18 +39,10 @@ pub(super) async fn find(
             None => fresh.push(partition.clone()),
         }
     }
-    let point = match (options.offset_reset, fresh.first()) {
-        (OffsetReset::None, Some(partition)) => bail!(
-            "{partition}: group {} has no committed offset (auto.offset.reset=none); set one with 'klamm groups reset'",
-            group.id()
-        ),
-        (OffsetReset::Latest, _) => LATEST,
-        _ => EARLIEST,
-    };
-    let first = offsets(cluster, &fresh, point, options).await?;
+    let first = offsets::initial(group, &fresh, options.offset_reset, options.isolation).await?;
     let ending = if ends { partitions } else { &[] };
     let written = HighWatermarks::of(cluster, ending, options.isolation).await;
-    let ends = offsets(cluster, ending, LATEST, options).await?;
+    let ends = offsets::at(cluster, ending, LATEST, options.isolation).await?;
     let hidden = BTreeMap::from_iter(written.hidden(&ends));
     let start = |partition: &TopicPartition| {
         let committed = committed.get(partition).and_then(|found| found.as_ref().ok());
@@ -68,43 +60,4 @@ pub(super) async fn find(
         }
     };
     Ok(partitions.iter().map(start).collect())
-}
-
-/// The current end offsets of all subscribed partitions.
-pub(super) async fn ends_of_all(
-    cluster: &Cluster,
-    subscription: &Subscription,
-    options: &ConsumerOptions,
-) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
-    offsets(cluster, &partitions_of(cluster, subscription).await?, LATEST, options).await
-}
-
-/// Whether the group's committed offsets have reached `ends`.
-pub(super) async fn has_reached(
-    group: &Group,
-    ends: &BTreeMap<TopicPartition, i64>,
-    options: &ConsumerOptions,
-) -> anyhow::Result<bool> {
-    let partitions: Vec<TopicPartition> = ends.keys().cloned().collect();
-    let committed = group.committed(Some(&partitions), false).await?;
-    let firsts = offsets(group.cluster(), &partitions, EARLIEST, options).await?;
-    Ok(ends.iter().all(|(partition, end)| {
-        let done = committed.get(partition).and_then(|found| found.as_ref().ok()).map(|found| found.offset);
-        done.max(firsts.get(partition).copied()).unwrap_or(0) >= *end
-    }))
-}
-
-async fn offsets(
-    cluster: &Cluster,
-    partitions: &[TopicPartition],
-    point: i64,
-    options: &ConsumerOptions,
-) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
-    let isolation = i8::from(options.isolation == IsolationLevel::ReadCommitted);
-    let mut offsets = BTreeMap::new();
-    for (partition, found) in offsets_at(cluster, partitions, point, isolation).await {
-        let found = found.with_context(|| partition.to_string())?;
-        offsets.insert(partition, found.offset.map_or(0, |offset| offset.0));
-    }
-    Ok(offsets)
 }

@@ -203,7 +203,7 @@ impl Reporter {
             match delivered {
                 Some(delivered) => {
                     let offset = delivered.base_offset.map(|base| base + place as i64);
-                    tally.count(&delivery.topic, (delivery.partition, offset), timestamp_ms, now_ms);
+                    tally.count(&delivery.topic, delivery.partition, offset, timestamp_ms, now_ms);
                 }
                 None => tally.unknown(&delivery.topic, timestamp_ms, now_ms),
             }

@@ -1,16 +1,15 @@
 //! Notices records that a command cannot tell apart in its input, because they contain a delimiter.
 
 use klamm_cli_base::exit::usage;
+use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::format::escape::unescape;
 use klamm_client::Fetched;
 use klamm_record::RecordRef;
 use memchr::memmem;
 
-use crate::read::sink::RecordFormat;
-
 /// Checks records until it has found one.
 #[derive(Debug, Default)]
-pub(crate) struct DelimiterCheck {
+pub(super) struct DelimiterCheck {
     /// Empty if records are not delimited.
     delimiter: Vec<u8>,
     key_delimiter: Option<Vec<u8>>,
@@ -20,20 +19,19 @@ pub(crate) struct DelimiterCheck {
 }
 
 impl DelimiterCheck {
-    pub(crate) fn new(delimiter: &str, key_delimiter: Option<&str>) -> anyhow::Result<Self> {
-        let (delimiter, key_delimiter) = delimiters(delimiter, key_delimiter)?;
-        Ok(Self { delimiter, key_delimiter, ..Self::default() })
+    pub(super) fn new(delimiter: Vec<u8>, key_delimiter: Option<Vec<u8>>) -> Self {
+        Self { delimiter, key_delimiter, ..Self::default() }
     }
 
     /// Checks for the delimiter that a format string ends with.
-    pub(crate) fn of_format(format: &RecordFormat) -> Self {
+    pub(super) fn of_format(format: &RecordFormat) -> Self {
         let RecordFormat::Format(format) = format else { return Self::default() };
         let Some((delimiter, count)) = format.record_delimiter() else { return Self::default() };
         Self { delimiter: delimiter.to_vec(), count_in_format: Some(count), ..Self::default() }
     }
 
     /// `written` is the record as the command receives it.
-    pub(crate) fn check(&mut self, fetched: &Fetched, record: &RecordRef<'_>, written: &[u8]) {
+    pub(super) fn check(&mut self, fetched: &Fetched, record: &RecordRef<'_>, written: &[u8]) {
         let problem = match self.count_in_format {
             Some(count) => self.in_formatted(written, count),
             None => self.in_delimited(record),
@@ -77,7 +75,7 @@ impl DelimiterCheck {
     }
 
     /// The warning about the first such record, once.
-    pub(crate) fn take_warning(&mut self) -> Option<String> {
+    pub(super) fn take_warning(&mut self) -> Option<String> {
         self.warning.take()
     }
 }

@@ -4,6 +4,7 @@
 //! another reads its output and waits for it to exit.
 
 mod delimiters;
+mod input;
 
 use std::ffi::OsString;
 use std::io::{self, Read as _, Write as _};
@@ -13,7 +14,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-pub(crate) use delimiters::{DelimiterCheck, delimiters};
+pub(crate) use delimiters::delimiters;
+pub(crate) use input::Input;
 use klamm_types::Clock;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;

@@ -5,13 +5,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use klamm_client::{Assignment, ConsumerEvent, Fetched};
 
 use super::held::{Added, Held, Order, Place, place_of};
 use super::reader::{Next, Reader};
-use super::single::RecordPrinter;
 use super::source::{Source, Span};
 
 /// Each round multiplies the number of offsets read by this.
@@ -75,7 +73,7 @@ impl Backward {
         let idle = reader.idle.take();
         // The damage that no selected record has followed yet.
         let mut damage = BTreeMap::<Place, Vec<ConsumerEvent>>::new();
-        while let Next::ConsumerEvent(pulled) = reader.next(&mut consumer, Duration::MAX)? {
+        while let Next::Event(pulled) = reader.next(&mut consumer)? {
             match &pulled {
                 ConsumerEvent::Data(fetched) => {
                     let added = hold(reader, fetched)?;
@@ -150,26 +148,23 @@ fn report_harmful(damage: &ConsumerEvent, reader: &mut Reader<'_>) {
     reader.report(damage);
 }
 
-impl Reader<'_> {
-    /// Prints the last `count` selected records of all `spans` together.
-    pub(crate) fn print_last(
-        &mut self,
-        spans: &[Span],
-        count: usize,
-        order: Order,
-        printer: &mut RecordPrinter<'_>,
-    ) -> anyhow::Result<()> {
-        let mut held = Held::new(order, count);
-        let mut backward = Backward::new(spans, i64::try_from(count).unwrap_or(i64::MAX));
-        while backward.read(self, |reader, fetched| reader.hold(fetched, &mut held, printer))? {
-            let oldest_ms = held.oldest().filter(|_| held.is_full()).map(|rank| rank.time_ms);
-            backward.step(|place, window| {
-                let is_too_old =
-                    held.has_dropped(place) || (window.newest_ms.is_some() && window.newest_ms < oldest_ms);
-                window.selected < count as u64 && !(order == Order::Merged && is_too_old)
-            });
-            held.begin_earlier();
-        }
-        self.print_held(&mut held, printer, |_| true)
+/// Prints the last `count` selected records of all `spans` together.
+pub(crate) fn print_last(
+    reader: &mut Reader<'_>,
+    spans: &[Span],
+    count: usize,
+    order: Order,
+) -> anyhow::Result<()> {
+    let mut held = Held::new(order, count);
+    let mut backward = Backward::new(spans, i64::try_from(count).unwrap_or(i64::MAX));
+    while backward.read(reader, |reader, fetched| reader.hold(fetched, &mut held))? {
+        let oldest_ms = held.oldest().filter(|_| held.is_full()).map(|rank| rank.time_ms);
+        backward.step(|place, window| {
+            let is_too_old =
+                held.has_dropped(place) || (window.newest_ms.is_some() && window.newest_ms < oldest_ms);
+            window.selected < count as u64 && !(order == Order::Merged && is_too_old)
+        });
+        held.begin_earlier();
     }
+    reader.print_held(&mut held, |_| true)
 }

@@ -12,7 +12,7 @@ pub(crate) struct Decoder {
 }
 
 impl Decoder {
-    pub(crate) fn of_schemas(schemas: schemas::Decoder) -> Self {
+    pub(super) fn of_schemas(schemas: schemas::Decoder) -> Self {
         Self { schemas: Some(schemas), decodes_internal: false }
     }
 
@@ -28,7 +28,7 @@ impl Decoder {
         Ok(Self { schemas: decoder.and_then(|decoder| decoder.schemas), decodes_internal: true })
     }
 
-    pub(crate) fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, String> {
+    pub(super) fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, String> {
         let mut decoded = Decoded::default();
         match (InternalTopic::named(topic).filter(|_| self.decodes_internal), &mut self.schemas) {
             (Some(internal), _) => {

@@ -1,19 +1,20 @@
-//! The flags that select and format records, which `consume`, `tail` and `get` share.
+//! The flags that select and format records, which `consume`, `tail` and `get` share, and the sink that they set up.
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::conditions::Conditions;
-use klamm_cli_base::exit::usage;
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::output::OutputFormat;
-use klamm_cli_base::format::{JSON, has_no_verb};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
-use klamm_client::ClientConfig;
+use klamm_cli_base::schemas::{self, DecodingArgs, RegistryArgs};
+use klamm_client::{ClientConfig, IsolationLevel};
 
-use super::decoding;
-use super::filter::Filter;
-use super::sink::{Printer, RecordFormat, Selection};
+use super::decoding::Decoder;
+use super::renderer::Renderer;
+use super::selection::{Filter, Selection};
+use super::sink::Sink;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FormatFlags {
@@ -70,65 +71,91 @@ impl FormatFlags {
         let is_delimited = self.delimiter != "\\n" || self.key_delimiter.is_some();
         !(self.format.is_some() || self.json || self.json_values || is_delimited || self.null || self.raw)
     }
+
+    fn compile(&self) -> anyhow::Result<RecordFormat> {
+        if self.json || self.json_values {
+            return Ok(RecordFormat::Json { has_json_values: self.json_values, is_for_terminal: false });
+        }
+        if let Some(format) = &self.format {
+            return RecordFormat::compile(format, "format", self.null);
+        }
+        let bytes =
+            |flag: &str, text: &str| unescape(text).map_err(|error| usage(format!("'--{flag}': {error}")));
+        let delimiter = bytes("delimiter", &self.delimiter)?;
+        let key = self.key_delimiter.as_deref().map(|text| bytes("key-delimiter", text)).transpose()?;
+        Ok(RecordFormat::Format(OutputFormat::delimited(&delimiter, key.as_deref(), self.null)))
+    }
 }
 
 impl FilterFlags {
-    pub(crate) fn has_conditions(&self) -> bool {
-        !self.conditions.is_empty()
+    fn compile(&self) -> anyhow::Result<Selection> {
+        let filters = self.grep.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
+        let filters = filters.map_err(|error| usage(format!("'--grep': {error}")))?;
+        Ok(Selection { key: None, filters, conditions: Conditions::compile(&self.conditions)? })
     }
 }
 
-pub(crate) fn printer(
-    args: &FormatFlags,
-    filters: &FilterFlags,
-    count: Option<u64>,
-    is_terminal: bool,
-) -> anyhow::Result<Printer> {
-    let record_format = if args.json_values {
-        RecordFormat::JsonValues { is_for_terminal: false }
-    } else if args.json || args.format.as_deref() == Some(JSON) {
-        RecordFormat::Json
-    } else if let Some(format) = &args.format {
-        if has_no_verb(format) {
-            return Err(usage(format!(
-                "'--format {format}': the format has no % directive, so every record would print as {format}; use \
-                 '{JSON}' or a format string such as '%k: %s\\n'"
-            )));
+/// What a command's flags say about reading and printing.
+pub(crate) struct Setup<'a> {
+    pub(crate) format: &'a FormatFlags,
+    pub(crate) filters: &'a FilterFlags,
+    pub(crate) registry: &'a RegistryArgs,
+    pub(crate) connection: &'a Connection,
+    pub(crate) count: Option<u64>,
+    pub(crate) is_uncommitted: bool,
+    /// A person reads the output, so records are decoded if possible, and shown as they are otherwise.
+    pub(crate) is_for_people: bool,
+}
+
+impl Setup<'_> {
+    /// Compiles the format and the filters, which needs no cluster.
+    pub(crate) fn sink(&self, is_terminal: bool) -> anyhow::Result<Sink> {
+        let format = self.format.compile()?;
+        let format = if is_terminal && !self.format.raw { format.for_terminal() } else { format };
+        let mut sink =
+            Sink::new(Renderer::new(format, self.filters.compile()?), self.count.unwrap_or(u64::MAX));
+        sink.is_lenient = self.is_for_people;
+        Ok(sink)
+    }
+
+    /// Gives `sink` its decoder, runs `work`, and adds the records that were skipped to its messages and exit code.
+    pub(crate) fn run(
+        &self,
+        mut sink: Sink,
+        output: &mut Output,
+        work: impl FnOnce(ClientConfig, &mut Sink, &mut Output) -> anyhow::Result<Exit>,
+    ) -> anyhow::Result<Exit> {
+        let mut config = self.connection.client_config(output)?;
+        if self.is_uncommitted {
+            config.consumer.isolation = IsolationLevel::ReadUncommitted;
         }
-        let format = OutputFormat::compile(format, args.null);
-        RecordFormat::Format(format.map_err(|error| usage(format!("'--format': {error}")))?)
-    } else {
-        let bytes =
-            |flag: &str, text: &str| unescape(text).map_err(|error| usage(format!("'--{flag}': {error}")));
-        let delimiter = bytes("delimiter", &args.delimiter)?;
-        let key = args.key_delimiter.as_deref().map(|text| bytes("key-delimiter", text)).transpose()?;
-        RecordFormat::Format(OutputFormat::delimited(&delimiter, key.as_deref(), args.null))
-    };
-    let patterns = filters.grep.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
-    let patterns = patterns.map_err(|error| usage(format!("'--grep': {error}")))?;
-    let conditions = Conditions::compile(&filters.conditions)?;
-    let selection = Selection { filters: patterns, conditions, has_skipped: false };
-    let record_format = if is_terminal && !args.raw { record_format.for_terminal() } else { record_format };
-    Ok(Printer::new(record_format, selection, count.unwrap_or(u64::MAX)))
-}
-
-/// A decoder for the registry that the user names or the brokers advertise. Its requests run on `asking`.
-pub(crate) fn decoder(
-    (format, filters): (&FormatFlags, &FilterFlags),
-    registry: &RegistryArgs,
-    connection: &Connection,
-    config: &ClientConfig,
-    asking: &Runtime,
-    output: &mut Output,
-) -> anyhow::Result<Option<decoding::Decoder>> {
-    if format.decoding.no_schemas {
-        return Ok(None);
+        // The printing thread fetches schemas between records, on this runtime.
+        let registry_runtime = Runtime::new(1)?;
+        sink.decoder = self.decoder(&config, &registry_runtime, output)?;
+        let outcome = work(config, &mut sink, output);
+        sink.renderer.selection.conditions.report(output);
+        outcome.map(|exit| if exit == Exit::Done { Exit::failed_if(sink.has_skipped) } else { exit })
     }
-    let found = asking.block_on(registry.resolved_or_advertised(connection, output))?;
-    let registry = found.named().map(|_| found.registry(config)).transpose()?;
-    Ok(registry
-        .map(|registry| {
-            Decoder::new(registry, asking.handle().clone(), format.decoding, filters.has_conditions())
-        })
-        .map(decoding::Decoder::of_schemas))
+
+    /// A decoder for the registry that the user names or the brokers advertise, if the output has a use for one.
+    fn decoder(
+        &self,
+        config: &ClientConfig,
+        runtime: &Runtime,
+        output: &mut Output,
+    ) -> anyhow::Result<Option<Decoder>> {
+        let has_conditions = !self.filters.conditions.is_empty();
+        let is_useful = self.is_for_people || has_conditions || self.registry.is_specified(self.connection);
+        if !is_useful || self.format.decoding.no_schemas {
+            return Ok(None);
+        }
+        let found = runtime.block_on(self.registry.resolved_or_advertised(self.connection, output))?;
+        if found.named().is_none() {
+            return Ok(None);
+        }
+        let registry = found.registry(config)?;
+        let schemas =
+            schemas::Decoder::new(registry, runtime.handle().clone(), self.format.decoding, has_conditions);
+        Ok(Some(Decoder::of_schemas(schemas)))
+    }
 }

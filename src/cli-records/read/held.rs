@@ -17,6 +17,8 @@ use klamm_record::{
 };
 use klamm_types::TopicPartition;
 
+use super::record::FetchedRecord;
+
 /// A run ends with the record that exceeds this size.
 const RUN_BYTES: usize = 64 << 10;
 
@@ -136,17 +138,17 @@ impl Held {
     }
 
     /// Adds the records of `fetched` that `selects` accepts.
-    pub(crate) fn add<E: From<(i64, BatchError)>>(
+    pub(super) fn add<E: From<(i64, BatchError)>>(
         &mut self,
         fetched: &Fetched,
         reading: &mut ReadState,
-        mut selects: impl FnMut(&RecordRef<'_>) -> Result<bool, E>,
+        mut selects: impl FnMut(FetchedRecord<'_>) -> Result<bool, E>,
     ) -> Result<Added, E> {
         let (mut added, mut open) = (Added::default(), None::<OpenRun>);
         let _ = fetched.read(reading, |batch, record| {
             added.reached_ms = Some(record.timestamp_ms);
             added.newest_ms = added.newest_ms.max(added.reached_ms);
-            if selects(record)? {
+            if selects(FetchedRecord { fetched, batch, record })? {
                 if let Some(full) = open.take_if(|open| !open.has_room(batch, record)) {
                     self.seal(fetched, full).map_err(|error| (record.offset.0, error))?;
                 }
@@ -170,13 +172,14 @@ impl Held {
     /// Calls `look` with the oldest record, if there is one.
     pub(crate) fn with_oldest<T>(
         &mut self,
-        look: impl FnOnce(&Fetched, &BatchHeader, &RecordRef<'_>) -> T,
+        look: impl FnOnce(FetchedRecord<'_>) -> T,
     ) -> Result<Option<T>, BatchError> {
         let Some(Reverse(run)) = self.runs.peek() else { return Ok(None) };
-        run.with_first(&mut self.scratch, |record| look(&run.origin, &run.header, record)).map(Some)
+        let Run { origin: fetched, header: batch, .. } = &**run;
+        run.with_first(&mut self.scratch, |record| look(FetchedRecord { fetched, batch, record })).map(Some)
     }
 
-    pub(crate) fn remove_oldest(&mut self) -> Result<(), BatchError> {
+    pub(super) fn remove_oldest(&mut self) -> Result<(), BatchError> {
         let Some(mut top) = self.runs.peek_mut() else { return Ok(()) };
         let (run, partition) = (&mut top.0, &mut self.partitions);
         let before = run.size();
@@ -373,7 +376,7 @@ mod tests {
 
     /// Timestamp, partition and offset of each record, oldest first.
     fn drain(held: &mut Held) -> Vec<(i64, i32, i64)> {
-        let look = |fetched: &Fetched, batch: &BatchHeader, record: &RecordRef<'_>| {
+        let look = |FetchedRecord { fetched, batch, record }: FetchedRecord<'_>| {
             let text = record.offset.0.to_string();
             assert_eq!(record.value, Some(text.repeat(record.offset.0 as usize % 70).as_bytes()));
             assert_eq!(record.headers.iter().next().unwrap().value, Some(text.as_bytes()));

@@ -6,17 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use klamm_client::{Assignment, Consumer, ConsumerEvent};
 
 use super::held::{Held, Order, Place, place_of};
 use super::reader::{Next, Reader};
-use super::single::RecordPrinter;
 use super::source::Span;
 
 /// Beyond this much memory for held records, partitions are paused.
-pub(crate) const HELD_BYTES: usize = 16 << 20;
+pub(super) const HELD_BYTES: usize = 16 << 20;
 /// Beyond this much, records are printed even if older ones may follow.
 const HELD_BYTES_MAX: usize = 128 << 20;
 const READ_BYTES_MIN: usize = 16 << 10;
@@ -38,28 +36,24 @@ struct Partition {
 }
 
 /// Prints each span from its `start` to its `latest`.
-pub(crate) fn print_all(
-    spans: &[Span],
-    reader: &mut Reader<'_>,
-    printer: &mut RecordPrinter<'_>,
-) -> anyhow::Result<()> {
+pub(crate) fn print_all(reader: &mut Reader<'_>, spans: &[Span]) -> anyhow::Result<()> {
     let mut merge = Merge::new(spans);
     let mut consumer = merge.start(reader)?;
-    while !printer.is_done() && !reader.interrupt.is_set() {
+    while !reader.is_done() {
         let Some((_, slowest)) = merge.unfinished.first() else { break };
         if merge.partitions.get(slowest).is_some_and(|it| it.is_paused)
             || merge.held.bytes() > merge.restart_bytes
         {
             for pulled in reader.stop(&mut consumer) {
-                merge.handle(&pulled, reader, printer)?;
+                merge.handle(&pulled, reader)?;
             }
             consumer = merge.start(reader)?;
             continue;
         }
-        let Next::ConsumerEvent(pulled) = reader.next(&mut consumer, Duration::MAX)? else { break };
-        merge.handle(&pulled, reader, printer)?;
+        let Next::Event(pulled) = reader.next(&mut consumer)? else { break };
+        merge.handle(&pulled, reader)?;
     }
-    reader.print_held(&mut merge.held, printer, |_| true)
+    reader.print_held(&mut merge.held, |_| true)
 }
 
 impl Merge {
@@ -88,18 +82,13 @@ impl Merge {
         reader.source.start_limited(assignments, i32::try_from((share / 2).max(READ_BYTES_MIN))?)
     }
 
-    fn handle(
-        &mut self,
-        pulled: &ConsumerEvent,
-        reader: &mut Reader<'_>,
-        printer: &mut RecordPrinter<'_>,
-    ) -> anyhow::Result<()> {
+    fn handle(&mut self, pulled: &ConsumerEvent, reader: &mut Reader<'_>) -> anyhow::Result<()> {
         match pulled {
             ConsumerEvent::Data(fetched) => {
-                let reached_ms = if self.partitions.len() == 1 && printer.takes_fetches() {
-                    reader.print_whole(fetched, printer).map(|()| None)?
+                let reached_ms = if self.partitions.len() == 1 {
+                    reader.print(fetched).map(|()| None)?
                 } else {
-                    reader.hold(fetched, &mut self.held, printer)?.reached_ms
+                    reader.hold(fetched, &mut self.held)?.reached_ms
                 };
                 let place = (Arc::clone(&fetched.topic), fetched.partition);
                 self.advance(place, fetched.next_position().0, reached_ms);
@@ -116,7 +105,7 @@ impl Merge {
             _ => {}
         }
         let slowest = self.unfinished.first();
-        reader.print_held(&mut self.held, printer, |held| {
+        reader.print_held(&mut self.held, |held| {
             let is_safe = |(time_ms, place): &(i64, Place)| {
                 held.oldest().is_some_and(|rank| (rank.time_ms, &rank.place) <= (*time_ms, place))
             };

@@ -1,17 +1,36 @@
 //! The path from a cluster or log directory to standard output, which `consume`, `tail` and `get` share.
+//!
+//! ```text
+//! source --> reader --> sink: decoding, selection, renderer --> stdout
+//! ```
+//! A [`reader::Reader`] waits for the events of a [`source::Source`], and gives the records to the one [`sink::Sink`]
+//! that [`flags`] has set up. A command chooses the partitions, and in which order they are read:
+//!
+//! | Module | Prints |
+//! |---|---|
+//! | [`follow`] | Records as they arrive; large fetches are rendered on the threads of `pipeline` |
+//! | [`merge`] | Existing records in order of time |
+//! | [`backward`] | The last records that are selected |
+//!
+//! Records that are printed in another order than they arrive wait in [`held`]. `consume -g` has its own event loop,
+//! and uses only the sink.
 
 pub(crate) mod backward;
+mod cursors;
 pub(crate) mod decoding;
-pub(crate) mod filter;
+pub(crate) mod discovery;
 pub(crate) mod flags;
+pub(crate) mod follow;
 pub(crate) mod held;
 pub(crate) mod interrupt;
 pub(crate) mod merge;
 pub(crate) mod notices;
-pub(crate) mod pipeline;
+mod pipeline;
 pub(crate) mod range;
 pub(crate) mod reader;
-pub(crate) mod single;
+pub(crate) mod record;
+pub(crate) mod renderer;
+pub(crate) mod selection;
 pub(crate) mod sink;
 pub(crate) mod source;
 pub(crate) mod view;

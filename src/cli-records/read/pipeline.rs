@@ -1,7 +1,7 @@
 //! Decompresses, filters and formats batches on all cores, and writes the result in order.
 //!
 //! The threads handle only records that need nothing else. At any error, and where `-c` ends the output, the rest of
-//! the data goes back to the [`Printer`], so that output and messages are exactly what it would have produced alone.
+//! the data goes back to the [`Sink`], so that output and messages are exactly what it would have produced alone.
 
 use std::collections::VecDeque;
 use std::io::{self, Write as _};
@@ -18,7 +18,9 @@ use klamm_client::{Fetched, ReadState};
 use klamm_record::{BatchError, batches};
 use parking_lot::Mutex;
 
-use super::sink::{Printer, RecordFormat, Selection};
+use super::record::FetchedRecord;
+use super::renderer::Renderer;
+use super::sink::Sink;
 
 /// More threads do not help, since one thread reads and one writes.
 const THREADS_MAX: usize = 8;
@@ -34,7 +36,7 @@ const CHUNKS_PER_JOB: usize = 6;
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Default)]
-pub(crate) struct Pipeline {
+pub(super) struct Pipeline {
     /// Started with the first large fetch.
     threads: Option<Threads>,
     /// Jobs in the order of their output.
@@ -62,27 +64,27 @@ struct Chunk {
 }
 
 impl Pipeline {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
 
-    pub(crate) fn is_full(&self) -> bool {
+    pub(super) fn is_full(&self) -> bool {
         let threads = self.threads.as_ref().map_or(0, |threads| threads.count);
         self.pending.len() > threads * JOBS_PER_THREAD || self.pending_bytes > PENDING_BYTES_MAX
     }
 
     /// Returns false if the pipeline is empty and the caller should print `fetched` itself.
-    pub(crate) fn submit(&mut self, fetched: &Fetched, printer: &Printer) -> bool {
-        if self.is_empty() && (fetched.batches.len() < FETCHED_BYTES_MIN || !printer.is_stateless()) {
+    pub(super) fn submit(&mut self, fetched: &Fetched, sink: &Sink) -> bool {
+        if self.is_empty() && (fetched.batches.len() < FETCHED_BYTES_MIN || !sink.is_stateless()) {
             return false;
         }
-        let threads = self.threads.get_or_insert_with(|| Threads::start(printer, &self.spare));
+        let threads = self.threads.get_or_insert_with(|| Threads::start(sink, &self.spare));
         if threads.count == 0 {
             return false;
         }
         for job in divide(fetched) {
             let (sender, chunks) = sync_channel(CHUNKS_PER_JOB);
-            // If no thread takes the job, its channel closes and the printer gets all of it.
+            // If no thread takes the job, its channel closes and the sink gets all of it.
             let _ = threads.jobs.send((job.clone(), sender));
             self.pending_bytes += job.batches.len();
             self.pending.push_back((job, chunks));
@@ -90,21 +92,21 @@ impl Pipeline {
         true
     }
 
-    /// Writes the output of the oldest job. Returns the part that the printer has to print itself.
-    pub(crate) fn write_oldest(
+    /// Writes the output of the oldest job. Returns the part that the sink has to print itself.
+    pub(super) fn write_oldest(
         &mut self,
-        printer: &mut Printer,
+        sink: &mut Sink,
         output: &mut Output,
     ) -> io::Result<Option<Fetched>> {
         let Some((mut rest, chunks)) = self.pending.pop_front() else { return Ok(None) };
         self.pending_bytes -= rest.batches.len();
         for Chunk { mut text, printed, skipped, next_offset } in chunks {
-            if printed >= printer.count_max - printer.printed {
+            if printed >= sink.remaining() {
                 break;
             }
             output.write_all(&text)?;
-            printer.printed += printed;
-            printer.selection.conditions.skipped.add(skipped);
+            sink.printed += printed;
+            sink.renderer.selection.conditions.skipped.add(skipped);
             text.clear();
             self.spare.lock().push(text);
             let Some(next_offset) = next_offset else { return Ok(None) };
@@ -131,11 +133,11 @@ fn divide(fetched: &Fetched) -> Vec<Fetched> {
 }
 
 impl Threads {
-    fn start(printer: &Printer, spare: &SpareBuffers) -> Self {
+    fn start(sink: &Sink, spare: &SpareBuffers) -> Self {
         let (jobs, queue) = channel();
         let queue = Arc::new(Mutex::new(queue));
         let spawn = |_: &usize| {
-            let (queue, mut worker) = (Arc::clone(&queue), Worker::new(printer, spare));
+            let (queue, mut worker) = (Arc::clone(&queue), Worker::new(sink, spare));
             let take = move || queue.lock().recv().ok();
             let run = move || std::iter::from_fn(take).for_each(|(job, chunks)| worker.run(&job, &chunks));
             thread::Builder::new().name("format".to_owned()).spawn(run).is_ok()
@@ -147,15 +149,12 @@ impl Threads {
 }
 
 struct Worker {
-    record_format: RecordFormat,
-    /// Set if the format is only the value and this delimiter.
-    delimiter: Option<Vec<u8>>,
-    selection: Selection,
+    renderer: Renderer,
     reading: ReadState,
     spare: SpareBuffers,
 }
 
-/// The rest of a job is left to the printer.
+/// The rest of a job is left to the sink.
 struct Stopped;
 
 impl From<(i64, BatchError)> for Stopped {
@@ -165,55 +164,38 @@ impl From<(i64, BatchError)> for Stopped {
 }
 
 impl Worker {
-    fn new(printer: &Printer, spare: &SpareBuffers) -> Self {
-        let mut selection = printer.selection.clone();
-        selection.conditions.skipped = Skipped::default();
+    fn new(sink: &Sink, spare: &SpareBuffers) -> Self {
+        let mut renderer = sink.renderer.clone();
+        renderer.selection.conditions.skipped = Skipped::default();
         let mut reading = ReadState::default();
-        reading.shows_control = printer.reading.shows_control;
-        let delimiter = match &printer.record_format {
-            RecordFormat::Format(format) => format.value_only().map(<[u8]>::to_vec),
-            _ => None,
-        };
-        Self {
-            record_format: printer.record_format.clone(),
-            delimiter,
-            selection,
-            reading,
-            spare: Arc::clone(spare),
-        }
+        reading.shows_control = sink.reading.shows_control;
+        Self { renderer, reading, spare: Arc::clone(spare) }
     }
 
     fn run(&mut self, job: &Fetched, chunks: &SyncSender<Chunk>) {
-        let Self { record_format, delimiter, selection, reading, spare } = self;
+        let Self { renderer, reading, spare } = self;
         let empty = |next_offset| {
             let text = spare.lock().pop().unwrap_or_default();
             Chunk { text, printed: 0, skipped: Skipped::default(), next_offset }
         };
-        let (mut chunk, undecoded) = (empty(Some(job.from)), Decoded::default());
+        let mut chunk = empty(Some(job.from));
         let read = job.read(reading, |batch, record| {
             if record.body_size > RECORD_BYTES_MAX {
                 return Err(Stopped);
             }
-            if selection.has(job, &undecoded, record).map_err(|_| Stopped)? {
-                let start = chunk.text.len();
-                if let Some(delimiter) = delimiter {
-                    chunk.text.extend_from_slice(record.value.unwrap_or_default());
-                    chunk.text.extend_from_slice(delimiter);
-                } else if record_format.write((job, batch, record), 0, &mut chunk.text).is_err() {
-                    chunk.text.truncate(start);
-                    return Err(Stopped);
-                }
-                chunk.printed += 1;
-            }
+            let fetched = FetchedRecord { fetched: job, batch, record };
+            let is_selected =
+                renderer.render(fetched, Decoded::NONE, 0, &mut chunk.text).map_err(|_| Stopped)?;
+            chunk.printed += u64::from(is_selected);
             chunk.next_offset = Some(record.offset.0 + 1);
             if chunk.text.len() >= CHUNK_BYTES {
-                chunk.skipped = std::mem::take(&mut selection.conditions.skipped);
+                chunk.skipped = std::mem::take(&mut renderer.selection.conditions.skipped);
                 let next = empty(chunk.next_offset);
                 chunks.send(std::mem::replace(&mut chunk, next)).map_err(|_| Stopped)?;
             }
             Ok(ControlFlow::Continue(()))
         });
-        chunk.skipped = std::mem::take(&mut selection.conditions.skipped);
+        chunk.skipped = std::mem::take(&mut renderer.selection.conditions.skipped);
         chunk.next_offset = chunk.next_offset.filter(|_| read.is_err());
         // The receiver is gone if the output has ended.
         let _ = chunks.send(chunk);
@@ -223,14 +205,14 @@ impl Worker {
 #[cfg(test)]
 mod tests {
     use klamm_cli_base::conditions::Conditions;
-    use klamm_cli_base::format::output::OutputFormat;
+    use klamm_cli_base::format::RecordFormat;
     use klamm_record::{BatchBuilder, Codec, Compression};
     use klamm_types::{LeaderEpoch, Offset};
     use proptest::prelude::*;
     use proptest::sample::select;
     use proptest::test_runner::RngSeed;
 
-    use super::super::filter::Filter;
+    use super::super::selection::{Filter, Selection};
     use super::*;
 
     /// What sets a batch apart from ordinary JSON lines.
@@ -302,56 +284,57 @@ mod tests {
         })
     }
 
-    fn printer((format, selects, count_max): (&str, bool, u64)) -> Printer {
-        let record_format = match format {
-            "json" => RecordFormat::Json,
-            format => RecordFormat::Format(OutputFormat::compile(format, false).unwrap()),
-        };
+    fn sink(format: &str, selects: bool, count_max: u64) -> Sink {
+        let format = RecordFormat::compile(format, "format", false).unwrap();
         let mut selection = Selection::default();
         if selects {
             selection.filters.push(Filter::parse("!3,").unwrap());
             selection.conditions = Conditions::compile(&[".ms > 2".to_owned()]).unwrap();
         }
-        Printer::new(record_format, selection, count_max)
+        Sink::new(Renderer::new(format, selection), count_max)
     }
 
-    /// The output, the first error and the printer's counts.
+    /// The output, the first error and the sink's counts.
     fn print(
         fetches: &[Fetched],
-        mut printer: Printer,
+        mut sink: Sink,
         uses_pipeline: bool,
     ) -> (Vec<u8>, Option<String>, u64, Skipped, bool) {
         let (mut pipeline, mut output) = (Pipeline::default(), Output::in_memory());
         let mut fetches = fetches.iter();
         let mut error = None;
-        while error.is_none() && !printer.is_done() {
+        while error.is_none() && !sink.is_done() {
             let rest = match (!pipeline.is_full()).then(|| fetches.next()).flatten() {
                 Some(fetched) => {
-                    (!uses_pipeline || !pipeline.submit(fetched, &printer)).then(|| fetched.clone())
+                    (!uses_pipeline || !pipeline.submit(fetched, &sink)).then(|| fetched.clone())
                 }
                 None if pipeline.is_empty() => break,
-                None => pipeline.write_oldest(&mut printer, &mut output).unwrap(),
+                None => pipeline.write_oldest(&mut sink, &mut output).unwrap(),
             };
-            error = rest
-                .and_then(|rest| printer.print(&rest, &mut output).err())
-                .map(|error| format!("{error:?}"));
+            error =
+                rest.and_then(|rest| sink.print(&rest, &mut output).err()).map(|error| format!("{error:?}"));
         }
-        let Selection { conditions, has_skipped, .. } = printer.selection;
-        (output.bytes().to_vec(), error, printer.printed, conditions.skipped, has_skipped)
+        (
+            output.bytes().to_vec(),
+            error,
+            sink.printed,
+            sink.renderer.selection.conditions.skipped,
+            sink.has_skipped,
+        )
     }
 
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(48) })]
 
         #[test]
-        fn output_and_errors_are_those_of_the_printer_alone(
+        fn output_and_errors_are_those_of_the_sink_alone(
             fetches in fetches(),
             format in select(&["%s\\n", "json", "%o %s{.id}\\n", "%o %s{json}\\n", "%i\\n"][..]),
             selects: bool,
             count_max in prop_oneof![Just(u64::MAX), 1..3_000u64],
         ) {
             let [alone, with_pipeline] =
-                [false, true].map(|uses_pipeline| print(&fetches, printer((format, selects, count_max)), uses_pipeline));
+                [false, true].map(|uses_pipeline| print(&fetches, sink(format, selects, count_max), uses_pipeline));
             prop_assert!(alone == with_pipeline);
         }
     }

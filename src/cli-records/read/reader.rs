@@ -1,4 +1,4 @@
-//! Reading partitions without a group: waits for events, signals and a closed stdout, and tracks positions.
+//! Reading partitions without a group: waits for events, signals and a closed stdout, and gives records to the sink.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,40 +11,39 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::transactions::hidden;
 use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched};
-use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition};
 
+use super::held::{Added, Held};
 use super::interrupt::Interrupt;
 use super::notices::Notices;
 use super::range::Range;
-use super::sink::Printer;
+use super::sink::Sink;
 use super::source::{Source, Span};
 
 pub(crate) struct Reader<'a> {
     pub(crate) runtime: &'a Runtime,
     pub(crate) source: Source,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) interrupt: Arc<Interrupt>,
+    pub(crate) sink: &'a mut Sink,
+    pub(crate) output: &'a mut Output,
+    pub(crate) notices: Notices,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) interrupt: Arc<Interrupt>,
     /// Reading stops if no record arrives for this long.
     pub(crate) idle: Option<Duration>,
     /// When records were last printed.
-    pub(crate) idle_since: Duration,
-    pub(crate) notices: Notices,
+    idle_since: Duration,
     /// Partitions that were offline at startup and are not read.
-    skipped: Vec<TopicPartition>,
+    pub(super) skipped: Vec<TopicPartition>,
     /// The flag that selects the same source for another command.
     target: String,
-    pub(crate) output: &'a mut Output,
 }
 
-pub(crate) enum Next {
-    ConsumerEvent(ConsumerEvent),
+pub(super) enum Next {
+    Event(ConsumerEvent),
     /// What the caller waits for besides events is due.
     Time,
     Stop,
 }
-
-/// The position of each partition; `None` if it has ended or failed.
-pub(crate) type Cursors = BTreeMap<TopicPartition, Option<Assignment>>;
 
 impl Reader<'_> {
     /// Runs `work` on `files`, or else on the cluster or directory. Returns the exit code for what happened while it read.
@@ -52,6 +51,7 @@ impl Reader<'_> {
         connection: &Connection,
         files: Option<Directory>,
         mut config: ClientConfig,
+        sink: &mut Sink,
         output: &mut Output,
         work: impl FnOnce(&mut Reader<'_>) -> anyhow::Result<()>,
     ) -> anyhow::Result<Exit> {
@@ -73,14 +73,15 @@ impl Reader<'_> {
         let mut reader = Reader {
             runtime: &runtime,
             source,
+            sink,
+            output,
+            notices,
             interrupt: Interrupt::listen(&runtime, false),
             idle: None,
             idle_since: clock.elapsed(),
             clock,
-            notices,
             skipped: Vec::new(),
             target: connection.target_flag(),
-            output,
         };
         let outcome = work(&mut reader);
         let flushed = reader.output.flush_all();
@@ -89,6 +90,25 @@ impl Reader<'_> {
         outcome?;
         flushed?;
         Ok(exit)
+    }
+
+    /// See [`Source::partitions`].
+    pub(crate) fn partitions(
+        &self,
+        topics: &[TopicName],
+        ranges: &[(i32, i32)],
+    ) -> anyhow::Result<Vec<TopicPartition>> {
+        self.runtime.block_on(self.source.partitions(topics, ranges))
+    }
+
+    /// Removes the offline partitions from `partitions`, so that they do not block the others. Returns their errors.
+    pub(crate) fn take_offline(
+        &self,
+        partitions: &mut Vec<TopicPartition>,
+    ) -> BTreeMap<TopicPartition, ClientError> {
+        let offline = self.runtime.block_on(self.source.offline(partitions));
+        partitions.retain(|partition| !offline.contains_key(partition));
+        offline
     }
 
     /// Reports offline partitions as errors, and leaves them out from now on.
@@ -128,55 +148,41 @@ impl Reader<'_> {
         }
     }
 
-    pub(crate) fn cursors(&self, assignments: &[Assignment]) -> Cursors {
-        let assigned = assignments.iter().map(|one| (one.partition.clone(), Some(one.clone())));
-        assigned.chain(self.skipped.iter().map(|partition| (partition.clone(), None))).collect()
-    }
-
-    pub(crate) fn start(&mut self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
-        self.idle_since = self.clock.elapsed();
+    pub(super) fn start(&mut self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
+        self.reset_idle();
         self.source.start(assignments)
     }
 
     /// Stops `consumer` and returns its remaining events. A directory reports its damage only once, so they must not
     /// be dropped.
-    pub(crate) fn stop(&self, consumer: &mut Consumer) -> Vec<ConsumerEvent> {
+    pub(super) fn stop(&self, consumer: &mut Consumer) -> Vec<ConsumerEvent> {
         consumer.close();
         std::iter::from_fn(|| self.runtime.block_on(consumer.next())).collect()
     }
 
-    pub(crate) fn print(&mut self, fetched: &Fetched, printer: &mut Printer) -> anyhow::Result<()> {
-        let printed = printer.print(fetched, self.output);
-        printed.map_err(|error| self.notices.explain(error, fetched, self.output))
+    /// Whether enough records are printed, or a signal has arrived.
+    pub(crate) fn is_done(&self) -> bool {
+        self.sink.is_done() || self.interrupt.is_set()
     }
 
-    /// The next event, or [`Next::Time`] at `wake_at`.
-    pub(crate) fn next(&mut self, consumer: &mut Consumer, wake_at: Duration) -> anyhow::Result<Next> {
-        self.next_or(consumer, wake_at, std::future::pending())
+    pub(super) fn next(&mut self, consumer: &mut Consumer) -> anyhow::Result<Next> {
+        let ready = self.ready(consumer, Duration::MAX);
+        ready.map_or_else(|| self.wait(consumer, Duration::MAX, std::future::pending()), Ok)
     }
 
-    /// Like [`Self::next`], but also returns [`Next::Time`] if `woken` resolves while there is no event.
-    pub(crate) fn next_or(
-        &mut self,
-        consumer: &mut Consumer,
-        wake_at: Duration,
-        woken: impl Future<Output = ()>,
-    ) -> anyhow::Result<Next> {
-        self.ready(consumer, wake_at).map_or_else(|| self.wait(consumer, wake_at, woken), Ok)
-    }
-
-    pub(crate) fn ready(&self, consumer: &mut Consumer, wake_at: Duration) -> Option<Next> {
+    /// The next event if there is one, or [`Next::Time`] from `wake_at` on.
+    pub(super) fn ready(&self, consumer: &mut Consumer, wake_at: Duration) -> Option<Next> {
         if self.interrupt.is_set() {
             return Some(Next::Stop);
         }
         if self.clock.elapsed() >= wake_at {
             return Some(Next::Time);
         }
-        consumer.try_next().map(Next::ConsumerEvent)
+        consumer.try_next().map(Next::Event)
     }
 
-    /// Flushes stdout before blocking.
-    pub(crate) fn wait(
+    /// Flushes stdout, and waits for an event. Returns [`Next::Time`] at `wake_at`, or when `woken` resolves.
+    pub(super) fn wait(
         &mut self,
         consumer: &mut Consumer,
         wake_at: Duration,
@@ -188,7 +194,7 @@ impl Reader<'_> {
         runtime.block_on(async {
             tokio::select! {
                 biased;
-                pulled = consumer.next() => Ok(pulled.map_or(Next::Stop, Next::ConsumerEvent)),
+                event = consumer.next() => Ok(event.map_or(Next::Stop, Next::Event)),
                 () = interrupt.wait() => Ok(Next::Stop),
                 closed = output.closed() => Err(closed.into()),
                 () = clock.wait_until(idle_at), if idle_at != Duration::MAX => Ok(Next::Stop),
@@ -198,38 +204,44 @@ impl Reader<'_> {
         })
     }
 
-    pub(crate) fn report(&mut self, pulled: &ConsumerEvent) {
-        self.notices.report(pulled, self.output);
-        if matches!(pulled, ConsumerEvent::Data(_)) {
-            self.idle_since = self.clock.elapsed();
+    pub(super) fn report(&mut self, event: &ConsumerEvent) {
+        self.notices.report(event, self.output);
+        if matches!(event, ConsumerEvent::Data(_)) {
+            self.reset_idle();
         }
     }
-}
 
-pub(crate) fn from_beginning(partition: TopicPartition, topic_id: Uuid) -> Assignment {
-    Assignment { partition, topic_id, start: 0, start_epoch: None, end: None }
-}
+    pub(super) fn reset_idle(&mut self) {
+        self.idle_since = self.clock.elapsed();
+    }
 
-/// Updates `cursors` so that a new consumer would resume at the current one's position.
-pub(crate) fn advance(cursors: &mut Cursors, pulled: ConsumerEvent) {
-    let (partition, (start, epoch)) = match pulled {
-        ConsumerEvent::Data(fetched) => {
-            let Ok(topic) = TopicName::new(&fetched.topic) else { return };
-            (TopicPartition::new(topic, fetched.partition), fetched.next_position())
+    /// Prints the selected records of `fetched`.
+    pub(super) fn print(&mut self, fetched: &Fetched) -> anyhow::Result<()> {
+        let printed = self.sink.print(fetched, self.output);
+        printed.map_err(|error| self.notices.explain(error, fetched, self.output))
+    }
+
+    /// Adds the selected records of `fetched` to `held`.
+    pub(crate) fn hold(&mut self, fetched: &Fetched, held: &mut Held) -> anyhow::Result<Added> {
+        let added = self.sink.hold(fetched, held, self.output);
+        added.map_err(|error| self.notices.explain(error, fetched, self.output))
+    }
+
+    /// Prints and removes the oldest records for as long as `is_due` holds.
+    pub(crate) fn print_held(
+        &mut self,
+        held: &mut Held,
+        mut is_due: impl FnMut(&Held) -> bool,
+    ) -> anyhow::Result<()> {
+        while !self.is_done() && is_due(held) {
+            let printed = held.with_oldest(|record| {
+                let printed = self.sink.print_selected(record, self.output);
+                printed.map_err(|error| self.notices.explain(error, record.fetched, self.output))
+            });
+            let Some(printed) = printed? else { break };
+            printed?;
+            held.remove_oldest()?;
         }
-        ConsumerEvent::PositionReset { partition, to, .. } => (partition, (to, -1)),
-        ConsumerEvent::TopicRecreated { partition, topic_id } => {
-            return drop(cursors.insert(partition.clone(), Some(from_beginning(partition, topic_id))));
-        }
-        ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
-            return drop(cursors.insert(partition, None));
-        }
-        ConsumerEvent::Delayed(..)
-        | ConsumerEvent::Warning(..)
-        | ConsumerEvent::Damage(..)
-        | ConsumerEvent::Failure(..) => return,
-    };
-    if let Some(Some(cursor)) = cursors.get_mut(&partition) {
-        (cursor.start, cursor.start_epoch) = (start, Some(epoch).filter(|epoch| *epoch >= 0));
+        Ok(())
     }
 }

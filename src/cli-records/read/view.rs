@@ -4,6 +4,7 @@
 //! searched. The further lines of a value are indented, so that they cannot pass for records.
 
 use std::io::Write as _;
+use std::sync::Arc;
 
 use anstyle::{Ansi256Color, Style};
 use clap::ColorChoice;
@@ -12,11 +13,10 @@ use jiff::tz::TimeZone;
 use klamm_cli_base::format::terminal::{escape_json, escape_text};
 use klamm_client::Fetched;
 use klamm_record::RecordRef;
-use klamm_types::{Clock as _, SystemClock};
+use klamm_types::{Clock, SystemClock};
 use serde::de::IgnoredAny;
 use unicode_width::UnicodeWidthStr as _;
 
-use super::single::Layout;
 use super::source::Span;
 
 // The 16 basic colors depend on the theme, and each is illegible on some common background. These have a contrast of
@@ -35,7 +35,9 @@ const KEY: Style = Style::new().bold();
 const KEY_COLUMNS_MAX: usize = 16;
 const CONTINUATION: &[u8] = b"\n  ";
 
+#[derive(Clone)]
 pub(crate) struct View {
+    clock: Arc<dyn Clock>,
     zone: TimeZone,
     has_colors: bool,
     shows_topic: bool,
@@ -52,8 +54,14 @@ impl View {
             ColorChoice::Auto => variable("NO_COLOR").is_empty() && variable("TERM") != "dumb",
             choice => choice == ColorChoice::Always,
         };
-        let mut view =
-            Self { zone: TimeZone::system(), has_colors, shows_topic, position_columns: 0, key_columns: 0 };
+        let mut view = Self {
+            clock: SystemClock::new(),
+            zone: TimeZone::system(),
+            has_colors,
+            shows_topic,
+            position_columns: 0,
+            key_columns: 0,
+        };
         for Span { partition, latest, .. } in spans {
             let position = view.position(partition.topic.as_str(), partition.partition, (latest - 1).max(0));
             view.position_columns = view.position_columns.max(position.len());
@@ -61,11 +69,8 @@ impl View {
         view
     }
 
-    pub(crate) fn into_layout(mut self) -> Layout {
-        let clock = SystemClock::new();
-        Box::new(move |fetched: &Fetched, record, out| {
-            self.write((&fetched.topic, fetched.partition), record, clock.now_ms(), out);
-        })
+    pub(super) fn write(&mut self, fetched: &Fetched, record: &RecordRef<'_>, out: &mut Vec<u8>) {
+        self.write_at(self.clock.now_ms(), &fetched.topic, fetched.partition, record, out);
     }
 
     fn position(&self, topic: &str, partition: i32, offset: i64) -> String {
@@ -76,11 +81,12 @@ impl View {
         }
     }
 
-    fn write(
+    fn write_at(
         &mut self,
-        (topic, partition): (&str, i32),
-        record: &RecordRef<'_>,
         now_ms: i64,
+        topic: &str,
+        partition: i32,
+        record: &RecordRef<'_>,
         out: &mut Vec<u8>,
     ) {
         self.paint(GRAY, self.time(record.timestamp_ms, now_ms).as_bytes(), out);
@@ -197,7 +203,7 @@ mod tests {
         let record =
             RecordRef { offset: Offset(7), timestamp_ms, sequence: -1, key, value, headers, body_size: 0 };
         let mut out = Vec::new();
-        view.write(("t", 2), &record, NOW_MS, &mut out);
+        view.write_at(NOW_MS, "t", 2, &record, &mut out);
         String::from_utf8(out).unwrap()
     }
 

@@ -1,15 +1,12 @@
 //! `klamm tail`: prints the last records of topics, and follows them.
 //!
-//! `topics` resolves the arguments. The existing records are found by `backward` (`-n`) or read by `merge`
-//! (`--since`); `follow` prints the new ones, in the partitions that `discovery` finds. `view` is the format for
-//! terminals.
+//! `topics` resolves the arguments. The existing records are printed by `read::backward` (`-n`) or `read::merge`
+//! (`--since`), and the new ones by `read::follow`.
 
-mod discovery;
-mod follow;
+mod log_directory;
 mod since;
 mod topics;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ColorChoice;
@@ -19,17 +16,19 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_types::parse_duration;
-use topics::Wanted;
 
-use crate::read::flags::{FilterFlags, FormatFlags};
+use crate::read::discovery::{Discovery, Requested};
+use crate::read::flags::{FilterFlags, FormatFlags, Setup};
 use crate::read::held::Order;
-use crate::read::merge;
 use crate::read::range::{Range, Start};
 use crate::read::reader::Reader;
-use crate::read::single::{Printing, RecordPrinter};
+use crate::read::selection::Filter;
 use crate::read::view::View;
+use crate::read::{backward, follow, merge};
 
 const LINES_DEFAULT: usize = 10;
+/// How often a cluster is polled for new topics and partitions.
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Print the last records of topics, and follow them.
 ///
@@ -139,9 +138,9 @@ struct History {
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let wanted = Arc::new(Wanted::parse(&args.topics, args.partitions.as_deref())?);
+    let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
     let mut history = history(args, output)?;
-    let printing = Printing {
+    let setup = Setup {
         format: &args.format,
         filters: &args.filters,
         registry: &args.registry,
@@ -151,19 +150,26 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         is_for_people: args.format.is_default()
             && (output.is_terminal() || args.color == ColorChoice::Always),
     };
-    printing.check()?;
+    let mut sink = setup.sink(output.is_terminal())?;
+    sink.renderer
+        .selection
+        .filters
+        .extend(history.since_ms.map(|since_ms| Filter::Timestamp(since_ms..i64::MAX)));
     if let Target::Dir(dir) = args.connection.target()?
         && !args.exit
-        && discovery::is_unformatted(&dir)
+        && log_directory::is_unformatted(&dir)
     {
-        if let Some(exit) = discovery::wait_for_log_directory(&dir, args.idle, output)? {
+        if let Some(exit) = log_directory::wait_for(&dir, args.idle, output)? {
             return Ok(exit);
         }
         // Whatever it contains by now is new.
         history.last = None;
     }
-    printing
-        .run(output, |reader, printer| tail(args, &wanted, &history, printing.is_for_people, reader, printer))
+    setup.run(sink, output, |config, sink, output| {
+        Reader::run(&args.connection, None, config, sink, output, |reader| {
+            tail(args, requested, &history, setup.is_for_people, reader)
+        })
+    })
 }
 
 fn history(args: &Args, output: &mut Output) -> anyhow::Result<History> {
@@ -186,29 +192,31 @@ fn history(args: &Args, output: &mut Output) -> anyhow::Result<History> {
 
 fn tail(
     args: &Args,
-    wanted: &Arc<Wanted>,
+    requested: Requested,
     history: &History,
     is_for_people: bool,
     reader: &mut Reader<'_>,
-    printer: &mut RecordPrinter<'_>,
 ) -> anyhow::Result<()> {
-    let found = wanted.existing(reader, args.exit)?;
-    let spans = reader.stable_spans(found, &Range::beginning_at(history.start))?;
+    let partitions = topics::existing(&requested, &args.topics, args.exit, reader)?;
+    let spans = reader.stable_spans(partitions, &Range::beginning_at(history.start))?;
     if is_for_people {
-        printer.layout = Some(View::new(&spans, wanted.has_several_topics(), args.color).into_layout());
-    }
-    if let Some(since_ms) = history.since_ms {
-        printer.select_since(since_ms);
+        let has_several_topics = requested.pattern.is_some() || requested.named.len() > 1;
+        reader.sink.renderer.set_view(View::new(&spans, has_several_topics, args.color));
     }
     match history.last {
-        Some(count) => reader.print_last(&spans, count, Order::Merged, printer)?,
-        None => merge::print_all(&spans, reader, printer)?,
+        Some(count) => backward::print_last(reader, &spans, count, Order::Merged)?,
+        None => merge::print_all(reader, &spans)?,
     }
-    if args.exit || printer.is_done() {
+    if args.exit || reader.sink.is_done() {
         return Ok(());
     }
     reader.idle = args.idle;
-    follow::run(wanted, &spans, args.window, reader, printer)
+    let discovery = Discovery::start(&reader.source, requested, DISCOVERY_INTERVAL);
+    // Partitions may have appeared while the existing records were printed.
+    discovery.refresh();
+    let options =
+        follow::Options { discovery: Some(discovery), window: args.window, report_interval: Duration::ZERO };
+    follow::print(reader, spans.iter().map(|span| span.assignment(span.latest, None)).collect(), options)
 }
 
 #[cfg(test)]

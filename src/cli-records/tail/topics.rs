@@ -7,135 +7,98 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::partitions::{no_such_topic, parse_ranges};
 use klamm_client::Topics;
 use klamm_protocol::ErrorCode;
-use klamm_storage::METADATA_TOPIC;
 use klamm_types::{TopicName, TopicPartition};
-use regex::Regex;
 
 use crate::member::subscription;
+use crate::read::discovery::{Ranges, Requested};
 use crate::read::reader::Reader;
-use crate::read::source::{Source, is_among};
+use crate::read::source::Source;
 
-/// Inclusive ranges of partitions; none means all.
-type Ranges = Vec<(i32, i32)>;
-
-pub(super) struct Wanted {
-    /// A topic can be named several times.
-    named: BTreeMap<TopicName, Vec<Ranges>>,
-    pattern: Option<Regex>,
-    /// The patterns as they were typed.
-    pattern_texts: Vec<String>,
-    /// `--partitions`.
-    ranges: Ranges,
+pub(super) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::Result<Requested> {
+    let ranges = partitions.map(parse_ranges).transpose();
+    let ranges = ranges.map_err(|error| usage(format!("'--partitions': {error}")))?.unwrap_or_default();
+    let (pattern_texts, names): (Vec<String>, Vec<String>) =
+        arguments.iter().cloned().partition(|argument| argument.starts_with('^'));
+    let mut named = BTreeMap::<TopicName, Vec<Ranges>>::new();
+    for argument in &names {
+        let (name, own) =
+            argument.split_once(':').map_or((&**argument, None), |(name, own)| (name, Some(own)));
+        let topic = TopicName::new(name).map_err(|error| {
+            let hint = match name {
+                name if name.contains(['$', '*', '+', '?', '|', '(', '[']) => {
+                    "; a pattern is a regular expression that begins with ^, such as '^orders-'"
+                }
+                name if name.contains(',') => "; separate topics with a space",
+                _ => "",
+            };
+            usage(format!("{error}{hint}"))
+        })?;
+        let own = own.map(parse_ranges).transpose().map_err(|error| usage(format!("{argument}: {error}")))?;
+        named.entry(topic).or_default().push(own.unwrap_or_else(|| ranges.clone()));
+    }
+    Ok(Requested { named, pattern: subscription(&pattern_texts, true)?.pattern, pattern_ranges: ranges })
 }
 
-impl Wanted {
-    pub(super) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::Result<Self> {
-        let ranges = partitions.map(parse_ranges).transpose();
-        let ranges = ranges.map_err(|error| usage(format!("'--partitions': {error}")))?.unwrap_or_default();
-        let (pattern_texts, names): (Vec<String>, Vec<String>) =
-            arguments.iter().cloned().partition(|argument| argument.starts_with('^'));
-        let mut named = BTreeMap::<TopicName, Vec<Ranges>>::new();
-        for argument in &names {
-            let (name, own) =
-                argument.split_once(':').map_or((&**argument, None), |(name, own)| (name, Some(own)));
-            let topic = TopicName::new(name).map_err(|error| {
-                let hint = match name {
-                    name if name.contains(['$', '*', '+', '?', '|', '(', '[']) => {
-                        "; a pattern is a regular expression that begins with ^, such as '^orders-'"
-                    }
-                    name if name.contains(',') => "; separate topics with a space",
-                    _ => "",
-                };
-                usage(format!("{error}{hint}"))
-            })?;
-            let own =
-                own.map(parse_ranges).transpose().map_err(|error| usage(format!("{argument}: {error}")))?;
-            named.entry(topic).or_default().push(own.unwrap_or_else(|| ranges.clone()));
+/// The requested partitions that can be read now. A missing topic is an error if the command `ends` without waiting.
+pub(super) fn existing(
+    requested: &Requested,
+    arguments: &[String],
+    ends: bool,
+    reader: &mut Reader<'_>,
+) -> anyhow::Result<Vec<TopicPartition>> {
+    let topics = reader.runtime.block_on(existing_topics(requested, &reader.source))?;
+    for missing in requested.named.keys().filter(|topic| !topics.contains(*topic)) {
+        if ends {
+            bail!(no_such_topic(missing.as_str()));
         }
-        Ok(Self { named, pattern: subscription(&pattern_texts, true)?.pattern, pattern_texts, ranges })
+        reader.output.warn(format_args!("topic {missing} does not exist; waiting for it"));
     }
-
-    pub(super) fn has_several_topics(&self) -> bool {
-        self.pattern.is_some() || self.named.len() > 1
+    if requested.pattern.is_some() && !topics.iter().any(|topic| requested.matches(topic)) {
+        let patterns: Vec<&str> =
+            arguments.iter().map(String::as_str).filter(|it| it.starts_with('^')).collect();
+        let waiting = if ends { "" } else { "; waiting for one" };
+        reader.output.warn(format_args!("no topic matches {}{waiting}", patterns.join(" or ")));
     }
-
-    pub(super) fn has_pattern(&self) -> bool {
-        self.pattern.is_some()
-    }
-
-    pub(super) fn names(&self) -> Vec<&str> {
-        self.named.keys().map(TopicName::as_str).collect()
-    }
-
-    pub(super) fn includes(&self, TopicPartition { topic, partition }: &TopicPartition) -> bool {
-        self.named.get(topic).is_some_and(|all| all.iter().any(|ranges| is_among(ranges, *partition)))
-            || (self.matches(topic) && is_among(&self.ranges, *partition))
-    }
-
-    /// Internal topics must be named.
-    fn matches(&self, topic: &TopicName) -> bool {
-        let is_internal = topic.is_internal() || topic.as_str() == METADATA_TOPIC;
-        !is_internal && self.pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic.as_str()))
-    }
-
-    /// The wanted partitions that can be read now. A missing topic is an error if the command `ends` without waiting.
-    pub(super) fn existing(
-        &self,
-        reader: &mut Reader<'_>,
-        ends: bool,
-    ) -> anyhow::Result<Vec<TopicPartition>> {
-        let topics = reader.runtime.block_on(self.existing_topics(&reader.source))?;
-        for missing in self.named.keys().filter(|topic| !topics.contains(*topic)) {
-            if ends {
-                bail!(no_such_topic(missing.as_str()));
-            }
-            reader.output.warn(format_args!("topic {missing} does not exist; waiting for it"));
+    let mut found = BTreeSet::new();
+    for topic in &topics {
+        // A partition that is named must exist.
+        for ranges in requested
+            .named
+            .get(topic)
+            .into_iter()
+            .flatten()
+            .chain(requested.matches(topic).then_some(&Vec::new()))
+        {
+            found.extend(reader.partitions(std::slice::from_ref(topic), ranges)?);
         }
-        if self.has_pattern() && !topics.iter().any(|topic| self.matches(topic)) {
-            let waiting = if ends { "" } else { "; waiting for one" };
-            reader.output.warn(format_args!("no topic matches {}{waiting}", self.pattern_texts.join(" or ")));
-        }
-        let mut found = BTreeSet::new();
-        for topic in &topics {
-            // A partition that is named must exist.
-            for ranges in
-                self.named.get(topic).into_iter().flatten().chain(self.matches(topic).then_some(&Vec::new()))
-            {
-                found.extend(
-                    reader.runtime.block_on(reader.source.partitions(std::slice::from_ref(topic), ranges))?,
-                );
+    }
+    readable(found.into_iter().filter(|partition| requested.includes(partition)).collect(), ends, reader)
+}
+
+async fn existing_topics(requested: &Requested, source: &Source) -> anyhow::Result<BTreeSet<TopicName>> {
+    let mut topics = BTreeSet::new();
+    match source {
+        Source::Cluster { cluster, .. } => {
+            let names = requested.names();
+            let named = (!names.is_empty()).then_some(Topics::Named { names: &names, create: false });
+            for which in named.into_iter().chain(requested.pattern.is_some().then_some(Topics::All)) {
+                let metadata = cluster.metadata(which).await?;
+                // Other errors are explained when the partitions are looked up.
+                let known =
+                    metadata.topics.values().filter(|it| it.error != ErrorCode::UnknownTopicOrPartition);
+                topics.extend(known.filter_map(|topic| TopicName::new(&topic.name).ok()));
             }
         }
-        readable(found.into_iter().filter(|partition| self.includes(partition)).collect(), ends, reader)
-    }
-
-    async fn existing_topics(&self, source: &Source) -> anyhow::Result<BTreeSet<TopicName>> {
-        let mut topics = BTreeSet::new();
-        match source {
-            Source::Cluster { cluster, .. } => {
-                let names = self.names();
-                let named = (!names.is_empty()).then_some(Topics::Named { names: &names, create: false });
-                for which in named.into_iter().chain(self.has_pattern().then_some(Topics::All)) {
-                    let metadata = cluster.metadata(which).await?;
-                    // Other errors are explained when the partitions are looked up.
-                    let known =
-                        metadata.topics.values().filter(|it| it.error != ErrorCode::UnknownTopicOrPartition);
-                    topics.extend(known.filter_map(|topic| TopicName::new(&topic.name).ok()));
-                }
-            }
-            Source::Directory { directory, .. } => {
-                let exists = |topic: &&TopicName| directory.partitions_of(topic.as_str()).is_some();
-                topics.extend(self.named.keys().filter(exists).cloned());
-                if self.has_pattern() {
-                    topics.extend(
-                        directory.topics()?.iter().filter_map(|view| TopicName::new(&view.topic).ok()),
-                    );
-                }
+        Source::Directory { directory, .. } => {
+            let exists = |topic: &&TopicName| directory.partitions_of(topic.as_str()).is_some();
+            topics.extend(requested.named.keys().filter(exists).cloned());
+            if requested.pattern.is_some() {
+                topics.extend(directory.topics()?.iter().filter_map(|view| TopicName::new(&view.topic).ok()));
             }
         }
-        topics.retain(|topic| self.named.contains_key(topic) || self.matches(topic));
-        Ok(topics)
     }
+    topics.retain(|topic| requested.named.contains_key(topic) || requested.matches(topic));
+    Ok(topics)
 }
 
 /// Reports and removes the partitions that are offline, or not in the directory.
@@ -144,8 +107,7 @@ fn readable(
     ends: bool,
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<Vec<TopicPartition>> {
-    let offline = reader.runtime.block_on(reader.source.offline(&found));
-    found.retain(|partition| !offline.contains_key(partition));
+    let offline = reader.take_offline(&mut found);
     reader.skip(offline);
     let Source::Directory { directory, .. } = &reader.source else { return Ok(found) };
     let mut here = Vec::with_capacity(found.len());
@@ -164,10 +126,12 @@ fn readable(
 
 #[cfg(test)]
 mod tests {
+    use klamm_storage::METADATA_TOPIC;
+
     use super::*;
 
-    fn parse(line: &str, partitions: Option<&str>) -> anyhow::Result<Wanted> {
-        Wanted::parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>(), partitions)
+    fn parse(line: &str, partitions: Option<&str>) -> anyhow::Result<Requested> {
+        super::parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>(), partitions)
     }
 
     #[test]

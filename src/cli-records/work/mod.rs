@@ -23,9 +23,7 @@ use klamm_client::{ClientConfig, Cluster, Group};
 use klamm_types::{TopicName, parse_duration};
 use worker::Worker;
 
-use crate::pipe::record_format_of;
-use crate::program::DelimiterCheck;
-use crate::read::sink::RecordFormat;
+use crate::program::Input;
 
 /// Run a program for each record of a topic: a job queue with retries and a dead-letter queue.
 ///
@@ -145,14 +143,10 @@ pub struct Args {
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     check(args)?;
-    let format = args.format.as_deref().or(args.json.then_some(JSON)).map(|format| (format, "format"));
-    let input_format = record_format_of(format, &args.delimiter, args.key_delimiter.as_deref())?;
-    // A lone record ends with the input, whatever it contains.
-    let delimiter = if args.batch > 1 { &args.delimiter } else { "" };
-    let delimiters = match format {
-        Some(_) if args.batch > 1 => DelimiterCheck::of_format(&input_format),
-        Some(_) => DelimiterCheck::default(),
-        None => DelimiterCheck::new(delimiter, args.key_delimiter.as_deref())?,
+    let is_alone = args.batch == 1;
+    let input = match args.format.as_deref().or(args.json.then_some(JSON)) {
+        Some(format) => Input::formatted(format, "format", is_alone)?,
+        None => Input::delimited(&args.delimiter, args.key_delimiter.as_deref(), is_alone)?,
     };
     let config = args.connection.client_config(&mut Output::discard())?;
     job::check_program(&args.command)?;
@@ -162,7 +156,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let runtime = Runtime::new(2)?;
     runtime.block_on(async {
         let (cluster, embedded) = args.connection.open(output).await?;
-        let outcome = work(args, (input_format, delimiters), &config, &cluster, output).await;
+        let outcome = work(args, input, &config, &cluster, output).await;
         if let Some(embedded) = embedded {
             embedded.stop().await?;
         }
@@ -188,7 +182,7 @@ fn check(args: &Args) -> anyhow::Result<()> {
 
 async fn work(
     args: &Args,
-    input: (RecordFormat, DelimiterCheck),
+    input: Input,
     config: &ClientConfig,
     cluster: &Cluster,
     output: &mut Output,

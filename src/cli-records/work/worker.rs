@@ -22,9 +22,9 @@ use super::guard::{Decision, Guard, Verdict};
 use super::job::{self, Delivery, Outcome};
 use super::setup::Queue;
 use super::tally::Tally;
-use crate::program::DelimiterCheck;
+use crate::program::Input;
 use crate::program::failure_message;
-use crate::read::sink::RecordFormat;
+use crate::read::record::FetchedRecord;
 
 /// The exit code that rejects a record.
 const REJECT: i32 = 2;
@@ -47,8 +47,7 @@ enum Done {
 
 pub(super) struct Worker<'a> {
     args: &'a Args,
-    input_format: RecordFormat,
-    delimiters: DelimiterCheck,
+    input: Input,
     queue: Queue,
     consumer: ShareConsumer,
     clock: Arc<dyn Clock>,
@@ -80,7 +79,7 @@ pub(super) struct Worker<'a> {
 impl<'a> Worker<'a> {
     pub(super) fn new(
         args: &'a Args,
-        (input_format, delimiters): (RecordFormat, DelimiterCheck),
+        input: Input,
         queue: Queue,
         options: &ConsumerOptions,
         output: &'a mut Output,
@@ -93,8 +92,7 @@ impl<'a> Worker<'a> {
             pausing: 0,
             tally: Tally::default(),
             args,
-            input_format,
-            delimiters,
+            input,
             consumer: ShareConsumer::new(&queue.group, topics, options, AcquireMode::RecordLimit),
             clock: Arc::clone(queue.group.cluster().clock()),
             queue,
@@ -215,12 +213,10 @@ impl<'a> Worker<'a> {
             }
             self.tally.start(span);
             let mut input = Vec::new();
-            if let Err(why) =
-                self.input_format.write((&acquired.fetched, batch, record), self.received, &mut input)
-            {
-                fault.get_or_insert((span.first, why));
+            let fetched = FetchedRecord { fetched: &acquired.fetched, batch, record };
+            if let Err(why) = self.input.write(fetched, self.received, &mut input) {
+                fault.get_or_insert((span.first, why.to_string()));
             }
-            self.delimiters.check(&acquired.fetched, record, &input);
             self.received += 1;
             let key_and_headers =
                 if self.args.batch == 1 { job::key_and_headers(record) } else { BTreeMap::new() };
@@ -232,7 +228,7 @@ impl<'a> Worker<'a> {
                 key_and_headers,
             });
         });
-        self.delimiters.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
+        self.input.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
         match fault.or(read.err().map(|(offset, error)| (offset, error.to_string()))) {
             Some((offset, why)) => {
                 bail!("{}-{}, offset {offset}: {why}", self.args.topic, acquired.fetched.partition)
@@ -414,8 +410,8 @@ impl<'a> Worker<'a> {
     }
 
     fn poll_progress(&mut self) {
-        let input_format = end::unfinished_partitions(self.queue.group.clone(), self.queue.ends.clone());
-        self.tasks.spawn(async move { Done::Progress(input_format.await) });
+        let unfinished = end::unfinished_partitions(self.queue.group.clone(), self.queue.ends.clone());
+        self.tasks.spawn(async move { Done::Progress(unfinished.await) });
     }
 
     fn on_progress(&mut self, open: &Unfinished) {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use klamm_cli_base::queries::{EARLIEST, LATEST};
+use klamm_cli_base::queries::LATEST;
 use klamm_cli_base::transactions::hidden::{self, HighWatermarks};
 use klamm_types::TopicPartition;
 
 use super::Member;
 use crate::consume::CommitWhen;
-use crate::member::partitions_of;
+use crate::member::offsets;
 
 impl Member<'_> {
     /// With `-e`, whether all assigned partitions are read to their ends or, if there are none, whether the other
@@ -28,27 +28,16 @@ impl Member<'_> {
         if self.commit == CommitWhen::Never {
             return Ok(true);
         }
+        let isolation = self.config.consumer.isolation;
         let ends = match self.others_end.take() {
             Some(ends) => ends,
-            None => self.ends_of_all()?,
+            None => {
+                self.runtime.block_on(offsets::ends_of_all(&self.cluster, &self.subscription, isolation))?
+            }
         };
-        let partitions: Vec<TopicPartition> = ends.keys().cloned().collect();
-        let committed = self.runtime.block_on(self.group.committed(Some(&partitions), false))?;
-        let starts = self.offsets(&partitions, EARLIEST)?;
-        let is_done = ends.iter().all(|(partition, end)| {
-            let start = starts.get(partition).copied().unwrap_or(0);
-            let done =
-                committed.get(partition).and_then(|found| found.as_ref().ok()).map(|found| found.offset);
-            done.unwrap_or(start).max(start) >= *end
-        });
+        let is_done = self.runtime.block_on(offsets::has_reached(&self.group, &ends, isolation))?;
         self.others_end = Some(ends);
         Ok(is_done)
-    }
-
-    /// The current end offsets of all subscribed partitions.
-    fn ends_of_all(&self) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
-        let partitions = self.runtime.block_on(partitions_of(&self.cluster, &self.subscription))?;
-        self.offsets(&partitions, LATEST)
     }
 
     pub(super) fn warn_of_hidden_at_idle(&mut self) {
@@ -65,7 +54,7 @@ impl Member<'_> {
     ) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
         let isolation = self.config.consumer.isolation;
         let written = self.runtime.block_on(HighWatermarks::of(&self.cluster, partitions, isolation));
-        let ends = self.offsets(partitions, LATEST)?;
+        let ends = self.runtime.block_on(offsets::at(&self.cluster, partitions, LATEST, isolation))?;
         for (partition, offset) in written.hidden(&ends) {
             self.output.warn(hidden::warning(&partition, offset, &self.target));
         }

@@ -15,22 +15,22 @@ use std::time::Duration;
 use anyhow::bail;
 use klamm_cli_base::exit::{Exit, StdoutClosed};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at};
+use klamm_cli_base::queries::EARLIEST;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{
-    Bootstrap, ClientConfig, ClientError, Cluster, Committed, ConsumeError, Consumer, ConsumerEvent, Fetched,
-    Group, IsolationLevel, Membership, MembershipEvent, OffsetReset, Subscription, Topics,
+    Bootstrap, ClientConfig, ClientError, Cluster, Committed, ConsumeError, Consumer, ConsumerEvent,
+    ConsumerOptions, Fetched, Group, Membership, MembershipEvent, Subscription, Topics,
 };
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, TopicName, TopicPartition, random};
 use positions::Positions;
 
 use super::{Args, CommitWhen};
-use crate::member::subscription;
 use crate::member::{GroupSession, membership_failure, next_event};
+use crate::member::{offsets, subscription};
 use crate::read::interrupt::Interrupt;
 use crate::read::notices::Notices;
-use crate::read::sink::{Pause, PrintError, Printer};
+use crate::read::sink::{Pause, PrintError, Progress, Sink};
 
 /// The minimum timeout of the final commit.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,7 +50,7 @@ pub(super) fn run(
     args: &Args,
     group: &str,
     mut config: ClientConfig,
-    printer: &mut Printer,
+    sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let subscription = subscription(&args.topics, config.group.excludes_internal)?;
@@ -62,7 +62,7 @@ pub(super) fn run(
         (group, &subscription),
         args.exit,
     ))?;
-    let outcome = run_member(args, (&runtime, &session), subscription, config, printer, output);
+    let outcome = run_member(args, (&runtime, &session), subscription, config, sink, output);
     let closed = runtime.block_on(session.close());
     runtime.shutdown_timeout(Duration::ZERO);
     // A failure to sync commits to disk takes precedence over a closed stdout.
@@ -75,7 +75,7 @@ fn run_member(
     (runtime, session): (&Runtime, &GroupSession),
     subscription: Subscription,
     config: ClientConfig,
-    printer: &mut Printer,
+    sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let commit = args.commit.unwrap_or(match config.group.commits {
@@ -121,7 +121,7 @@ fn run_member(
         clock,
         output,
     };
-    let outcome = if printer.is_done() { Ok(()) } else { member.read(printer) };
+    let outcome = if sink.is_done() { Ok(()) } else { member.read(sink) };
     let exit = match member.finish(outcome) {
         // Ctrl-C also interrupts the next process of the pipeline, so a closed stdout is expected.
         Err(error) if interrupt.is_set() && StdoutClosed::is_in(&error) => Exit::Done,
@@ -176,7 +176,7 @@ struct Member<'a> {
 
 impl Member<'_> {
     /// Consumes and prints until a limit is reached or the command is interrupted.
-    fn read(&mut self, printer: &mut Printer) -> anyhow::Result<()> {
+    fn read(&mut self, sink: &mut Sink) -> anyhow::Result<()> {
         loop {
             let next = self.next()?;
             self.membership.start_processing();
@@ -186,7 +186,7 @@ impl Member<'_> {
                     if !matches!(pulled, ConsumerEvent::Delayed(..)) {
                         self.idle_since = self.clock.elapsed();
                     }
-                    self.take(pulled, printer)?;
+                    self.take(pulled, sink)?;
                 }
                 Next::Time => self.check_reader()?,
                 Next::Idle if !self.ends => {
@@ -198,14 +198,14 @@ impl Member<'_> {
             if self.initialize_at.is_some_and(|at| self.clock.elapsed() >= at) {
                 self.initialize_positions()?;
             }
-            if printer.is_done() || self.is_at_end()? {
+            if sink.is_done() || self.is_at_end()? {
                 return Ok(());
             }
             if self.commit == CommitWhen::After && self.clock.elapsed() >= self.commit_from {
                 self.flush()?;
                 self.commit_written(|_| true);
                 if !self.ends {
-                    printer.selection.conditions.report_early(self.output);
+                    sink.report_early(self.output);
                 }
             }
         }
@@ -381,20 +381,11 @@ impl Member<'_> {
                 (None, Some(_)) => fresh.push(partition.clone()),
             }
         }
-        let point = match (self.config.consumer.offset_reset, fresh.first()) {
-            (OffsetReset::Latest, _) => LATEST,
-            (OffsetReset::None, Some(partition)) => bail!(
-                "{partition}: group {} has no committed offset (auto.offset.reset=none); set one with 'klamm groups \
-                reset'",
-                self.group.id()
-            ),
-            _ => EARLIEST,
-        };
-        for (partitions, point) in [(fresh, point), (recreated, EARLIEST)] {
-            for (partition, offset) in self.offsets(&partitions, point)? {
-                starts.insert(partition, ((offset, -1), None));
-            }
-        }
+        let ConsumerOptions { offset_reset, isolation, .. } = self.config.consumer;
+        let mut firsts =
+            self.runtime.block_on(offsets::initial(&self.group, &fresh, offset_reset, isolation))?;
+        firsts.extend(self.runtime.block_on(offsets::at(&self.cluster, &recreated, EARLIEST, isolation))?);
+        starts.extend(firsts.into_iter().map(|(partition, offset)| (partition, ((offset, -1), None))));
         let ends = if self.ends { self.ends_of(partitions)? } else { BTreeMap::new() };
         for (partition, (start, committed)) in starts {
             let (topic_id, end) = (topic_of(&partition).unwrap_or_default(), ends.get(&partition).copied());
@@ -404,25 +395,7 @@ impl Member<'_> {
         Ok(())
     }
 
-    fn offsets(
-        &self,
-        partitions: &[TopicPartition],
-        point: i64,
-    ) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
-        let isolation = i8::from(self.config.consumer.isolation == IsolationLevel::ReadCommitted);
-        let found = self.runtime.block_on(offsets_at(&self.cluster, partitions, point, isolation));
-        let mut offsets = BTreeMap::new();
-        for (partition, outcome) in found {
-            let found = outcome.map_err(|error| match error {
-                ClientError::Offline { .. } => error.into(),
-                error => anyhow::Error::from(error).context(partition.to_string()),
-            })?;
-            offsets.insert(partition, found.offset.map_or(0, |offset| offset.0));
-        }
-        Ok(offsets)
-    }
-
-    fn take(&mut self, pulled: ConsumerEvent, printer: &mut Printer) -> anyhow::Result<()> {
+    fn take(&mut self, pulled: ConsumerEvent, sink: &mut Sink) -> anyhow::Result<()> {
         // It is not an error if a topic that only matched a pattern is deleted.
         if let ConsumerEvent::Failed(partition, _) = &pulled
             && !self.subscription.topics.contains(partition.topic.as_str())
@@ -440,7 +413,7 @@ impl Member<'_> {
         }
         self.notices.report(&pulled, self.output);
         match pulled {
-            ConsumerEvent::Data(fetched) => self.print(fetched, printer)?,
+            ConsumerEvent::Data(fetched) => self.print(fetched, sink)?,
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
                 self.positions.ended(&partition);
             }
@@ -471,14 +444,14 @@ impl Member<'_> {
     }
 
     /// Prints `fetched`, or only its first part, so that a slow reader of stdout does not block a rebalance.
-    fn print(&mut self, fetched: Fetched, printer: &mut Printer) -> anyhow::Result<()> {
+    fn print(&mut self, fetched: Fetched, sink: &mut Sink) -> anyhow::Result<()> {
         let topic = TopicName::new(&fetched.topic)?;
         let partition = TopicPartition::new(topic, fetched.partition);
         if !self.positions.has(&partition) {
             return Ok(());
         }
         if self.commit == CommitWhen::Before {
-            let position = printer
+            let position = sink
                 .end_position(&fetched)
                 .map_err(|error| self.notices.explain(error, &fetched, self.output))?;
             if !self.commit_ahead(&partition, position) {
@@ -492,15 +465,16 @@ impl Member<'_> {
         let is_due = || self.interrupt.is_set() || self.clock.elapsed() >= until;
         // Records that are already committed must be printed without pausing.
         let pause: Option<Pause<'_>> = if self.commit == CommitWhen::Before { None } else { Some(&is_due) };
-        let outcome = printer.print_until(&fetched, self.output, pause);
+        let mut progress = Progress::default();
+        let outcome = sink.print_until(&fetched, self.output, pause, &mut progress);
         if !matches!(outcome, Err(PrintError::Output(_)))
-            && let Some(position) = printer.position
+            && let Some(position) = progress.position
         {
             self.positions.read(&partition, position);
         }
         outcome.map_err(|error| self.notices.explain(error, &fetched, self.output))?;
-        if printer.has_paused
-            && let Some((from, _)) = printer.position
+        if progress.has_paused
+            && let Some((from, _)) = progress.position
         {
             self.unprinted = Some(Fetched { from, ..fetched });
         }

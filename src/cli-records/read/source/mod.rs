@@ -1,7 +1,7 @@
 //! One interface for reading records from a cluster or from a log directory.
 
 mod directory;
-pub(crate) mod watch;
+pub(super) mod watch;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,6 @@ use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at, partition_error_mess
 use klamm_cli_base::transactions::hidden::HighWatermarks;
 use klamm_client::{
     Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
-    Topics,
 };
 use klamm_log_reader::LogReader;
 use klamm_protocol::ErrorCode;
@@ -63,6 +62,10 @@ impl Span {
             end,
         }
     }
+}
+
+pub(crate) fn from_beginning(partition: TopicPartition, topic_id: Uuid) -> Assignment {
+    Assignment { partition, topic_id, start: 0, start_epoch: None, end: None }
 }
 
 /// Whether a partition is in one of the inclusive `ranges`. An empty list selects all.
@@ -162,20 +165,6 @@ impl Source {
             }
         }
         offline
-    }
-
-    /// The current id and partition count of each topic that exists. Empty for a directory, or if the request fails.
-    pub(crate) async fn partition_counts(&self, topics: &[TopicName]) -> Vec<(TopicName, Uuid, i32)> {
-        let Self::Cluster { cluster, .. } = self else { return Vec::new() };
-        let names: Vec<&str> = topics.iter().map(TopicName::as_str).collect();
-        let Ok(metadata) = cluster.metadata(Topics::Named { names: &names, create: false }).await else {
-            return Vec::new();
-        };
-        let count = |name: &TopicName| {
-            let topic = metadata.topics.get(name.as_str()).filter(|topic| topic.error == ErrorCode::None)?;
-            Some((name.clone(), topic.id, i32::try_from(topic.partitions.len()).ok()?))
-        };
-        topics.iter().filter_map(count).collect()
     }
 
     /// Looks up each partition's offsets and resolves `range` against them. In a directory, an open transaction shows

@@ -1,9 +1,40 @@
-//! Record filters for `--grep` and for time ranges in `-o`.
+//! Which records are printed: `--grep`, `--where`, time ranges, and the key of `get`.
 
 use std::ops::Range;
 
+use klamm_cli_base::conditions::Conditions;
+use klamm_cli_base::schemas::Decoded;
+use klamm_query::QueryError;
 use klamm_record::RecordRef;
 use regex::bytes::Regex;
+
+use super::record::FetchedRecord;
+
+#[derive(Default, Clone)]
+pub(crate) struct Selection {
+    /// Selects only the records with this key. The sink tests it first, so that no other record's value is decoded.
+    pub(crate) key: Option<Vec<u8>>,
+    pub(crate) filters: Vec<Filter>,
+    pub(super) conditions: Conditions,
+}
+
+impl Selection {
+    /// Whether there is a filter or a condition.
+    #[inline]
+    pub(super) fn tests_content(&self) -> bool {
+        !(self.filters.is_empty() && self.conditions.is_empty())
+    }
+
+    /// Whether all filters and conditions hold.
+    pub(super) fn has_content(
+        &mut self,
+        FetchedRecord { fetched, record, .. }: FetchedRecord<'_>,
+        decoded: &Decoded,
+    ) -> Result<bool, QueryError> {
+        Ok(self.filters.iter().all(|filter| filter.holds(&fetched.topic, &decoded.over(record)))
+            && self.conditions.holds(&fetched.topic, Some(fetched.partition), decoded, record)?)
+    }
+}
 
 /// A condition on a record. A record is printed only if it matches all filters.
 #[derive(Debug, Clone)]
@@ -25,7 +56,7 @@ pub(crate) enum Field {
 
 impl Filter {
     /// Parses `[!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN`. Without a prefix, the pattern applies to the value.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
         let (is_negated, rest) = text.strip_prefix('!').map_or((false, text), |rest| (true, rest));
         let (what, pattern) = match rest.split_once(':') {
             Some(("k", pattern)) => (Field::Key, pattern),
@@ -44,7 +75,7 @@ impl Filter {
         Ok(Self::Matches { is_negated, what, pattern })
     }
 
-    pub(crate) fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
+    fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
         let (is_negated, what, pattern) = match self {
             Self::Matches { is_negated, what, pattern } => (*is_negated, what, pattern),
             Self::Timestamp(window) => return window.contains(&record.timestamp_ms),

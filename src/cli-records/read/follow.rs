@@ -1,0 +1,189 @@
+//! Prints records as they arrive, in a set of partitions that can grow.
+//!
+//! With a window and several partitions, each record is held for the length of the window, so that an older one that
+//! arrives in the meantime is printed first. When partitions are added, the consumer is restarted at its positions.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::directory::Directory;
+use klamm_client::{Assignment, Consumer, ConsumerEvent, Fetched};
+use tokio::sync::mpsc;
+
+use super::cursors::Cursors;
+use super::discovery::{Discovery, Listing};
+use super::held::{Held, Order};
+use super::merge::HELD_BYTES;
+use super::pipeline::Pipeline;
+use super::reader::{Next, Reader};
+use super::source::Source;
+
+pub(crate) struct Options {
+    /// Without it, no partitions are added, except that a directory's consumer adds those of a recreated topic.
+    pub(crate) discovery: Option<Discovery>,
+    pub(crate) window: Duration,
+    /// How often to check whether `--where` has skipped records; zero is after every event.
+    pub(crate) report_interval: Duration,
+}
+
+struct Follower<'a, 'r> {
+    reader: &'a mut Reader<'r>,
+    options: Options,
+    cursors: Cursors,
+    /// At most one of these two has records at any time.
+    pipeline: Pipeline,
+    held: Held,
+    /// For each fetch that is held: when its window ends, and the time of its last record.
+    deadlines: VecDeque<(Duration, i64)>,
+    report_at: Duration,
+    /// Keeps a consumer of no partitions from ending.
+    placeholder: Option<mpsc::Sender<ConsumerEvent>>,
+}
+
+/// Prints records until all partitions end, a limit is reached or the command is interrupted.
+pub(crate) fn print(
+    reader: &mut Reader<'_>,
+    assignments: Vec<Assignment>,
+    options: Options,
+) -> anyhow::Result<()> {
+    let mut follower = Follower {
+        cursors: Cursors::new(assignments, &reader.skipped),
+        pipeline: Pipeline::default(),
+        held: Held::new(Order::Merged, usize::MAX),
+        deadlines: VecDeque::new(),
+        report_at: reader.clock.elapsed().saturating_add(options.report_interval),
+        placeholder: None,
+        options,
+        reader,
+    };
+    let mut consumer = follower.start()?;
+    while !follower.reader.sink.is_done() {
+        match follower.next(&mut consumer)? {
+            Next::Event(event) => follower.handle(event)?,
+            Next::Time => follower.print_due()?,
+            Next::Stop => break,
+        }
+        if let Some(listing) = follower.options.discovery.as_mut().and_then(Discovery::take_listing) {
+            follower.adopt(&listing, &mut consumer)?;
+        }
+    }
+    follower.print_all()
+}
+
+impl Follower<'_, '_> {
+    fn start(&mut self) -> anyhow::Result<Consumer> {
+        if self.options.discovery.is_some() {
+            if let Source::Directory { directory, .. } = &self.reader.source {
+                let events = self.cursors.check_against(directory)?;
+                events.into_iter().try_for_each(|event| self.handle(event))?;
+            }
+            if self.cursors.len() == 0 {
+                let (placeholder, never) = mpsc::channel(1);
+                self.placeholder = Some(placeholder);
+                return Ok(Consumer::from_channel(never, 1));
+            }
+        }
+        self.reader.start(self.cursors.assignments())
+    }
+
+    /// Writes the output of the pipeline's oldest job instead of waiting, and then returns [`Next::Time`].
+    fn next(&mut self, consumer: &mut Consumer) -> anyhow::Result<Next> {
+        let now = self.reader.clock.elapsed();
+        if now >= self.report_at {
+            self.reader.sink.report_early(self.reader.output);
+            self.report_at = now.saturating_add(self.options.report_interval);
+        }
+        let mut wake_at = self.deadlines.front().map_or(Duration::MAX, |(at, _)| *at);
+        if self.report_at > now {
+            wake_at = wake_at.min(self.report_at);
+        }
+        match self.reader.ready(consumer, wake_at) {
+            Some(next) => Ok(next),
+            None if !self.pipeline.is_empty() => self.print_oldest_job().map(|()| Next::Time),
+            None => self.reader.wait(consumer, wake_at, Discovery::changed(self.options.discovery.as_ref())),
+        }
+    }
+
+    fn handle(&mut self, event: ConsumerEvent) -> anyhow::Result<()> {
+        match &event {
+            ConsumerEvent::Data(fetched) => self.take(fetched)?,
+            // A message follows the records that arrived before it, and offsets may begin again after it.
+            _ => self.print_all()?,
+        }
+        // What lies beyond the last record of `-c` does not count.
+        if self.reader.sink.is_done() {
+            return Ok(());
+        }
+        if let (ConsumerEvent::TopicRecreated { .. }, Some(discovery)) = (&event, &self.options.discovery) {
+            discovery.refresh();
+        }
+        self.reader.report(&event);
+        self.cursors.advance(event);
+        Ok(())
+    }
+
+    fn take(&mut self, fetched: &Fetched) -> anyhow::Result<()> {
+        if self.cursors.len() == 1 || self.options.window.is_zero() {
+            if !self.pipeline.submit(fetched, self.reader.sink) {
+                return self.reader.print(fetched);
+            }
+            return self.print_jobs_while(Pipeline::is_full);
+        }
+        let added = self.reader.hold(fetched, &mut self.held)?;
+        if let Some(reached_ms) = added.reached_ms.filter(|_| added.selected > 0) {
+            let due_at = self.reader.clock.elapsed().saturating_add(self.options.window);
+            self.deadlines.push_back((due_at, reached_ms));
+        }
+        self.reader.print_held(&mut self.held, |held| held.bytes() > HELD_BYTES)
+    }
+
+    /// Prints the records whose window has ended, and all that are older.
+    fn print_due(&mut self) -> anyhow::Result<()> {
+        let now = self.reader.clock.elapsed();
+        let due = self.deadlines.partition_point(|(at, _)| *at <= now);
+        let until_ms = self.deadlines.drain(..due).map(|(_, reached_ms)| reached_ms).max();
+        let is_due = |held: &Held| held.oldest().is_some_and(|rank| Some(rank.time_ms) <= until_ms);
+        self.reader.print_held(&mut self.held, is_due)
+    }
+
+    fn print_all(&mut self) -> anyhow::Result<()> {
+        self.print_jobs_while(|pipeline| !pipeline.is_empty())?;
+        self.deadlines.clear();
+        self.reader.print_held(&mut self.held, |_| true)
+    }
+
+    fn print_jobs_while(&mut self, condition: fn(&Pipeline) -> bool) -> anyhow::Result<()> {
+        while condition(&self.pipeline) && !self.reader.is_done() {
+            self.print_oldest_job()?;
+        }
+        Ok(())
+    }
+
+    fn print_oldest_job(&mut self) -> anyhow::Result<()> {
+        if let Some(rest) = self.pipeline.write_oldest(self.reader.sink, self.reader.output)? {
+            self.reader.print(&rest)?;
+        }
+        self.reader.reset_idle();
+        Ok(())
+    }
+
+    /// Adds the new partitions of `listing`, and removes those that a recreated topic no longer has.
+    fn adopt(&mut self, listing: &Listing, consumer: &mut Consumer) -> anyhow::Result<()> {
+        let obsolete = self.cursors.obsolete(listing);
+        if obsolete.is_empty() && self.cursors.has_all(listing) {
+            return Ok(());
+        }
+        for event in self.reader.stop(consumer) {
+            self.handle(event)?;
+        }
+        self.print_all()?;
+        self.cursors.remove(&obsolete);
+        self.cursors.add_new(listing);
+        if let Source::Directory { directory, .. } = &mut self.reader.source {
+            *directory = Arc::new(Directory::open(directory.path())?);
+        }
+        *consumer = self.start()?;
+        Ok(())
+    }
+}
