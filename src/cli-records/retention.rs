@@ -3,9 +3,8 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-use klamm_cli_base::configs::required::ResourceConfigs;
+use klamm_client::admin::{ConfigResource, Configs};
 use klamm_client::{Cluster, TopicHandle};
-use klamm_metadata::ConfigResourceType;
 use klamm_types::{duration_of_ms, print_duration};
 
 /// What a topic probably has if its configuration cannot be read.
@@ -24,7 +23,7 @@ struct Retention {
 }
 
 /// The topic's retention time, if it deletes records by age.
-pub(crate) fn retention_ms(settings: &ResourceConfigs) -> Option<i64> {
+pub(crate) fn retention_ms(settings: &Configs) -> Option<i64> {
     let deletes = settings.value("cleanup.policy")?.contains("delete");
     settings.value("retention.ms")?.parse().ok().filter(|kept| deletes && *kept >= 0)
 }
@@ -61,7 +60,7 @@ impl Retentions {
 
 impl Retention {
     async fn of(cluster: &Cluster, topic: &str) -> Self {
-        match ResourceConfigs::of(cluster, (ConfigResourceType::Topic, topic), None).await {
+        match cluster.configs_of(None, ConfigResource::topic(topic)).await {
             Ok(settings) if settings.is("message.timestamp.type", "LogAppendTime") => Self::default(),
             Ok(settings) => Self { ms: retention_ms(&settings), is_known: true },
             // The WRITE permission does not imply DESCRIBE_CONFIGS.

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use anyhow::bail;
+use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk};
@@ -11,7 +12,6 @@ use klamm_types::{Offset, TopicName, TopicPartition, plural};
 
 use super::findings::{Finding, Severity};
 use super::{Directory, TRANSACTION_LOG};
-use crate::queries::{EARLIEST, LATEST};
 
 /// Fails if `dir` is a partition directory, and suggests its log directory instead.
 pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {

@@ -25,6 +25,9 @@ use std::sync::{Arc, OnceLock};
 use anyhow::{Context, bail};
 pub use checks::{reject_partition_directory, require_log_directory};
 pub use findings::{Finding, Severity, with_findings};
+use klamm_client::admin::{
+    EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, QuotaEntity, Quotas, ReplicaSize,
+};
 use klamm_config::{BrokerConfig, DescribedConfig, TopicConfig};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
@@ -43,8 +46,6 @@ pub use stream::copy_of_stream;
 use crate::configs::{ConfigApi, ConfigView, Entity, SynonymView, views_of_quotas};
 use crate::output::Output;
 use crate::partitions::no_such_topic;
-use crate::queries::{EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, ReplicaSize};
-use crate::quotas::{QuotaEntity, Quotas};
 use crate::topics::{PartitionView, TopicView};
 
 const TRANSACTION_LOG: &str = "__transaction_state";

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::bail;
-use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at};
+use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_client::{ClientError, Cluster, Group, IsolationLevel, OffsetReset, Subscription};
 use klamm_types::TopicPartition;
 
@@ -18,9 +18,8 @@ pub(crate) async fn at(
     point: i64,
     isolation: IsolationLevel,
 ) -> anyhow::Result<Offsets> {
-    let isolation = i8::from(isolation == IsolationLevel::ReadCommitted);
     let mut offsets = Offsets::new();
-    for (partition, found) in offsets_at(cluster, partitions, point, isolation).await {
+    for (partition, found) in cluster.offsets_at(partitions, point, isolation).await {
         let found = found.map_err(|error| match error {
             // It names the partition.
             ClientError::Offline { .. } => error.into(),

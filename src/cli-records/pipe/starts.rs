@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
-use klamm_cli_base::queries::LATEST;
 use klamm_cli_base::transactions::hidden::HighWatermarks;
+use klamm_client::admin::LATEST;
 use klamm_client::{ConsumerOptions, Group, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_types::TopicPartition;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::bail;
-use klamm_cli_base::configs::required::{ResourceConfigs, create_topic_with, has_topic, is_unknown_key};
+use klamm_cli_base::configs::required::{create_topic_with, has_topic, is_unknown_key};
 use klamm_cli_base::output::Output;
 use klamm_client::Cluster;
+use klamm_client::admin::ConfigResource;
 use klamm_config::DELAY_ENABLE;
-use klamm_metadata::ConfigResourceType;
 use klamm_protocol::ErrorCode;
 use klamm_types::print_duration;
 
@@ -44,7 +44,7 @@ pub(super) async fn prepare_topic(
     // A Kafka broker would deliver the records early whenever it leads.
     klamm_cli_base::programs::check_topic_keys(cluster, &[(DELAY_ENABLE, "true")]).await?;
     if !has_topic(cluster, topic).await? {
-        if ResourceConfigs::of_brokers(cluster).await.is("auto.create.topics.enable", "false") {
+        if cluster.broker_configs().await.is("auto.create.topics.enable", "false") {
             bail!(
                 "topic {topic} does not exist; create it with 'klamm topics create {topic} --config \
                  {DELAY_ENABLE}=true'"
@@ -55,7 +55,7 @@ pub(super) async fn prepare_topic(
             created => created?,
         }
     }
-    match ResourceConfigs::of(cluster, (ConfigResourceType::Topic, topic), None).await {
+    match cluster.configs_of(None, ConfigResource::topic(topic)).await {
         Ok(settings) if settings.is(DELAY_ENABLE, "true") => {
             let now_ms = cluster.clock().now_ms();
             if let Some(kept) = retention_ms(&settings).filter(|kept| *kept <= due.at_ms(now_ms) - now_ms) {

@@ -1,10 +1,9 @@
 //! Handles records that are too large: limits the input of one record, skips longer ones, and suggests the settings
 //! that would allow them.
 
-use klamm_cli_base::configs::required::ResourceConfigs;
 use klamm_cli_base::format::input::{Resume, Splitter};
 use klamm_client::ProducerOptions;
-use klamm_metadata::ConfigResourceType;
+use klamm_client::admin::ConfigResource;
 
 use super::feed::{Feed, Run};
 use super::source::Source;
@@ -111,7 +110,7 @@ impl Run<'_> {
 
     /// The topic's `max.message.bytes`, if it can be described.
     fn topic_limit(&self, topic: &str) -> Option<usize> {
-        let settings = ResourceConfigs::of(&self.cluster, (ConfigResourceType::Topic, topic), None);
+        let settings = self.cluster.configs_of(None, ConfigResource::topic(topic));
         self.runtime.block_on(settings).ok()?.value("max.message.bytes")?.parse().ok()
     }
 

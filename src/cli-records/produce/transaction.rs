@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use klamm_cli_base::denial::explain;
-use klamm_cli_base::queries::{LogDir, log_dirs};
+use klamm_client::admin::LogDir;
 use klamm_client::{Bootstrap, Cluster, TransactionError};
 use klamm_protocol::ErrorCode;
 use klamm_storage::disk::DiskSpace;
@@ -249,7 +249,7 @@ async fn full_disk(cluster: &Cluster) {
     loop {
         cluster.clock().wait(DISK_CHECK_INTERVAL).await;
         let Some(broker) = cluster.latest().brokers.keys().next().copied() else { continue };
-        let dirs = log_dirs(cluster, broker, Some(&BTreeMap::new())).await.unwrap_or_default();
+        let dirs = cluster.log_dirs(broker, Some(&BTreeMap::new())).await.unwrap_or_default();
         if !dirs.is_empty() && dirs.iter().all(is_full) {
             return;
         }

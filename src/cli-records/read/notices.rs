@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use klamm_cli_base::denial::not_authorized_message;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::queries::partition_error_message;
 use klamm_client::{ClientError, ClientOptions, ConsumeError, ConsumerEvent, Fetched};
 use klamm_protocol::ErrorCode;
 use klamm_record::batches;
@@ -108,7 +107,7 @@ impl Notices {
             return self.deleted(&partition.topic, output);
         }
         if !matches!(error, ClientError::NoBroker { .. }) {
-            return output.warn(format_args!("{}; retrying", partition_error_message(partition, error)));
+            return output.warn(format_args!("{}; retrying", error.naming(partition)));
         }
         // A partition reports each outage once, so a second report from it means a new outage.
         if self.unreachable.is_empty() || self.unreachable.contains(partition) {
@@ -134,7 +133,7 @@ impl Notices {
             }
             ConsumeError::Client(error) => {
                 self.has_failed = true;
-                output.error(partition_error_message(partition, error));
+                output.error(error.naming(partition));
             }
             _ => {
                 self.has_failed = true;

@@ -4,14 +4,13 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
-use klamm_cli_base::configs::required::{ResourceConfigs, create_topic_with, has_topic, set_for_group};
+use klamm_cli_base::configs::required::{create_topic_with, has_topic, set_for_group};
 use klamm_cli_base::groups::describe;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::queries::bounds_of;
 use klamm_cli_base::topics::single_replica_warning;
+use klamm_client::admin::{ConfigResource, Configs};
 use klamm_client::{Cluster, Group};
 use klamm_config::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE};
-use klamm_metadata::ConfigResourceType;
 use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
 use klamm_types::{TopicName, TopicPartition};
 
@@ -53,7 +52,7 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
         bail!("group {name} is a consumer group, and jobs need a share group: choose another name");
     }
     // The READ permission on a group does not imply DESCRIBE_CONFIGS.
-    let settings = ResourceConfigs::of(cluster, (ConfigResourceType::Group, name), None).await.ok();
+    let settings = cluster.configs_of(None, ConfigResource::group(name)).await.ok();
     if let Some(letters) = &args.dead_letters {
         set_dead_letters(group, letters, settings.as_ref(), output).await.context("'--dead-letters'")?;
     }
@@ -63,7 +62,7 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
              to process them, run 'klamm groups reset {name} {topic} --to earliest --execute'"
         ));
     }
-    let copies = |own: &ResourceConfigs| {
+    let copies = |own: &Configs| {
         own.is(COPY_RECORD, "true") && own.value(DEAD_LETTER_TOPIC).is_some_and(|name| !name.is_empty())
     };
     let has_dead_letters = args.dead_letters.is_some() || settings.as_ref().is_some_and(copies);
@@ -74,7 +73,7 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
 
 /// Configures a new group to start at the earliest offset. Returns true if the group may start at the latest offset
 /// without the user having chosen that.
-async fn may_skip(group: &Group, topic: &str, settings: Option<&ResourceConfigs>, is_new: bool) -> bool {
+async fn may_skip(group: &Group, topic: &str, settings: Option<&Configs>, is_new: bool) -> bool {
     if let Some(settings) = settings {
         let unset: Vec<_> = NEW_GROUP_CONFIGS.into_iter().filter(|(key, _)| !settings.is_set(key)).collect();
         let is_done = is_new && set_for_group(group.cluster(), group.id(), &unset).await.is_ok();
@@ -89,7 +88,7 @@ async fn may_skip(group: &Group, topic: &str, settings: Option<&ResourceConfigs>
 async fn set_dead_letters(
     group: &Group,
     topic: &str,
-    settings: Option<&ResourceConfigs>,
+    settings: Option<&Configs>,
     output: &mut Output,
 ) -> anyhow::Result<()> {
     let cluster = group.cluster();
@@ -98,7 +97,7 @@ async fn set_dead_letters(
             "the cluster does not support dead-letter queues: they require klamm, or Apache Kafka 4.4 or later"
         );
     }
-    if let Some(prefix) = ResourceConfigs::of_brokers(cluster).await.value(NAME_PREFIX)
+    if let Some(prefix) = cluster.broker_configs().await.value(NAME_PREFIX)
         && !topic.starts_with(prefix)
     {
         bail!("the topic name must begin with the brokers' {NAME_PREFIX}, such as {prefix}{topic}");
@@ -112,10 +111,7 @@ async fn set_dead_letters(
             output.warn(warning);
         }
     }
-    if !ResourceConfigs::of(cluster, (ConfigResourceType::Topic, topic), None)
-        .await?
-        .is(DEAD_LETTERS_ENABLE, "true")
-    {
+    if !cluster.configs_of(None, ConfigResource::topic(topic)).await?.is(DEAD_LETTERS_ENABLE, "true") {
         bail!(
             "topic {topic} does not accept dead letters; enable them with 'klamm configs set topic:{topic} \
              {DEAD_LETTERS_ENABLE}=true'"
@@ -132,7 +128,7 @@ pub(super) async fn ends(cluster: &Cluster, topic: &str) -> anyhow::Result<BTree
     let all: Vec<_> =
         known.partitions.iter().map(|one| TopicPartition::new(name.clone(), one.partition)).collect();
     let mut ends = BTreeMap::new();
-    for (partition, bounds) in bounds_of(cluster, &all).await {
+    for (partition, bounds) in cluster.bounds_of(&all).await {
         let (start, end) = bounds?;
         ends.extend(end.offset.filter(|_| end.offset > start.offset).map(|end| (partition, end.0)));
     }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use klamm_cli_base::queries::LATEST;
 use klamm_cli_base::transactions::hidden::{self, HighWatermarks};
+use klamm_client::admin::LATEST;
 use klamm_types::TopicPartition;
 
 use super::Member;

@@ -15,8 +15,8 @@ use std::time::Duration;
 use anyhow::bail;
 use klamm_cli_base::exit::{Exit, StdoutClosed};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::queries::EARLIEST;
 use klamm_cli_base::runtime::Runtime;
+use klamm_client::admin::EARLIEST;
 use klamm_client::{
     Bootstrap, ClientConfig, ClientError, Cluster, Committed, ConsumeError, Consumer, ConsumerEvent,
     ConsumerOptions, Fetched, Group, Membership, MembershipEvent, Subscription, Topics,

@@ -13,8 +13,8 @@ use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::no_such_topic;
-use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at, partition_error_message};
 use klamm_cli_base::transactions::hidden::HighWatermarks;
+use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_client::{
     Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
 };
@@ -282,10 +282,9 @@ impl Source {
         let mut found = BTreeMap::new();
         match self {
             Self::Cluster { cluster, options } => {
-                let isolation = i8::from(options.isolation == IsolationLevel::ReadCommitted);
-                for (partition, outcome) in offsets_at(cluster, partitions, timestamp, isolation).await {
-                    let found_here =
-                        outcome.map_err(|error| anyhow!(partition_error_message(&partition, &error)))?;
+                for (partition, outcome) in cluster.offsets_at(partitions, timestamp, options.isolation).await
+                {
+                    let found_here = outcome.map_err(|error| anyhow!(error.naming(&partition)))?;
                     found.extend(found_here.offset.map(|offset| (partition, offset.0)));
                 }
             }
