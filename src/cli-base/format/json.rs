@@ -11,7 +11,7 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm_query::json::{self, first_special};
+use klamm_json::scan::{self, first_special};
 use klamm_record::HeaderRef;
 use klamm_schemas::prefix::SchemaId;
 use serde_json::{Map, Value};
@@ -47,7 +47,7 @@ pub fn write(record: &RecordView<'_>, out: &mut Vec<u8>) {
 /// quoted, since they could not be told from text and from a tombstone.
 pub fn write_with_json_value(record: &RecordView<'_>, out: &mut Vec<u8>) {
     let is_embedded = |value: &&str| {
-        !value.trim_ascii_start().starts_with(['"', 'n']) && json::is_valid(value.as_bytes(), DEPTH_MAX - 1)
+        !value.trim_ascii_start().starts_with(['"', 'n']) && scan::is_valid(value.as_bytes(), DEPTH_MAX - 1)
     };
     let text = record.value.filter(|_| !record.is_decoded.1).and_then(|value| str::from_utf8(value).ok());
     let Some(text) = text.filter(is_embedded) else { return write(record, out) };
@@ -219,7 +219,7 @@ pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'
 /// Parses `line`, with a key or value that is embedded JSON as a string of its exact text.
 fn parse_with_parts_as_text(line: &[u8], has_schemas: (bool, bool)) -> Result<Value, String> {
     let mut embedded = Vec::new();
-    let scanned = json::members(line, DEPTH_MAX - 1, |key, text| {
+    let scanned = scan::members(line, DEPTH_MAX - 1, |key, text| {
         let name = match key.has_escapes {
             true => Cow::Owned(unescaped(key.text).into_bytes()),
             false => Cow::Borrowed(key.text),
