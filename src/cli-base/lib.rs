@@ -24,6 +24,7 @@ pub mod queries;
 pub mod quotas;
 pub mod runtime;
 pub mod schemas;
+mod suggestions;
 mod target_flag;
 pub mod text_file;
 pub mod topic_defaults;

@@ -1,8 +1,7 @@
 //! Repeats a command's `-b` or `-d` in the commands that its messages suggest.
 
-use std::path::Path;
-
 use crate::args::{Connection, Target};
+use crate::suggestions::{directory_flag, shell_word};
 
 impl Connection {
     /// The flag that selects the same cluster or directory for another command, with a leading space. A directory is
@@ -15,15 +14,4 @@ impl Connection {
             (None, _) => String::new(),
         }
     }
-}
-
-pub(crate) fn directory_flag(dir: &Path) -> String {
-    format!(" -d {}", shell_word(&dir.display().to_string()))
-}
-
-fn shell_word(text: &str) -> String {
-    if text.chars().all(|c| c.is_alphanumeric() || "/.,:_-".contains(c)) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', "'\\''"))
 }

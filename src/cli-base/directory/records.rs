@@ -13,8 +13,7 @@ use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uu
 
 use super::omissions::Omissions;
 use super::{Directory, Finding, Severity};
-use crate::target_flag::directory_flag;
-use crate::transactions::hidden;
+use crate::suggestions::{directory_flag, open_transaction};
 
 pub struct PartitionReader {
     directory: Arc<Directory>,
@@ -358,7 +357,7 @@ impl PartitionReader {
             || now_ms - blocked.since_ms >= TRANSACTION_PATIENCE_MS || !self.log.is_in_use().unwrap_or(true);
         if !blocked.has_warned && (self.assignment.end.is_some() || is_stuck()) {
             blocked.has_warned = true;
-            let text = hidden::description(offset.0, &directory_flag(self.directory.path()));
+            let text = open_transaction(offset.0, &directory_flag(self.directory.path()));
             self.notices.push_back(Finding::new(Severity::Warning, text));
         }
         self.blocked = Some(blocked);
