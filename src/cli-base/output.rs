@@ -354,8 +354,8 @@ impl Table {
         let parts: Vec<Vec<String>> =
             self.parts(screen).into_iter().map(|columns| self.columns(columns).lines().collect()).collect();
         for line in 0..=self.rows.len() {
-            for (place, part) in parts.iter().enumerate() {
-                let indent = if place > 0 { GAP } else { 0 };
+            for (index, part) in parts.iter().enumerate() {
+                let indent = if index > 0 { GAP } else { 0 };
                 let cells = part.get(line).map_or("", |cells| cells.trim_end());
                 text.extend(std::iter::repeat_n(' ', indent).chain(cells.chars()).chain(['\n']));
             }

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_changed_is_said_again_and_an_unknown_place_leaves_no_digest() {
+    fn only_changed_buckets_are_reported_again_and_an_unknown_offset_leaves_no_digest() {
         let mut tally = Tally::default();
         tally.count("t", 0, Some(1), 5, 5);
         assert_eq!(tally.changed().len(), 1);

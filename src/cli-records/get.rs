@@ -18,7 +18,7 @@ use klamm_types::{TopicName, TopicPartition};
 
 use crate::read::backward::Backward;
 use crate::read::flags::{FilterFlags, FormatFlags, Setup};
-use crate::read::held::{Held, Order, Place};
+use crate::read::held::{Held, Order, PartitionId};
 use crate::read::merge;
 use crate::read::range::Range;
 use crate::read::reader::Reader;
@@ -159,7 +159,7 @@ fn get(
     };
     let key = args.key.display();
     Ok((reader.sink.printed == 0).then(|| match tombstone {
-        Some(place) => format!("key {key} was deleted: its newest record, {place}, is a tombstone"),
+        Some(location) => format!("key {key} was deleted: its newest record, {location}, is a tombstone"),
         None => format!("key {key} is not in {hint}"),
     }))
 }
@@ -222,7 +222,8 @@ fn partitions(search: &Search, reader: &Reader<'_>) -> anyhow::Result<(Vec<Topic
 /// Prints the newest of the key's last records in each span. If that is a tombstone, returns its location instead.
 fn print_newest(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<Option<String>> {
     reader.source.skip_corrupt();
-    let (mut backward, mut last) = (Backward::for_last(spans, FIRST_OFFSETS), BTreeMap::<Place, Held>::new());
+    let (mut backward, mut last) =
+        (Backward::for_last(spans, FIRST_OFFSETS), BTreeMap::<PartitionId, Held>::new());
     while backward.read(reader, |reader, fetched| {
         let held = last.entry((Arc::clone(&fetched.topic), fetched.partition));
         reader.hold(fetched, held.or_insert_with(|| Held::new(Order::Merged, 1)))
@@ -237,8 +238,8 @@ fn print_newest(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<Optio
     let mut candidates = Vec::new();
     for ((topic, partition), mut held) in last {
         let found = held.with_oldest(|FetchedRecord { record, .. }| {
-            let place = || format!("at offset {} of {topic}-{partition}", record.offset);
-            (record.timestamp_ms, record.value.is_none().then(place))
+            let location = || format!("at offset {} of {topic}-{partition}", record.offset);
+            (record.timestamp_ms, record.value.is_none().then(location))
         })?;
         candidates.extend(found.map(|(timestamp_ms, tombstone)| (timestamp_ms, tombstone, held)));
     }

@@ -16,17 +16,22 @@ use super::{Directory, TRANSACTION_LOG};
 /// Fails if `dir` is a partition directory, and suggests its log directory instead.
 pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
     let Ok(path) = dir.canonicalize() else { return Ok(()) };
-    let (Some(folder), Some(parent)) = (PartitionDir::parse(&path), path.parent()) else { return Ok(()) };
+    let (Some(partition_dir), Some(parent)) = (PartitionDir::parse(&path), path.parent()) else {
+        return Ok(());
+    };
     if !has_segments(dir) || dir.join(META_PROPERTIES_FILE).exists() {
         return Ok(());
     }
     let as_typed = dir.parent().filter(|typed| typed.canonicalize().is_ok_and(|typed| typed == parent));
     let (dir, parent) = (dir.display(), as_typed.unwrap_or(parent).display());
-    bail!("{dir} is the directory of partition {}, not a log directory: use '-d {parent}'", folder.partition)
+    bail!(
+        "{dir} is the directory of partition {}, not a log directory: use '-d {parent}'",
+        partition_dir.partition
+    )
 }
 
-pub(super) fn has_segments(folder: &Path) -> bool {
-    LogReader::in_dir(RealDisk::new(), folder).segments().is_ok_and(|all| !all.is_empty())
+pub(super) fn has_segments(partition_dir: &Path) -> bool {
+    LogReader::in_dir(RealDisk::new(), partition_dir).segments().is_ok_and(|all| !all.is_empty())
 }
 
 /// Fails unless `dir` has `meta.properties` or partitions.
@@ -133,7 +138,7 @@ impl Directory {
     /// The partitions of the selected topics that are in this directory, or should be.
     pub fn own_partitions(&self, is_selected: impl Fn(&str) -> bool) -> Vec<TopicPartition> {
         let mut own: Vec<TopicPartition> =
-            self.current_partition_dirs().map(|folder| folder.partition.clone()).collect();
+            self.current_partition_dirs().map(|partition_dir| partition_dir.partition.clone()).collect();
         for topic in self.image.iter().flat_map(|image| image.topics().iter()) {
             let all = topic.partitions.keys().map(|number| TopicPartition::new(topic.name.clone(), *number));
             own.extend(all.filter(|partition| self.absence_reason(partition) == AbsenceReason::Lost));
@@ -191,10 +196,10 @@ impl Directory {
             ),
             AbsenceReason::Lost => {
                 let lost = Offset::ZERO..self.reader.recovery_point(partition).unwrap_or_default();
-                let folder = self.path().join(partition.to_string());
+                let partition_dir = self.path().join(partition.to_string());
                 Finding::of(&Damage::new(
                     DamageKind::Missing,
-                    &folder,
+                    &partition_dir,
                     lost,
                     "the partition directory is missing",
                 ))
@@ -253,8 +258,11 @@ impl Directory {
     /// For commands that need a whole topic. Without the metadata log, a gap in the partition numbers shows that a
     /// partition is elsewhere.
     pub fn report_partitions_elsewhere(&self, topic: &str) {
-        let here = self.current_partition_dirs().filter(|folder| folder.partition.topic.as_str() == topic);
-        let absent = (0..).zip(here).find(|(number, folder)| folder.partition.partition != *number);
+        let here = self
+            .current_partition_dirs()
+            .filter(|partition_dir| partition_dir.partition.topic.as_str() == topic);
+        let absent =
+            (0..).zip(here).find(|(number, partition_dir)| partition_dir.partition.partition != *number);
         if let Some((number, _)) = absent.filter(|_| self.image.is_none() && self.meta.is_some()) {
             let text =
                 format!("{topic}-{number} is not in {}: the result is incomplete", self.path().display());

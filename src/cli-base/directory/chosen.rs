@@ -22,11 +22,11 @@ pub(super) struct ChosenSegments {
 
 impl ChosenSegments {
     pub(super) fn new(
-        folder: &Path,
+        partition_dir: &Path,
         partition: &TopicPartition,
         named: &BTreeMap<Offset, LoneSegment>,
     ) -> Result<Self, StorageError> {
-        let files = PartitionFiles::new(RealDisk::new(), folder);
+        let files = PartitionFiles::new(RealDisk::new(), partition_dir);
         let mut all = named.clone();
         if named.values().all(|segment| has_original_name(&segment.path)) {
             for file in files.segments()?.iter().filter(|file| named.range(..file.base).next().is_some()) {
@@ -35,7 +35,7 @@ impl ChosenSegments {
             }
         }
         let is_named = all.keys().map(|base| (*base, named.contains_key(base))).collect();
-        Ok(Self { is_named, whole: log_of_segments(folder, partition, all) })
+        Ok(Self { is_named, whole: log_of_segments(partition_dir, partition, all) })
     }
 
     /// Whether `damage` is only the offsets before the first named segment, or those of unnamed segments.
@@ -50,10 +50,10 @@ impl ChosenSegments {
 }
 
 pub(super) fn log_of_segments(
-    folder: &Path,
+    partition_dir: &Path,
     partition: &TopicPartition,
     segments: BTreeMap<Offset, LoneSegment>,
 ) -> LogReader {
-    let source = LoneSegments::new(PartitionFiles::new(RealDisk::new(), folder), segments);
+    let source = LoneSegments::new(PartitionFiles::new(RealDisk::new(), partition_dir), segments);
     LogReader::detached(RealDisk::new(), Arc::new(source), partition.clone())
 }

@@ -28,7 +28,7 @@ pub fn read_image(disk: &dyn Disk, log: &LogReader) -> anyhow::Result<Image> {
 }
 
 fn read_replay(disk: &dyn Disk, log: &LogReader) -> anyhow::Result<Replay> {
-    let folder = log.dir().display().to_string();
+    let partition_dir = log.dir().display().to_string();
     let mut replay = Replay::default();
     if let Some(id) = latest_snapshot(disk, log.dir())? {
         let path = log.dir().join(id.file_name());
@@ -39,16 +39,16 @@ fn read_replay(disk: &dyn Disk, log: &LogReader) -> anyhow::Result<Replay> {
     let mut cursor = log.cursor(replay.end_offset());
     while let Some(mut bytes) = cursor.read(METADATA_READ_BYTES, Offset(i64::MAX))? {
         while !bytes.is_empty() {
-            let batch = Batch::first(&bytes).with_context(|| folder.clone())?;
+            let batch = Batch::first(&bytes).with_context(|| partition_dir.clone())?;
             bytes = bytes.slice(batch.bytes.len()..);
-            replay.take(&batch).with_context(|| folder.clone())?;
+            replay.take(&batch).with_context(|| partition_dir.clone())?;
         }
     }
     Ok(replay)
 }
 
-fn latest_snapshot(disk: &dyn Disk, folder: &Path) -> anyhow::Result<Option<SnapshotId>> {
-    let entries = disk.list(folder).with_context(|| folder.display().to_string())?;
+fn latest_snapshot(disk: &dyn Disk, partition_dir: &Path) -> anyhow::Result<Option<SnapshotId>> {
+    let entries = disk.list(partition_dir).with_context(|| partition_dir.display().to_string())?;
     let whole = entries.iter().filter_map(|entry| match SnapshotName::parse(&entry.name)? {
         SnapshotName::Whole(id) => Some(id),
         SnapshotName::Part(_) | SnapshotName::Deleted(_) => None,

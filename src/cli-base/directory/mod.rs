@@ -13,9 +13,9 @@ mod chosen;
 mod findings;
 mod lag;
 mod metadata;
-mod omissions;
 mod records;
 mod salvage;
+mod skipped;
 mod stream;
 
 use std::collections::BTreeMap;
@@ -54,7 +54,7 @@ const TRANSACTION_LOG: &str = "__transaction_state";
 pub struct Directory {
     reader: DirectoryReader,
     meta: Option<MetaProperties>,
-    folders: Vec<PartitionDir>,
+    partition_dirs: Vec<PartitionDir>,
     image: Option<Image>,
     is_metadata_damaged: bool,
     /// Whether the dynamic broker configuration makes `compact` the default cleanup policy.
@@ -79,7 +79,7 @@ impl Directory {
         Ok(Self {
             reader: DirectoryReader::open(RealDisk::new(), dir)?,
             meta: None,
-            folders: Vec::new(),
+            partition_dirs: Vec::new(),
             image: None,
             is_metadata_damaged: false,
             compacts_by_default: OnceLock::new(),
@@ -93,7 +93,8 @@ impl Directory {
         let disk: Arc<dyn Disk> = RealDisk::new();
         require_log_directory(dir)?;
         let mut directory = Self::blank(dir)?;
-        (directory.meta, directory.folders) = (directory.reader.meta_properties()?, directory.reader.dirs()?);
+        (directory.meta, directory.partition_dirs) =
+            (directory.reader.meta_properties()?, directory.reader.dirs()?);
         directory.high_watermarks = directory.reader.checkpoint(HIGH_WATERMARK_FILE)?;
         let metadata_log = TopicName::new(METADATA_TOPIC).map(|topic| TopicPartition::new(topic, 0))?;
         let Some(log) = directory.reader.log(&metadata_log)? else { return Ok((directory, None)) };
@@ -272,10 +273,10 @@ impl Directory {
     fn topics_from_partition_dirs(&self) -> anyhow::Result<Vec<TopicView>> {
         let mut topics: Vec<TopicView> = Vec::new();
         let node: Vec<i32> = self.node().map(|node| node.0).into_iter().collect();
-        for folder in self.current_partition_dirs() {
-            let name = &folder.partition.topic;
+        for partition_dir in self.current_partition_dirs() {
+            let name = &partition_dir.partition.topic;
             if topics.last().is_none_or(|last| last.topic != name.as_str()) {
-                let id = self.log(&folder.partition)?.map(|log| log.topic_id()).transpose()?.flatten();
+                let id = self.log(&partition_dir.partition)?.map(|log| log.topic_id()).transpose()?.flatten();
                 topics.push(TopicView {
                     topic: name.to_string(),
                     id: id.map(|id| id.to_string()),
@@ -285,7 +286,7 @@ impl Directory {
             }
             if let Some(topic) = topics.last_mut() {
                 topic.partitions.push(PartitionView {
-                    partition: folder.partition.partition,
+                    partition: partition_dir.partition.partition,
                     replicas: node.clone(),
                     ..Default::default()
                 });
@@ -295,8 +296,9 @@ impl Directory {
     }
 
     fn current_partition_dirs(&self) -> impl Iterator<Item = &PartitionDir> {
-        let current = self.folders.iter().filter(|folder| folder.kind == DirKind::Current);
-        current.filter(|folder| folder.partition.topic.as_str() != METADATA_TOPIC)
+        let current =
+            self.partition_dirs.iter().filter(|partition_dir| partition_dir.kind == DirKind::Current);
+        current.filter(|partition_dir| partition_dir.partition.topic.as_str() != METADATA_TOPIC)
     }
 
     /// Adds configurations, and the offsets and sizes of the local partitions. Returns the errors of partitions that
@@ -336,13 +338,19 @@ impl Directory {
             return salvage.partitions_of(topic);
         }
         if topic == METADATA_TOPIC {
-            return self.folders.iter().any(|it| it.partition.topic.as_str() == topic).then(|| vec![0]);
+            return self
+                .partition_dirs
+                .iter()
+                .any(|it| it.partition.topic.as_str() == topic)
+                .then(|| vec![0]);
         }
         if let Some(known) = self.image.as_ref().and_then(|image| image.topic(topic)) {
             return Some(known.partitions.keys().copied().collect::<Vec<_>>()).filter(|all| !all.is_empty());
         }
-        let folders = self.current_partition_dirs().filter(|folder| folder.partition.topic.as_str() == topic);
-        let here: Vec<i32> = folders.map(|folder| folder.partition.partition).collect();
+        let partition_dirs = self
+            .current_partition_dirs()
+            .filter(|partition_dir| partition_dir.partition.topic.as_str() == topic);
+        let here: Vec<i32> = partition_dirs.map(|partition_dir| partition_dir.partition.partition).collect();
         if self.image.is_none() {
             self.report_partitions_unknown(topic, &here);
         } else if !here.is_empty() {
@@ -404,17 +412,17 @@ impl Directory {
     pub fn log_dir(&self) -> anyhow::Result<LogDir> {
         let space = self.reader.space()?;
         let mut replicas = Vec::new();
-        for folder in &self.folders {
-            let is_future = folder.kind == DirKind::Future;
-            let is_metadata = folder.partition.topic.as_str() == METADATA_TOPIC;
-            if is_metadata || !(is_future || folder.kind == DirKind::Current) {
+        for partition_dir in &self.partition_dirs {
+            let is_future = partition_dir.kind == DirKind::Future;
+            let is_metadata = partition_dir.partition.topic.as_str() == METADATA_TOPIC;
+            if is_metadata || !(is_future || partition_dir.kind == DirKind::Current) {
                 continue;
             }
-            let log = LogReader::in_dir(RealDisk::new(), &folder.path);
+            let log = LogReader::in_dir(RealDisk::new(), &partition_dir.path);
             replicas.push(ReplicaSize {
-                partition: folder.partition.clone(),
+                partition: partition_dir.partition.clone(),
                 size_bytes: i64::try_from(log.size_bytes()?)?,
-                offset_lag: self.future_lag(folder, &log)?,
+                offset_lag: self.future_lag(partition_dir, &log)?,
                 is_future,
             });
         }
@@ -430,11 +438,11 @@ impl Directory {
     }
 
     /// The lag of a future replica behind the current one, if that is in this directory too.
-    fn future_lag(&self, folder: &PartitionDir, log: &LogReader) -> anyhow::Result<i64> {
-        if folder.kind != DirKind::Future {
+    fn future_lag(&self, partition_dir: &PartitionDir, log: &LogReader) -> anyhow::Result<i64> {
+        if partition_dir.kind != DirKind::Future {
             return Ok(0);
         }
-        match self.log(&folder.partition)? {
+        match self.log(&partition_dir.partition)? {
             Some(current) => Ok((current.log_end_offset()? - log.log_end_offset()?).max(0)),
             None => Ok(0),
         }

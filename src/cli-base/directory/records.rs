@@ -11,7 +11,7 @@ use klamm_record::{BatchHeader, batches};
 use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
 use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
-use super::omissions::Omissions;
+use super::skipped::SkippedOffsets;
 use super::{Directory, Finding, Severity};
 use crate::suggestions::{directory_flag, open_transaction};
 
@@ -29,7 +29,7 @@ pub struct PartitionReader {
     /// The open transaction at which the last read stopped.
     blocked: Option<Blocked>,
     /// What has been left out so far.
-    omissions: Omissions,
+    skipped: SkippedOffsets,
     stage: Stage,
     /// Delivered before any further records.
     notices: VecDeque<Finding>,
@@ -83,7 +83,7 @@ impl PartitionReader {
             read_bytes,
             assignment,
             blocked: None,
-            omissions: Omissions::default(),
+            skipped: SkippedOffsets::default(),
             stage: Stage::Opened,
             notices: VecDeque::new(),
             is_of_whole_topic: false,
@@ -179,12 +179,12 @@ impl PartitionReader {
         if self.assignment.end.is_none_or(|end| log_end.is_ok_and(|log_end| end >= log_end.0)) {
             self.note(damage);
         }
-        self.notices.extend(std::mem::take(&mut self.omissions).summary());
+        self.notices.extend(std::mem::take(&mut self.skipped).summary());
     }
 
     fn note_damage(&mut self, damage: &Damage) {
         if self.directory.skips_damage() && damage.kind != DamageKind::Possible {
-            self.omissions.add_lost(&damage.offsets);
+            self.skipped.add_lost(&damage.offsets);
         }
         let whole = self.whole_gap(damage);
         self.notices.push_back(self.directory.finding_of(whole.as_ref().unwrap_or(damage)));
@@ -308,7 +308,7 @@ impl PartitionReader {
                         break;
                     }
                     outcome => {
-                        self.omissions.add_skipped(&header, outcome, &mut self.notices);
+                        self.skipped.add_skipped(&header, outcome, &mut self.notices);
                         aborted.push((header.producer_id.0, header.base_offset.0));
                     }
                 }

@@ -67,7 +67,7 @@ impl Salvage {
     fn add(&mut self, partition: TopicPartition, log: LogReader) -> anyhow::Result<()> {
         let log = log.for_salvage()?;
         match self.logs.entry(partition) {
-            Entry::Vacant(place) => _ = place.insert((log, OnceLock::new())),
+            Entry::Vacant(entry) => _ = entry.insert((log, OnceLock::new())),
             Entry::Occupied(other) => {
                 let (first, second) = (other.get().0.dir().display(), log.dir().display());
                 return Err(usage(format!(
@@ -81,44 +81,49 @@ impl Salvage {
 }
 
 impl Directory {
-    /// Opens the partitions of `topics` in the log directory `dir` that `is_wanted` selects by number, to read every
+    /// Opens the partitions of `topics` in the log directory `dir` that `is_requested` selects by number, to read every
     /// intact batch. Damage to the directory's other files is reported, and does not prevent that.
     pub fn for_salvage(
         dir: &Path,
         topics: &[TopicName],
-        is_wanted: impl Fn(i32) -> bool,
+        is_requested: impl Fn(i32) -> bool,
     ) -> anyhow::Result<Self> {
         let mut directory = Self::blank(dir)?;
-        let folders = directory.reader.dirs()?;
-        if folders.is_empty() {
+        let partition_dirs = directory.reader.dirs()?;
+        if partition_dirs.is_empty() {
             require_log_directory(dir)?;
         }
         let whole = Self::load_if_possible(dir, Severity::Damage);
         let mut salvage = Salvage { skips_damage: true, topics: topics.to_vec(), ..Salvage::default() };
         for topic in topics {
-            let is_own =
-                |folder: &&PartitionDir| folder.kind == DirKind::Current && folder.partition.topic == *topic;
-            let here: Vec<&PartitionDir> = folders.iter().filter(is_own).collect();
+            let is_own = |partition_dir: &&PartitionDir| {
+                partition_dir.kind == DirKind::Current && partition_dir.partition.topic == *topic
+            };
+            let here: Vec<&PartitionDir> = partition_dirs.iter().filter(is_own).collect();
             let known = whole.as_ref().and_then(|whole| whole.image.as_ref()?.topic(topic.as_str()));
             let numbers: Vec<i32> = known.iter().flat_map(|known| known.partitions.keys().copied()).collect();
             anyhow::ensure!(!here.is_empty() || !numbers.is_empty(), no_such_topic(topic.as_str()));
-            for number in numbers.into_iter().filter(|number| is_wanted(*number)) {
+            for number in numbers.into_iter().filter(|number| is_requested(*number)) {
                 let partition = TopicPartition::new(topic.clone(), number);
-                if here.binary_search_by(|folder| folder.partition.cmp(&partition)).is_err() {
+                if here.binary_search_by(|partition_dir| partition_dir.partition.cmp(&partition)).is_err() {
                     let text = whole.as_ref().map(|whole| whole.absence(&partition).text).unwrap_or_default();
                     Finding::new(Severity::Damage, text).report();
                 }
             }
-            for folder in here.into_iter().filter(|folder| is_wanted(folder.partition.partition)) {
-                if known.is_some_and(|known| !known.partitions.contains_key(&folder.partition.partition)) {
+            for partition_dir in
+                here.into_iter().filter(|partition_dir| is_requested(partition_dir.partition.partition))
+            {
+                if known
+                    .is_some_and(|known| !known.partitions.contains_key(&partition_dir.partition.partition))
+                {
                     let text = format!(
                         "{}: the metadata log has no such partition; it may be a copy",
-                        folder.path.display()
+                        partition_dir.path.display()
                     );
                     Finding::new(Severity::Warning, text).report();
                 }
-                let log = log_of_folder(whole.as_ref(), &folder.path, &folder.partition);
-                if let Err(error) = salvage.add(folder.partition.clone(), log) {
+                let log = log_of_partition_dir(whole.as_ref(), &partition_dir.path, &partition_dir.partition);
+                if let Err(error) = salvage.add(partition_dir.partition.clone(), log) {
                     Finding::new(Severity::Damage, in_one_line(&error)).report();
                 }
             }
@@ -136,32 +141,40 @@ impl Directory {
     ) -> anyhow::Result<(Self, Vec<TopicName>)> {
         let unnamed =
             TopicPartition::new(topic.cloned().map_or_else(|| TopicName::new(UNKNOWN_TOPIC), Ok)?, 0);
-        let named = |folder: &Path| PartitionDir::parse(&folder.canonicalize().ok()?);
+        let named = |partition_dir: &Path| PartitionDir::parse(&partition_dir.canonicalize().ok()?);
         let mut salvage = Salvage { skips_damage, ..Salvage::default() };
         let mut parents: BTreeMap<PathBuf, Option<Self>> = BTreeMap::new();
-        let (folders, files): (Vec<&PathBuf>, Vec<&PathBuf>) = paths.iter().partition(|path| path.is_dir());
-        for path in &folders {
+        let (partition_dirs, files): (Vec<&PathBuf>, Vec<&PathBuf>) =
+            paths.iter().partition(|path| path.is_dir());
+        for path in &partition_dirs {
             require_segments(path)?;
-            let folder = named(path);
-            let parent =
-                folder.as_ref().filter(|it| it.kind == DirKind::Current).and_then(|it| it.path.parent());
+            let partition_dir = named(path);
+            let parent = partition_dir
+                .as_ref()
+                .filter(|it| it.kind == DirKind::Current)
+                .and_then(|it| it.path.parent());
             let whole =
                 parent.filter(|parent| parent.join(META_PROPERTIES_FILE).exists()).and_then(|parent| {
                     let load = || Self::load_if_possible(parent, Severity::Warning);
                     parents.entry(parent.to_owned()).or_insert_with(load).as_ref()
                 });
-            let partition = folder.map_or_else(|| unnamed.clone(), |folder| folder.partition);
-            salvage.add(partition.clone(), log_of_folder(whole, path, &partition))?;
-        }
-        let by_folder = lone_segments(&files)?;
-        let first = folders.first().copied().or(by_folder.keys().next()).context("no segment was named")?;
-        let mut directory = Self::blank(first)?;
-        for (folder, segments) in by_folder {
-            let is_piped = segments.values().all(|segment| segment.copy.is_some());
             let partition =
-                named(&folder).filter(|_| !is_piped).map_or_else(|| unnamed.clone(), |it| it.partition);
-            salvage.chosen.insert(partition.clone(), ChosenSegments::new(&folder, &partition, &segments)?);
-            salvage.add(partition.clone(), log_of_segments(&folder, &partition, segments))?;
+                partition_dir.map_or_else(|| unnamed.clone(), |partition_dir| partition_dir.partition);
+            salvage.add(partition.clone(), log_of_partition_dir(whole, path, &partition))?;
+        }
+        let by_dir = lone_segments(&files)?;
+        let first =
+            partition_dirs.first().copied().or(by_dir.keys().next()).context("no segment was named")?;
+        let mut directory = Self::blank(first)?;
+        for (partition_dir, segments) in by_dir {
+            let is_piped = segments.values().all(|segment| segment.copy.is_some());
+            let partition = named(&partition_dir)
+                .filter(|_| !is_piped)
+                .map_or_else(|| unnamed.clone(), |it| it.partition);
+            salvage
+                .chosen
+                .insert(partition.clone(), ChosenSegments::new(&partition_dir, &partition, &segments)?);
+            salvage.add(partition.clone(), log_of_segments(&partition_dir, &partition, segments))?;
         }
         let mut topics: Vec<TopicName> =
             salvage.logs.keys().map(|partition| partition.topic.clone()).collect();
@@ -205,8 +218,12 @@ impl Directory {
     }
 }
 
-/// The log in `folder`, with what its log directory `whole` knows about it if that can be read.
-fn log_of_folder(whole: Option<&Directory>, folder: &Path, partition: &TopicPartition) -> LogReader {
+/// The log in `partition_dir`, with what its log directory `whole` knows about it if that can be read.
+fn log_of_partition_dir(
+    whole: Option<&Directory>,
+    partition_dir: &Path,
+    partition: &TopicPartition,
+) -> LogReader {
     let found = whole.map(|whole| {
         let log = whole.log(partition)?;
         let committed = log
@@ -227,15 +244,15 @@ fn log_of_folder(whole: Option<&Directory>, folder: &Path, partition: &TopicPart
         None
     });
     log.flatten().unwrap_or_else(|| {
-        let source = Arc::new(PartitionFiles::new(RealDisk::new(), folder));
+        let source = Arc::new(PartitionFiles::new(RealDisk::new(), partition_dir));
         LogReader::detached(RealDisk::new(), source, partition.clone())
     })
 }
 
-fn require_segments(folder: &Path) -> anyhow::Result<()> {
-    let shown = folder.display();
-    if LogReader::in_dir(RealDisk::new(), folder).segments()?.is_empty() {
-        if require_log_directory(folder).is_ok() {
+fn require_segments(partition_dir: &Path) -> anyhow::Result<()> {
+    let shown = partition_dir.display();
+    if LogReader::in_dir(RealDisk::new(), partition_dir).segments()?.is_empty() {
+        if require_log_directory(partition_dir).is_ok() {
             return Err(usage(format!("{shown} is a log directory: name a topic, and add '-d {shown}'")));
         }
         bail!("{shown} has no segments: name a partition directory, or segment files");
@@ -265,12 +282,15 @@ fn content_of(path: &Path) -> Option<Content> {
 fn lone_segments(files: &[&PathBuf]) -> anyhow::Result<BTreeMap<PathBuf, BTreeMap<Offset, LoneSegment>>> {
     let is_segment = |path: &PathBuf| content_of(path).is_none_or(Content::holds_batches);
     let has_any = files.iter().any(|path| is_segment(path));
-    let mut folders: BTreeMap<PathBuf, BTreeMap<Offset, LoneSegment>> = BTreeMap::new();
+    let mut partition_dirs: BTreeMap<PathBuf, BTreeMap<Offset, LoneSegment>> = BTreeMap::new();
     for path in files.iter().filter(|path| !has_any || is_segment(path)) {
         let shown = if path.as_os_str() == "-" { Path::new("standard input") } else { path };
         let (base, segment) = lone_segment(path, shown).with_context(|| shown.display().to_string())?;
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let other = folders.entry(folder.to_owned()).or_default().insert(base, segment);
+        let partition_dir = path
+            .parent()
+            .filter(|partition_dir| !partition_dir.as_os_str().is_empty())
+            .unwrap_or(Path::new("."));
+        let other = partition_dirs.entry(partition_dir.to_owned()).or_default().insert(base, segment);
         if let Some(other) = other.filter(|other| other.path != **path) {
             let (first, second) = (other.path.display(), shown.display());
             return Err(usage(format!(
@@ -278,7 +298,7 @@ fn lone_segments(files: &[&PathBuf]) -> anyhow::Result<BTreeMap<PathBuf, BTreeMa
             )));
         }
     }
-    Ok(folders)
+    Ok(partition_dirs)
 }
 
 /// Opens a file or pipe, and finds its base offset in its name or else in its first batch.

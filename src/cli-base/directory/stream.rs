@@ -26,11 +26,11 @@ pub fn copy_of_stream(disk: &dyn Disk, path: &Path) -> io::Result<Arc<dyn ReadFi
 
 /// Copies a pipe to an unlinked temporary file, because handling damage and transactions reads a log more than once.
 fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn ReadFile>> {
-    let folder = std::env::temp_dir();
+    let partition_dir = std::env::temp_dir();
     let in_dir = |error: io::Error| {
-        io::Error::other(format!("cannot copy the input to {} (TMPDIR): {error}", folder.display()))
+        io::Error::other(format!("cannot copy the input to {} (TMPDIR): {error}", partition_dir.display()))
     };
-    let path = folder.join(format!("klamm-{}", random::id()));
+    let path = partition_dir.join(format!("klamm-{}", random::id()));
     let mut copy = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(in_dir)?;
     let file = disk.open(&path, Access::Read);
     std::fs::remove_file(&path).map_err(in_dir)?;

@@ -13,7 +13,7 @@ use klamm_types::Offset;
 use crate::dump_segment::coverage::{Coverage, LogSummary};
 use crate::dump_segment::files::{Dump, DumpError, LIMITS};
 use crate::dump_segment::lines::{BatchLine, Target};
-use crate::dump_segment::restore::Omission;
+use crate::dump_segment::restore::SkipReason;
 
 /// Dumps `target`. The `following` files may contain the markers of its transactions.
 pub(super) fn log(
@@ -36,8 +36,8 @@ pub(super) fn log(
     let file = target.open(&*dump.disk)?;
     let mut walk =
         LogWalk::new(&*file, first_position(dump, target, &*file), dump.max_bytes.unwrap_or(u64::MAX))?;
-    if let Some((folder, base)) = coverage.partition_dir_of(target) {
-        walk = walk.within(base, folder.logs_after(base).next());
+    if let Some((dir, base)) = coverage.partition_dir_of(target) {
+        walk = walk.within(base, dir.logs_after(base).next());
     }
     let mut scratch = std::mem::take(&mut dump.scratch);
     let mut log = Log {
@@ -106,7 +106,7 @@ impl Log<'_, '_> {
     }
 
     /// Counts what is skipped in restore mode. Returns false outside that mode, where nothing is skipped.
-    fn omit(&mut self, why: Omission, count: u64) -> bool {
+    fn omit(&mut self, why: SkipReason, count: u64) -> bool {
         self.dump.restore.as_mut().map(|restore| restore.count(why, count)).is_some()
     }
 
@@ -128,7 +128,7 @@ impl Log<'_, '_> {
     /// Reports bytes in which no records can be read.
     fn skip(&mut self, bytes: Range<u64>, why: &dyn std::fmt::Display) -> Result<(), DumpError> {
         self.damage(format_args!("{why}"));
-        self.omit(Omission::Unreadable, bytes.end - bytes.start);
+        self.omit(SkipReason::Unreadable, bytes.end - bytes.start);
         self.dump.lines.unreadable(self.dump.output, self.target, bytes).map_err(DumpError::Output)
     }
 
@@ -172,7 +172,7 @@ impl Log<'_, '_> {
             header.last_offset()
         ));
         self.check_offsets(position, &BatchRef { header, ..batch });
-        if self.omit(Omission::Corrupt, header.record_count.unsigned_abs().into()) {
+        if self.omit(SkipReason::Corrupt, header.record_count.unsigned_abs().into()) {
             return Ok(());
         }
         let shown = self.show(&BatchLine { position, batch, is_valid: true }, false, scratch)?;
@@ -200,8 +200,8 @@ impl Log<'_, '_> {
         scratch: &mut Scratch,
     ) -> Result<Result<(), BatchError>, DumpError> {
         let BatchLine { position, batch, is_valid } = *line;
-        let is_wanted = self.dump.range.may_touch(&batch.header);
-        if is_wanted {
+        let is_requested = self.dump.range.may_touch(&batch.header);
+        if is_requested {
             self.dump.lines.batch(self.dump.output, self.target, line).map_err(DumpError::Output)?;
         }
         if !is_valid && let Err(error) = batch.check_crc() {
@@ -209,18 +209,22 @@ impl Log<'_, '_> {
             // The record count of a corrupt batch cannot be trusted.
             let count =
                 batch.header.record_count.clamp(1, i32::try_from(batch.bytes.len()).unwrap_or(i32::MAX));
-            if is_wanted && self.omit(Omission::Corrupt, count.unsigned_abs().into()) {
+            if is_requested && self.omit(SkipReason::Corrupt, count.unsigned_abs().into()) {
                 return Ok(Ok(()));
             }
         }
-        if !is_wanted || !self.dump.deep {
+        if !is_requested || !self.dump.deep {
             return Ok(Ok(()));
         }
-        let omission = self.dump.restore.as_mut().and_then(|restore| match is_repeated {
-            true => Some(Omission::Repeated),
-            false => {
-                restore.omission(&self.dump.disk, &batch.header, self.target, self.following, self.coverage)
-            }
+        let skip_reason = self.dump.restore.as_mut().and_then(|restore| match is_repeated {
+            true => Some(SkipReason::Repeated),
+            false => restore.skip_reason(
+                &self.dump.disk,
+                &batch.header,
+                self.target,
+                self.following,
+                self.coverage,
+            ),
         });
         let mut records = match batch.records(&LIMITS, scratch) {
             Ok(records) => records,
@@ -233,7 +237,7 @@ impl Log<'_, '_> {
             };
             self.order.record(record.offset);
             self.seen.has_record_without_key |= record.key.is_none() && self.dump.restore.is_some();
-            match omission {
+            match skip_reason {
                 _ if !self.dump.range.has_record(record.offset, record.timestamp_ms) => {}
                 Some(why) => _ = self.omit(why, (!batch.header.is_control()).into()),
                 None => self.record(line, &record)?,
@@ -249,8 +253,8 @@ impl Log<'_, '_> {
         if let Some(last) = self.order.batch(batch) {
             self.damage(format_args!("position {position}: offset {base} follows {last}"));
         }
-        let Some((folder, named)) = self.coverage.partition_dir_of(self.target) else { return false };
-        let is_repeated = folder.has_had(named, &batch.header);
+        let Some((dir, named)) = self.coverage.partition_dir_of(self.target) else { return false };
+        let is_repeated = dir.has_had(named, &batch.header);
         if is_repeated && !std::mem::replace(&mut self.has_repeats, true) {
             self.damage(format_args!(
                 "position {position}: offset {base} is also in another segment of the directory"
@@ -312,7 +316,7 @@ impl Log<'_, '_> {
         if !is_valid {
             self.damage(format_args!("position {position}: CRC-32 mismatch"));
         }
-        if !self.dump.deep || (!is_valid && self.omit(Omission::Corrupt, 1)) {
+        if !self.dump.deep || (!is_valid && self.omit(SkipReason::Corrupt, 1)) {
             return Ok(Ok(()));
         }
         let mut printed = Ok(());

@@ -46,7 +46,7 @@ impl LogSummary {
 
 pub(super) struct Coverage {
     disk: Arc<dyn Disk>,
-    folders: BTreeMap<PathBuf, SegmentDirectory>,
+    dirs: BTreeMap<PathBuf, SegmentDirectory>,
     /// Shared by the partitions of each log directory, so that its checkpoints are parsed once.
     readers: RefCell<BTreeMap<PathBuf, Option<DirectoryReader>>>,
 }
@@ -66,21 +66,21 @@ pub(super) struct SegmentDirectory {
 
 impl SegmentDirectory {
     fn list(disk: &dyn Disk, path: &Path) -> Self {
-        let mut folder = Self::default();
+        let mut dir = Self::default();
         let entries = disk.list(if path.as_os_str().is_empty() { Path::new(".") } else { path });
         for entry in entries.unwrap_or_default().into_iter().filter(|entry| !entry.is_dir) {
             match Content::of(&entry.name) {
-                Some(Content::Log(base)) => _ = folder.logs.insert(base),
+                Some(Content::Log(base)) => _ = dir.logs.insert(base),
                 Some(Content::OffsetIndex(base) | Content::TimeIndex(base)) => {
-                    _ = folder.indexes.insert(base);
+                    _ = dir.indexes.insert(base);
                 }
                 None if !Content::is_set_aside(&entry.name) => {
-                    _ = folder.others.insert(path.join(entry.name));
+                    _ = dir.others.insert(path.join(entry.name));
                 }
                 _ => {}
             }
         }
-        folder
+        dir
     }
 
     /// The base offsets of the logs after `base`.
@@ -101,28 +101,26 @@ impl SegmentDirectory {
 impl Coverage {
     /// `listed` are the directories that were expanded to find `targets`.
     pub(super) fn new(disk: Arc<dyn Disk>, listed: &[PathBuf], targets: &[Target]) -> Self {
-        let of_segments = targets.iter().filter(|target| target.segment().is_some()).map(Target::folder);
-        let mut folders = BTreeMap::new();
+        let of_segments = targets.iter().filter(|target| target.segment().is_some()).map(Target::dir);
+        let mut dirs = BTreeMap::new();
         for path in listed.iter().map(PathBuf::as_path).chain(of_segments) {
-            folders.entry(path.to_owned()).or_insert_with(|| SegmentDirectory::list(&*disk, path));
+            dirs.entry(path.to_owned()).or_insert_with(|| SegmentDirectory::list(&*disk, path));
         }
         for target in targets {
-            folders.get_mut(target.folder()).map(|folder| folder.others.remove(&target.path));
+            dirs.get_mut(target.dir()).map(|dir| dir.others.remove(&target.path));
         }
-        Self { disk, folders, readers: RefCell::default() }
+        Self { disk, dirs, readers: RefCell::default() }
     }
 
     /// The directory and base offset of a segment that has its original name.
     pub(super) fn partition_dir_of(&self, target: &Target) -> Option<(&SegmentDirectory, Offset)> {
-        self.folders.get(target.folder()).zip(target.segment())
+        self.dirs.get(target.dir()).zip(target.segment())
     }
 
     /// Whether this is the active segment of a partition in a log directory that is in use.
     pub(super) fn is_active(&self, target: &Target) -> bool {
-        let is_last =
-            self.partition_dir_of(target).is_some_and(|(folder, base)| folder.logs.last() == Some(&base));
-        is_last
-            && state_of(&*self.disk, &target.folder().join("..")).is_ok_and(|state| state == State::Running)
+        let is_last = self.partition_dir_of(target).is_some_and(|(dir, base)| dir.logs.last() == Some(&base));
+        is_last && state_of(&*self.disk, &target.dir().join("..")).is_ok_and(|state| state == State::Running)
     }
 
     /// Reports a segment that is from another log, or may be.
@@ -153,9 +151,9 @@ impl Coverage {
 
     /// The log of a segment that has its original name, the log's segments, and its slot among them.
     fn log_of(&self, target: &Target) -> Option<(&LogReader, &[SegmentFile], usize)> {
-        let (folder, base) = self.partition_dir_of(target)?;
-        let (log, segments) = folder.log.get_or_init(|| {
-            let log = self.log_in(target.folder());
+        let (dir, base) = self.partition_dir_of(target)?;
+        let (log, segments) = dir.log.get_or_init(|| {
+            let log = self.log_in(target.dir());
             let segments = log.segments().unwrap_or_default();
             (log, segments)
         });
@@ -167,14 +165,14 @@ impl Coverage {
         let mut state = None;
         move |gap| {
             let state = *state.get_or_insert_with(|| {
-                let directory = Directory::read(&self.disk, &target.folder().join(".."));
+                let directory = Directory::read(&self.disk, &target.dir().join(".."));
                 let known = directory.as_ref().and_then(Directory::known);
                 compaction_state(target.partition.as_ref(), directory.as_ref().map(|it| &it.facts), known)
             });
             if target.segment().is_none() {
                 return !state.is_compacted();
             }
-            let source = PartitionFiles::new(Arc::clone(&self.disk), &target.folder().join("."));
+            let source = PartitionFiles::new(Arc::clone(&self.disk), &target.dir().join("."));
             let verdict = GapDetector::new(&source, state).and_then(|mut detector| detector.judge(gap));
             !matches!(verdict, Ok(GapVerdict::Explained { .. }))
         }
@@ -182,18 +180,18 @@ impl Coverage {
 
     /// Adds the summary of a log that was read to its end.
     pub(super) fn add(&mut self, target: &Target, mut seen: LogSummary) {
-        let Some((folder, base)) = self.folders.get_mut(target.folder()).zip(target.segment()) else {
+        let Some((dir, base)) = self.dirs.get_mut(target.dir()).zip(target.segment()) else {
             return;
         };
-        folder.offsets.add_all(std::mem::take(&mut seen.offsets));
-        folder.dumped.insert(base, seen);
+        dir.offsets.add_all(std::mem::take(&mut seen.offsets));
+        dir.dumped.insert(base, seen);
     }
 
-    /// Reports missing offsets within `wanted`. Returns true if that is damage.
-    pub(super) fn report(&self, wanted: &Range<Offset>, output: &mut Output) -> bool {
+    /// Reports missing offsets within `requested`. Returns true if that is damage.
+    pub(super) fn report(&self, requested: &Range<Offset>, output: &mut Output) -> bool {
         let mut directories: BTreeMap<PathBuf, Option<Directory>> = BTreeMap::new();
         let mut findings = Vec::new();
-        for (path, folder) in &self.folders {
+        for (path, dir) in &self.dirs {
             findings.extend(Directory::read(&self.disk, path).iter().flat_map(Directory::missing_partitions));
             let named = std::path::absolute(path.join(".")).ok().and_then(|path| PartitionDir::parse(&path));
             let directory = named.as_ref().and_then(|named| named.path.parent()).and_then(|parent| {
@@ -208,10 +206,10 @@ impl Coverage {
                     disk: &self.disk,
                     path,
                     log: self.log_in(path),
-                    folder,
+                    dir,
                     directory,
                     partition,
-                    wanted,
+                    requested,
                 }
                 .run(),
             );
@@ -269,10 +267,10 @@ struct Check<'a> {
     disk: &'a Arc<dyn Disk>,
     path: &'a Path,
     log: LogReader,
-    folder: &'a SegmentDirectory,
+    dir: &'a SegmentDirectory,
     directory: Option<&'a Directory>,
     partition: Option<TopicPartition>,
-    wanted: &'a Range<Offset>,
+    requested: &'a Range<Offset>,
 }
 
 impl Check<'_> {
@@ -283,8 +281,8 @@ impl Check<'_> {
             Vec::new()
         });
         // If the log directory is in use, files change while they are read.
-        let is_settled = self.folder.is_whole() && self.state() != State::Running;
-        if self.folder.is_whole() {
+        let is_settled = self.dir.is_whole() && self.state() != State::Running;
+        if self.dir.is_whole() {
             missing.extend(self.ends(&self.log, &mut findings));
         }
         for (severity, location, offsets) in missing {
@@ -314,19 +312,19 @@ impl Check<'_> {
     }
 
     fn clipped(&self, offsets: Range<Offset>) -> Range<Offset> {
-        offsets.start.max(self.wanted.start)..offsets.end.min(self.wanted.end)
+        offsets.start.max(self.requested.start)..offsets.end.min(self.requested.end)
     }
 
     /// The offsets missing between each dumped segment's base offset and the next segment.
     fn gaps(&self) -> Result<Vec<(Severity, String, Range<Offset>)>, StorageError> {
-        let Self { folder, .. } = self;
+        let Self { dir, .. } = self;
         let mut gaps = Vec::new();
-        for &base in folder.dumped.keys() {
-            let next = folder.logs_after(base).next();
-            let span = self.clipped(base..next.or(folder.offsets.end()).unwrap_or(base));
-            for gap in folder.offsets.gaps(span) {
+        for &base in dir.dumped.keys() {
+            let next = dir.logs_after(base).next();
+            let span = self.clipped(base..next.or(dir.offsets.end()).unwrap_or(base));
+            for gap in dir.offsets.gaps(span) {
                 let is_at_end =
-                    |next: &Offset| folder.offsets.first_from(gap.start).is_none_or(|it| it >= *next);
+                    |next: &Offset| dir.offsets.first_from(gap.start).is_none_or(|it| it >= *next);
                 gaps.push((base, next.filter(is_at_end), gap));
             }
         }
@@ -337,11 +335,11 @@ impl Check<'_> {
         let state = compaction_state(self.partition.as_ref(), self.directory.map(|it| &it.facts), known);
         // Files that were picked from an unknown log need not be consecutive.
         if state.policy == CleanupPolicy::Unknown
-            && !folder.dumped.values().any(|seen| seen.has_record_without_key)
+            && !dir.dumped.values().any(|seen| seen.has_record_without_key)
         {
             gaps.retain(|(base, next, _)| match next {
-                Some(next) => folder.dumped.contains_key(next),
-                None => folder.dumped[base].is_damaged,
+                Some(next) => dir.dumped.contains_key(next),
+                None => dir.dumped[base].is_damaged,
             });
         }
         let source = PartitionFiles::new(Arc::clone(self.disk), &self.path.join("."));
@@ -389,7 +387,7 @@ impl Check<'_> {
         let mut missing = Vec::new();
         for damage in found.filter(|damage| damage.kind == DamageKind::Missing) {
             let location = format!("{}: {}", self.path.display(), damage.why);
-            let gaps = self.folder.offsets.gaps(self.clipped(damage.offsets));
+            let gaps = self.dir.offsets.gaps(self.clipped(damage.offsets));
             missing.extend(gaps.into_iter().map(|gap| (Severity::Damage, location.clone(), gap)));
         }
         missing
@@ -397,27 +395,27 @@ impl Check<'_> {
 
     /// Detects an index entry beyond the end of the last segment. A power failure can persist one without the other.
     fn indexed_end(&self) -> Option<Finding> {
-        let (&base, _) = self.folder.dumped.last_key_value().filter(|(_, seen)| !seen.is_damaged)?;
+        let (&base, _) = self.dir.dumped.last_key_value().filter(|(_, seen)| !seen.is_damaged)?;
         let index = OffsetIndexFile::read(&**self.disk, &self.file(base, Suffix::OffsetIndex), base).ok()?;
         let last = index.entries.last().filter(|last| last.position > 0)?.offset;
-        let end = self.folder.offsets.end().unwrap_or(base).max(base);
+        let end = self.dir.offsets.end().unwrap_or(base).max(base);
         let log = self.file(base, Suffix::Log);
         let what = format!(
             "{} ends before offset {end}, but its index has offset {last}: it was truncated by a crash or an \
              incomplete copy",
             log.display()
         );
-        (last >= end && self.wanted.end > end).then_some((Severity::Note, what))
+        (last >= end && self.requested.end > end).then_some((Severity::Note, what))
     }
 
     /// Indexes without a log, and renamed logs, whose offsets are in no dumped segment.
     fn leftovers(&self, start: Offset, reported: &Runs) -> Vec<Finding> {
         let is_missed = |offset: Offset| {
             offset >= start
-                && self.wanted.contains(&offset)
-                && !self.folder.offsets.contains(&(offset..offset.next()))
+                && self.requested.contains(&offset)
+                && !self.dir.offsets.contains(&(offset..offset.next()))
         };
-        let orphans = self.folder.indexes.difference(&self.folder.logs).copied();
+        let orphans = self.dir.indexes.difference(&self.dir.logs).copied();
         let orphans = orphans
             .filter(|base| is_missed(*base) && !reported.contains(&(*base..base.next())))
             .map(|base| {
@@ -428,7 +426,7 @@ impl Check<'_> {
                 );
                 (self.severity(), what)
             });
-        let others = self.folder.others.iter().filter(|_| !self.folder.logs.is_empty());
+        let others = self.dir.others.iter().filter(|_| !self.dir.logs.is_empty());
         let renamed = others.filter_map(|path| {
             let file = self.disk.open(path, Access::Read).ok()?;
             let base = first_intact(&*file, 1).ok()??;

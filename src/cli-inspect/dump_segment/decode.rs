@@ -107,7 +107,7 @@ impl RecordDecoder {
         key: Option<&'a [u8]>,
         value: Option<&'a [u8]>,
     ) -> Decoded<'a> {
-        let said = |error: &dyn std::fmt::Display| {
+        let described = |error: &dyn std::fmt::Display| {
             Rendered::text(format!("Error at offset {offset}, skipping. {error}"))
         };
         match self {
@@ -123,7 +123,7 @@ impl RecordDecoder {
                     Some(Rendered::text(format!("Unknown record type {id} at offset {offset}, skipping."))),
                     None,
                 ),
-                Err(CoordinatorFault::Broken(why)) => (Some(said(&why)), None),
+                Err(CoordinatorFault::Broken(why)) => (Some(described(&why)), None),
             },
             Self::ClusterMetadata => {
                 let shown = metadata_record(value.unwrap_or_default()).map_or_else(
@@ -134,7 +134,7 @@ impl RecordDecoder {
             }
             Self::RemoteLogMetadata => {
                 let shown = remote_log_record(value.unwrap_or_default())
-                    .map_or_else(|why| said(&why), Rendered::Json);
+                    .map_or_else(|why| described(&why), Rendered::Json);
                 (None, Some(shown))
             }
         }
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_decoded_is_said_in_its_place() {
+    fn a_decoding_error_replaces_the_value() {
         let group = RecordDecoder::Coordinator { family: klamm_cli_base::internal_topics::GROUP_RECORDS };
         let text = |shown: Option<Rendered<'_>>| match shown {
             Some(Rendered::Text(text)) => text.into_owned(),

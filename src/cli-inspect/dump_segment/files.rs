@@ -53,7 +53,7 @@ pub(super) struct Dump<'o> {
     pub(super) deep: bool,
     /// Expand directories to their logs only, since entries of other files would be mistaken for records.
     only_batches: bool,
-    refuses_other_files: bool,
+    rejects_other_files: bool,
     pub(super) max_bytes: Option<u64>,
     /// `--position`.
     pub(super) position: Option<u64>,
@@ -98,7 +98,7 @@ impl<'o> Dump<'o> {
             index_sanity_check: options.index_sanity_check,
             deep,
             only_batches: json && deep && !options.verify_index_only && !options.index_sanity_check,
-            refuses_other_files: false,
+            rejects_other_files: false,
             max_bytes: options.max_bytes,
             position: None,
             range,
@@ -114,7 +114,7 @@ impl<'o> Dump<'o> {
 
     /// Prints batches with `lines`, which has no form for the entries of other files.
     pub(super) fn show_batches(&mut self, lines: impl Lines + 'static) {
-        (self.lines, self.only_batches, self.refuses_other_files) = (Box::new(lines), true, true);
+        (self.lines, self.only_batches, self.rejects_other_files) = (Box::new(lines), true, true);
     }
 
     /// Like [`Self::show_batches`], for the committed records of intact batches.
@@ -125,7 +125,7 @@ impl<'o> Dump<'o> {
 
     pub(super) fn run(mut self, paths: &[PathBuf]) -> anyhow::Result<Exit> {
         let mut found = Discovered::at(&*self.disk, paths, self.only_batches, self.output);
-        if self.refuses_other_files {
+        if self.rejects_other_files {
             found.keep_logs(self.output);
         }
         for path in &found.ignored {
@@ -134,7 +134,7 @@ impl<'o> Dump<'o> {
         if !self.output.is_terminal() {
             self.progress = progress(&*self.disk, &found.targets, self.output);
         }
-        let mut coverage = Coverage::new(Arc::clone(&self.disk), &found.folders, &found.targets);
+        let mut coverage = Coverage::new(Arc::clone(&self.disk), &found.dirs, &found.targets);
         for (index, target) in found.targets.iter().enumerate() {
             self.lines.begin(self.output, target)?;
             let dumped = match target.content.holds_batches() {

@@ -95,8 +95,8 @@ pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> 
     Ok(())
 }
 
-fn sanity(dump: &mut Dump<'_>, target: &Target, fault: Option<String>) -> Result<(), DumpError> {
-    match fault {
+fn sanity(dump: &mut Dump<'_>, target: &Target, error: Option<String>) -> Result<(), DumpError> {
+    match error {
         None => dump.lines.remark(dump.output, target, PASSED).map_err(DumpError::Output)?,
         Some(why) => dump.damage(format_args!("{target}: the index is corrupt: {why}")),
     }

@@ -63,7 +63,7 @@ impl Target {
     }
 
     /// Empty for the working directory.
-    pub(super) fn folder(&self) -> &Path {
+    pub(super) fn dir(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new(""))
     }
 }

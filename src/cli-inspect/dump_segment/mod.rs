@@ -267,7 +267,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.hex {
         return hex::run(
             &paths,
-            hex::Wanted { position: args.position, from: range.from },
+            hex::Requested { position: args.position, from: range.from },
             args.json,
             output,
         );

@@ -15,7 +15,7 @@ use crate::dump_segment::transactions::Outcomes;
 
 /// Why data is skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Omission {
+pub(super) enum SkipReason {
     Corrupt,
     /// Counted in bytes.
     Unreadable,
@@ -25,7 +25,7 @@ pub(super) enum Omission {
     Open,
 }
 
-impl Omission {
+impl SkipReason {
     fn reason(self, has_format: bool) -> &'static str {
         match self {
             Self::Corrupt if has_format => "of corrupt batches; --print-data-log or --hex shows them",
@@ -43,7 +43,7 @@ impl Omission {
 pub(super) struct Restore {
     /// The transaction outcomes for the current log, loaded at its first transactional batch.
     outcomes: Outcomes,
-    omitted: BTreeMap<Omission, u64>,
+    omitted: BTreeMap<SkipReason, u64>,
     has_format: bool,
 }
 
@@ -53,31 +53,31 @@ impl Restore {
     }
 
     /// Why the records of an intact batch must be skipped, if they must.
-    pub(super) fn omission(
+    pub(super) fn skip_reason(
         &mut self,
         disk: &Arc<dyn Disk>,
         header: &BatchHeader,
         log: &Target,
         following: &[Target],
         coverage: &Coverage,
-    ) -> Option<Omission> {
+    ) -> Option<SkipReason> {
         if !header.is_transactional() || header.is_control() {
             return None;
         }
         if !self.outcomes.covers(log) {
             let later =
-                coverage.partition_dir_of(log).into_iter().flat_map(|(folder, base)| folder.logs_after(base));
+                coverage.partition_dir_of(log).into_iter().flat_map(|(dir, base)| dir.logs_after(base));
             self.outcomes = Outcomes::read(disk, log, later, following, coverage.loss_test(log));
         }
         match self.outcomes.of(header) {
             TransactionOutcome::Committed => None,
-            TransactionOutcome::Aborted => Some(Omission::Aborted),
-            TransactionOutcome::Open => Some(Omission::Open),
-            TransactionOutcome::Unknown => Some(Omission::Undecided),
+            TransactionOutcome::Aborted => Some(SkipReason::Aborted),
+            TransactionOutcome::Open => Some(SkipReason::Open),
+            TransactionOutcome::Unknown => Some(SkipReason::Undecided),
         }
     }
 
-    pub(super) fn count(&mut self, why: Omission, count: u64) {
+    pub(super) fn count(&mut self, why: SkipReason, count: u64) {
         *self.omitted.entry(why).or_default() += count;
     }
 
@@ -85,12 +85,12 @@ impl Restore {
     pub(super) fn report(&self, output: &mut Output) -> bool {
         let mut is_damaged = false;
         for (&why, &count) in self.omitted.iter().filter(|(_, count)| **count > 0) {
-            let unit = if why == Omission::Unreadable { "byte" } else { "record" };
+            let unit = if why == SkipReason::Unreadable { "byte" } else { "record" };
             let plural = if count == 1 { "" } else { "s" };
             let message = format!("skipped {count} {unit}{plural} {}", why.reason(self.has_format));
             match why {
-                Omission::Aborted => output.info(message),
-                Omission::Open => output.warn(message),
+                SkipReason::Aborted => output.info(message),
+                SkipReason::Open => output.warn(message),
                 _ => {
                     is_damaged = true;
                     output.error(message);

@@ -109,10 +109,10 @@ impl Segment {
 /// Prints a row for each log in `paths`.
 pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow::Result<Exit> {
     let disk: Arc<dyn Disk> = RegularFiles::on(RealDisk::new());
-    let Discovered { targets: mut logs, folders, mut has_failed, .. } =
+    let Discovered { targets: mut logs, dirs, mut has_failed, .. } =
         Discovered::at(&*disk, paths, true, output);
     logs.retain(|target| target.content.holds_batches());
-    let mut coverage = Coverage::new(Arc::clone(&disk), &folders, &logs);
+    let mut coverage = Coverage::new(Arc::clone(&disk), &dirs, &logs);
     let progress = progress(&*disk, &logs, output);
     let mut table = Table::new([
         "FILE",
@@ -156,7 +156,7 @@ pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow:
     is_damaged |= coverage.report(&Range::default().offsets(), output);
     // Hide empty partitions if any has records, since they would crowd out the rest.
     let all = rows.len();
-    rows.retain(|(folder, _)| filled.is_empty() || filled.contains(folder));
+    rows.retain(|(dir, _)| filled.is_empty() || filled.contains(dir));
     if rows.len() < all {
         output.info(format_args!("{} logs of empty partitions are not shown", all - rows.len()));
     }
@@ -174,8 +174,8 @@ fn read(
     let file = log.open(&**disk)?;
     let mut walk = LogWalk::new(&*file, 0, u64::MAX)?;
     let location = coverage.partition_dir_of(log);
-    if let Some((folder, base)) = location {
-        walk = walk.within(base, folder.logs_after(base).next());
+    if let Some((dir, base)) = location {
+        walk = walk.within(base, dir.logs_after(base).next());
     }
     let (mut segment, mut seen) = (Segment::default(), LogSummary::default());
     while let Some(step) = walk.next()? {

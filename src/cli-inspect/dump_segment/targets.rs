@@ -32,7 +32,7 @@ pub(super) struct Discovered {
     /// In dump order.
     pub(super) targets: Vec<Target>,
     /// The directories that were listed.
-    pub(super) folders: Vec<PathBuf>,
+    pub(super) dirs: Vec<PathBuf>,
     /// Files in them with unrecognized names.
     pub(super) ignored: Vec<PathBuf>,
     /// Whether an error was reported for some path.
@@ -47,7 +47,7 @@ impl Discovered {
             let before = found.targets.len();
             let is_dir = path.as_os_str() != "-" && (path.is_dir() || disk.list(path).is_ok());
             if is_dir {
-                found.folder(disk, path, output);
+                found.dir(disk, path, output);
             } else {
                 match named(disk, path) {
                     Ok(target) => found.targets.push(target),
@@ -75,32 +75,32 @@ impl Discovered {
         self.targets = logs;
     }
 
-    fn folder(&mut self, disk: &dyn Disk, folder: &Path, output: &mut Output) {
-        let mut entries = match disk.list(folder) {
+    fn dir(&mut self, disk: &dyn Disk, dir: &Path, output: &mut Output) {
+        let mut entries = match disk.list(dir) {
             Ok(entries) => entries,
-            Err(error) => return self.fail(format!("{}: {error}", folder.display()), output),
+            Err(error) => return self.fail(format!("{}: {error}", dir.display()), output),
         };
         entries.sort_by(|a, b| a.name.cmp(&b.name));
-        self.folders.push(folder.to_owned());
-        let partition = partition_of(folder);
-        let (mut files, mut folders) = (Vec::new(), Vec::new());
+        self.dirs.push(dir.to_owned());
+        let partition = partition_of(dir);
+        let (mut files, mut dirs) = (Vec::new(), Vec::new());
         for entry in entries {
-            let path = folder.join(&entry.name);
+            let path = dir.join(&entry.name);
             match Content::of(&entry.name) {
                 Some(Content::Lock) => {}
                 Some(_) if disk.is_special(&path).unwrap_or(false) => {
                     self.fail(format!("{}: not a regular file", path.display()), output);
                 }
                 Some(content) => files.push(Target::new(path, content, partition.clone())),
-                None if entry.is_dir => folders.push(path),
+                None if entry.is_dir => dirs.push(path),
                 None if Content::is_socket(&entry.name) || Content::is_topic_defaults(&entry.name) => {}
                 None => self.ignored.push(path),
             }
         }
         files.sort_by_key(|target| target.content.sort_key());
         self.targets.append(&mut files);
-        for folder in folders {
-            self.folder(disk, &folder, output);
+        for dir in dirs {
+            self.dir(disk, &dir, output);
         }
     }
 
@@ -110,8 +110,8 @@ impl Discovered {
     }
 }
 
-fn partition_of(folder: &Path) -> Option<TopicPartition> {
-    TopicPartition::from_dir_name(std::path::absolute(folder).ok()?.file_name()?.to_str()?)
+fn partition_of(dir: &Path) -> Option<TopicPartition> {
+    TopicPartition::from_dir_name(std::path::absolute(dir).ok()?.file_name()?.to_str()?)
 }
 
 /// Identifies a file or pipe that was given explicitly.

@@ -65,13 +65,13 @@ impl Outcomes {
             target.path.file_name().and_then(|name| Content::of_renamed(name.to_str()?)).is_some()
         };
         let first = next.open(disk).and_then(|file| first_intact(&*file, u64::MAX)).ok().flatten();
-        let are_siblings = log.folder() == next.folder() && has_base(log) && has_base(next);
+        let are_siblings = log.dir() == next.dir() && has_base(log) && has_base(next);
         first == self.known.end() || (are_siblings && (first > self.known.end() || first.is_none()))
     }
 
     fn add(&mut self, disk: &Arc<dyn Disk>, log: &Target) {
         self.paths.insert(log.path.clone());
-        let files = PartitionFiles::new(Arc::clone(disk), &log.folder().join("."));
+        let files = PartitionFiles::new(Arc::clone(disk), &log.dir().join("."));
         self.known.add(log.open(&**disk), log.segment().map(|base| (&files as &dyn SegmentSource, base)));
     }
 }

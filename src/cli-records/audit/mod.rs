@@ -138,8 +138,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -> anyhow::Result<Ledger> {
     let mut consumer = read_to_end(connection, topic, output).await?;
     let (mut ledger, mut invalid) = (Ledger::default(), 0u64);
-    while let Some(pulled) = consumer.next().await {
-        match pulled {
+    while let Some(event) = consumer.next().await {
+        match event {
             ConsumerEvent::Data(fetched) => invalid += take(&mut ledger, &fetched)?,
             // A read with an end offset is never restarted or delayed.
             ConsumerEvent::Ended(_) | ConsumerEvent::TopicRecreated { .. } | ConsumerEvent::Delayed(..) => {}

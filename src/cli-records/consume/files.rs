@@ -42,8 +42,10 @@ pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Optio
         )));
     }
     let (directory, topics) = Directory::of_paths(&paths, topic.as_ref(), args.skip_damaged)?;
-    if let Some((asked, found)) = topic.zip(topics.first()).filter(|(asked, found)| asked != *found) {
-        anyhow::bail!("{} belongs to topic {found}, not to {asked}", first.display());
+    if let Some((requested, found)) =
+        topic.zip(topics.first()).filter(|(requested, found)| requested != *found)
+    {
+        anyhow::bail!("{} belongs to topic {found}, not to {requested}", first.display());
     }
     args.topics = topics.iter().map(ToString::to_string).collect();
     (args.connection.dir, args.exit) = (Some(directory.path().to_owned()), true);

@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_come_to_what_they_say() {
+    fn flags_set_the_read_options() {
         let (read_options, sink) = parse(&["a", "b", "-p", "0,2-4", "-o", "-5", "-e", "-c", "3"]).unwrap();
         assert_eq!(
             (read_options.topics.len(), read_options.partitions, read_options.ends),

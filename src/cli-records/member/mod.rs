@@ -87,9 +87,9 @@ pub(crate) fn membership_failure(group: &Group, error: MembershipError) -> anyho
 /// The next event of `consumer`. Never resolves if there is no consumer, or if it has finished.
 pub(crate) async fn next_event(consumer: &mut Option<Consumer>) -> ConsumerEvent {
     if let Some(consumer) = consumer
-        && let Some(pulled) = consumer.next().await
+        && let Some(event) = consumer.next().await
     {
-        return pulled;
+        return event;
     }
     std::future::pending().await
 }

@@ -181,7 +181,7 @@ impl Processor<'_> {
             match self.next(wake_at).await {
                 Next::Event(event) => self.handle_rebalance(event).await?,
                 Next::Initialized(starts) => self.start_with(starts)?,
-                Next::ConsumerEvent(pulled) => self.take(pulled)?,
+                Next::ConsumerEvent(event) => self.take(event)?,
                 Next::Time if self.clock.elapsed() >= self.state.commit_at => {
                     self.commit_positions(|_| true).await;
                 }
@@ -227,7 +227,7 @@ impl Processor<'_> {
             event = self.membership.next() => Next::Event(event),
             () = self.interrupt.wait() => Next::Time,
             starts = await_starts(pending_starts) => Next::Initialized(starts),
-            pulled = next_event(consumer), if !is_full => Next::ConsumerEvent(pulled),
+            event = next_event(consumer), if !is_full => Next::ConsumerEvent(event),
             () = self.clock.wait_until(until) => Next::Time,
         }
     }
@@ -303,10 +303,10 @@ impl Processor<'_> {
         }
     }
 
-    fn take(&mut self, pulled: ConsumerEvent) -> anyhow::Result<()> {
-        self.notices.report(&pulled, self.output);
+    fn take(&mut self, event: ConsumerEvent) -> anyhow::Result<()> {
+        self.notices.report(&event, self.output);
         let assigned = &mut self.state.assigned;
-        match pulled {
+        match event {
             ConsumerEvent::Data(fetched) => {
                 let about = format!("{}-{}", fetched.topic, fetched.partition);
                 let kept = assigned.keep(fetched, self.clock.elapsed());

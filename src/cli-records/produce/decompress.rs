@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn input_that_is_cut_anywhere_behind_its_signature_is_an_error() {
+    fn input_that_is_truncated_anywhere_after_its_signature_is_an_error() {
         for (member, signature) in [(gzip(b"one\ntwo\n"), 2), (zstd(b"one\ntwo\n"), 4)] {
             let both = member.repeat(2);
             for length in (signature..both.len()).filter(|length| *length != member.len()) {

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_that_merely_begin_like_utf16_are_not_refused() {
+    fn lines_that_merely_begin_like_utf16_are_not_rejected() {
         for wide in [&b"\xff\xfea\0"[..], b"a\0b\0\n\0", b"\0a\0b\0\n", b"a\0b\0"] {
             assert!(reject_utf16("in", wide).is_err(), "{wide:?}");
         }

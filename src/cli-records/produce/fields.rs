@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn relative_and_impossible_times_are_refused() {
+    fn relative_and_impossible_times_are_rejected() {
         for text in [
             "",
             ".",

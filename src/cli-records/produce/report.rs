@@ -121,8 +121,8 @@ impl Reporter {
     /// Reports a record that failed before it was sent.
     pub(super) fn not_sent(&mut self, tag: u64, why: &str, output: &mut Output) {
         self.failed += 1;
-        let place = self.inputs.name(tag);
-        self.report_error(&format!("{place}: {why}"), output);
+        let location = self.inputs.name(tag);
+        self.report_error(&format!("{location}: {why}"), output);
     }
 
     /// Reports malformed input.
@@ -198,11 +198,11 @@ impl Reporter {
         let stamped = delivered.and_then(|delivered| delivered.log_append_time_ms);
         let timestamps = self.timestamps(&delivery.batch);
         let mut tally = tally.lock();
-        for (place, timestamp_ms) in timestamps.into_iter().enumerate() {
+        for (index, timestamp_ms) in timestamps.into_iter().enumerate() {
             let timestamp_ms = stamped.unwrap_or(timestamp_ms);
             match delivered {
                 Some(delivered) => {
-                    let offset = delivered.base_offset.map(|base| base + place as i64);
+                    let offset = delivered.base_offset.map(|base| base + index as i64);
                     tally.count(&delivery.topic, delivery.partition, offset, timestamp_ms, now_ms);
                 }
                 None => tally.unknown(&delivery.topic, timestamp_ms, now_ms),
@@ -305,7 +305,7 @@ impl Reporter {
     fn record_errors(&self, delivery: &Delivery, records: &[(usize, String)]) -> Vec<String> {
         let tags: Vec<u64> = delivery.tags.iter().collect();
         let message = |alike: &[(usize, String)]| {
-            let blamed: Vec<u64> = alike.iter().filter_map(|(place, _)| tags.get(*place).copied()).collect();
+            let blamed: Vec<u64> = alike.iter().filter_map(|(index, _)| tags.get(*index).copied()).collect();
             let why = alike[0].1.trim_end_matches('.');
             let lacks_key = why.contains("without a key") || why.contains("without key");
             let hint = if lacks_key && !self.is_json { "; -K or -k gives records a key" } else { "" };
@@ -330,9 +330,9 @@ impl Reporter {
         output: &mut Output,
     ) -> io::Result<()> {
         let timestamps = if self.is_json { self.timestamps(&delivery.batch) } else { Vec::new() };
-        for place in 0..delivery.tags.len() {
-            let offset = base_offset.map_or(-1, |base| base + place as i64);
-            let timestamp_ms = log_append_time_ms.or_else(|| timestamps.get(place).copied()).unwrap_or(-1);
+        for index in 0..delivery.tags.len() {
+            let offset = base_offset.map_or(-1, |base| base + index as i64);
+            let timestamp_ms = log_append_time_ms.or_else(|| timestamps.get(index).copied()).unwrap_or(-1);
             let line = &mut self.line;
             line.clear();
             if self.is_json {

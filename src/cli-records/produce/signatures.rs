@@ -25,7 +25,7 @@ const SIGNATURES: [(&[u8], Compressed); 7] = [
 
 /// Whether the two are equal up to the end of the shorter one.
 fn agrees(head: &[u8], signature: &[u8]) -> bool {
-    head.iter().zip(signature).all(|(byte, wanted)| byte == wanted || *wanted == b'?')
+    head.iter().zip(signature).all(|(byte, expected)| byte == expected || *expected == b'?')
 }
 
 impl Compressed {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use klamm_client::{Assignment, ConsumerEvent, Fetched};
 
-use super::held::{Added, Held, Order, Place, place_of};
+use super::held::{Added, Held, Order, PartitionId, id_of};
 use super::reader::{Next, Reader};
 use super::source::{Source, Span};
 
@@ -17,7 +17,7 @@ const GROWTH: i64 = 4;
 
 pub(crate) struct Backward {
     /// The partitions that the next round reads.
-    windows: BTreeMap<Place, Window>,
+    windows: BTreeMap<PartitionId, Window>,
     /// The number of offsets that each has been read for by the end of the next round.
     reach: i64,
     /// Only the last selected record of each partition matters, so damage before it is a warning.
@@ -49,7 +49,7 @@ impl Backward {
                 newest_ms: None,
             };
             window.move_back(reach);
-            (window.assignment.start < span.latest).then(|| (place_of(&span.partition), window))
+            (window.assignment.start < span.latest).then(|| (id_of(&span.partition), window))
         };
         Self { windows: spans.iter().filter_map(window).collect(), reach, wants_last_only: false }
     }
@@ -72,41 +72,41 @@ impl Backward {
             reader.start(self.windows.values().map(|window| window.assignment.clone()).collect())?;
         let idle = reader.idle.take();
         // The damage that no selected record has followed yet.
-        let mut damage = BTreeMap::<Place, Vec<ConsumerEvent>>::new();
-        while let Next::Event(pulled) = reader.next(&mut consumer)? {
-            match &pulled {
+        let mut damage = BTreeMap::<PartitionId, Vec<ConsumerEvent>>::new();
+        while let Next::Event(event) = reader.next(&mut consumer)? {
+            match &event {
                 ConsumerEvent::Data(fetched) => {
                     let added = hold(reader, fetched)?;
-                    let place = (Arc::clone(&fetched.topic), fetched.partition);
+                    let partition_id = (Arc::clone(&fetched.topic), fetched.partition);
                     if added.selected > 0 {
                         damage
-                            .remove(&place)
+                            .remove(&partition_id)
                             .into_iter()
                             .flatten()
                             .for_each(|event| report_harmless(event, reader));
                     }
-                    if let Some(window) = self.windows.get_mut(&place) {
+                    if let Some(window) = self.windows.get_mut(&partition_id) {
                         window.selected += added.selected;
                         window.newest_ms = window.newest_ms.max(added.newest_ms);
                     }
                 }
                 // Retention has deleted everything before this round.
                 ConsumerEvent::PositionReset { partition, to, .. } => {
-                    if let Some(window) = self.windows.get_mut(&place_of(partition)) {
+                    if let Some(window) = self.windows.get_mut(&id_of(partition)) {
                         window.first = *to;
                     }
                 }
-                ConsumerEvent::Failed(partition, _) => drop(self.windows.remove(&place_of(partition))),
+                ConsumerEvent::Failed(partition, _) => drop(self.windows.remove(&id_of(partition))),
                 ConsumerEvent::Damage(partition, _) | ConsumerEvent::Failure(partition, _)
                     if self.wants_last_only =>
                 {
-                    let place = place_of(partition);
-                    damage.entry(place).or_default().push(pulled);
+                    let partition_id = id_of(partition);
+                    damage.entry(partition_id).or_default().push(event);
                     continue;
                 }
                 _ => {}
             }
-            reader.report(&pulled);
+            reader.report(&event);
         }
         damage.into_values().flatten().for_each(|event| report_harmful(&event, reader));
         reader.idle = idle;
@@ -114,11 +114,12 @@ impl Backward {
     }
 
     /// Prepares the next round, for the partitions that `needs_more` accepts.
-    pub(crate) fn step(&mut self, mut needs_more: impl FnMut(&Place, &Window) -> bool) {
+    pub(crate) fn step(&mut self, mut needs_more: impl FnMut(&PartitionId, &Window) -> bool) {
         let size = self.reach.saturating_mul(GROWTH - 1);
         self.reach = self.reach.saturating_mul(GROWTH);
-        self.windows
-            .retain(|place, window| window.assignment.start > window.first && needs_more(place, window));
+        self.windows.retain(|partition_id, window| {
+            window.assignment.start > window.first && needs_more(partition_id, window)
+        });
         self.windows.values_mut().for_each(|window| window.move_back(size));
     }
 }
@@ -159,9 +160,9 @@ pub(crate) fn print_last(
     let mut backward = Backward::new(spans, i64::try_from(count).unwrap_or(i64::MAX));
     while backward.read(reader, |reader, fetched| reader.hold(fetched, &mut held))? {
         let oldest_ms = held.oldest().filter(|_| held.is_full()).map(|rank| rank.time_ms);
-        backward.step(|place, window| {
-            let is_too_old =
-                held.has_dropped(place) || (window.newest_ms.is_some() && window.newest_ms < oldest_ms);
+        backward.step(|partition_id, window| {
+            let is_too_old = held.has_dropped(partition_id)
+                || (window.newest_ms.is_some() && window.newest_ms < oldest_ms);
             window.selected < count as u64 && !(order == Order::Merged && is_too_old)
         });
         held.begin_earlier();

@@ -23,9 +23,9 @@ use super::record::FetchedRecord;
 const RUN_BYTES: usize = 64 << 10;
 
 /// A topic and a partition, as [`Fetched`] has them.
-pub(crate) type Place = (Arc<str>, i32);
+pub(crate) type PartitionId = (Arc<str>, i32);
 
-pub(crate) fn place_of(partition: &TopicPartition) -> Place {
+pub(crate) fn id_of(partition: &TopicPartition) -> PartitionId {
     (partition.topic.as_str().into(), partition.partition)
 }
 
@@ -42,7 +42,7 @@ pub(crate) enum Order {
 pub(crate) struct Rank {
     /// Its timestamp or, with [`Order::Merged`], the nearest time that keeps it in the order of its log.
     pub(crate) time_ms: i64,
-    pub(crate) place: Place,
+    pub(crate) partition_id: PartitionId,
     offset: i64,
 }
 
@@ -63,7 +63,7 @@ pub(crate) struct Held {
     count: usize,
     bytes: usize,
     runs: BinaryHeap<Reverse<Box<Run>>>,
-    partitions: BTreeMap<Place, Partition>,
+    partitions: BTreeMap<PartitionId, Partition>,
     scratch: Scratch,
 }
 
@@ -121,13 +121,13 @@ impl Held {
         self.bytes
     }
 
-    pub(crate) fn bytes_of(&self, place: &Place) -> usize {
-        self.partitions.get(place).map_or(0, |partition| partition.bytes)
+    pub(crate) fn bytes_of(&self, partition_id: &PartitionId) -> usize {
+        self.partitions.get(partition_id).map_or(0, |partition| partition.bytes)
     }
 
     /// Whether a record of the partition was too old to be kept.
-    pub(crate) fn has_dropped(&self, place: &Place) -> bool {
-        self.partitions.get(place).is_some_and(|partition| partition.has_dropped)
+    pub(crate) fn has_dropped(&self, partition_id: &PartitionId) -> bool {
+        self.partitions.get(partition_id).is_some_and(|partition| partition.has_dropped)
     }
 
     /// Announces that the records added from now on precede, in their logs, those added so far.
@@ -185,7 +185,7 @@ impl Held {
         let before = run.size();
         run.remove_first(&mut self.scratch)?;
         let freed = if run.left == 0 { before } else { before - run.size() };
-        if let Some(partition) = (freed > 0).then(|| partition.get_mut(&run.rank.place)).flatten() {
+        if let Some(partition) = (freed > 0).then(|| partition.get_mut(&run.rank.partition_id)).flatten() {
             partition.bytes -= freed;
         }
         if run.left == 0 {
@@ -198,8 +198,8 @@ impl Held {
     fn seal(&mut self, fetched: &Fetched, open: OpenRun) -> Result<(), BatchError> {
         let OpenRun { header, mut builder, mut records, .. } = open;
         let encoded = builder.build_with(Vec::new())?;
-        let place = (Arc::clone(&fetched.topic), fetched.partition);
-        let partition = self.partitions.entry(place.clone()).or_default();
+        let partition_id = (Arc::clone(&fetched.topic), fetched.partition);
+        let partition = self.partitions.entry(partition_id.clone()).or_default();
         if self.order == Order::Timestamp {
             records.sort_by_key(|(timestamp_ms, _)| *timestamp_ms);
         }
@@ -210,7 +210,7 @@ impl Held {
         bytes.resize(BATCH_HEADER_SIZE, 0);
         records.iter().for_each(|(_, record)| bytes.extend_from_slice(&encoded[record.clone()]));
         let mut run = Box::new(Run {
-            rank: Rank { time_ms: partition.floor_ms, place, offset: 0 },
+            rank: Rank { time_ms: partition.floor_ms, partition_id, offset: 0 },
             ceiling_ms: partition.ceiling_ms,
             origin: Fetched {
                 topic: Arc::clone(&fetched.topic),
@@ -235,7 +235,8 @@ impl Held {
 
     fn drop_excess(&mut self) -> Result<(), BatchError> {
         while self.count > self.count_max {
-            let oldest = self.runs.peek().and_then(|Reverse(run)| self.partitions.get_mut(&run.rank.place));
+            let oldest =
+                self.runs.peek().and_then(|Reverse(run)| self.partitions.get_mut(&run.rank.partition_id));
             oldest.into_iter().for_each(|partition| partition.has_dropped = true);
             self.remove_oldest()?;
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use klamm_client::{Assignment, Consumer, ConsumerEvent};
 
-use super::held::{Held, Order, Place, place_of};
+use super::held::{Held, Order, PartitionId, id_of};
 use super::reader::{Next, Reader};
 use super::source::Span;
 
@@ -21,9 +21,9 @@ const READ_BYTES_MIN: usize = 16 << 10;
 
 struct Merge {
     held: Held,
-    partitions: BTreeMap<Place, Partition>,
+    partitions: BTreeMap<PartitionId, Partition>,
     /// The unfinished partitions, by the time up to which they have been read.
-    unfinished: BTreeSet<(i64, Place)>,
+    unfinished: BTreeSet<(i64, PartitionId)>,
     /// The memory use at which the consumer is restarted next.
     restart_bytes: usize,
 }
@@ -44,14 +44,14 @@ pub(crate) fn print_all(reader: &mut Reader<'_>, spans: &[Span]) -> anyhow::Resu
         if merge.partitions.get(slowest).is_some_and(|it| it.is_paused)
             || merge.held.bytes() > merge.restart_bytes
         {
-            for pulled in reader.stop(&mut consumer) {
-                merge.handle(&pulled, reader)?;
+            for event in reader.stop(&mut consumer) {
+                merge.handle(&event, reader)?;
             }
             consumer = merge.start(reader)?;
             continue;
         }
-        let Next::Event(pulled) = reader.next(&mut consumer)? else { break };
-        merge.handle(&pulled, reader)?;
+        let Next::Event(event) = reader.next(&mut consumer)? else { break };
+        merge.handle(&event, reader)?;
     }
     reader.print_held(&mut merge.held, |_| true)
 }
@@ -60,11 +60,11 @@ impl Merge {
     fn new(spans: &[Span]) -> Self {
         let partition = |span: &Span| {
             let assignment = span.assignment(span.start, Some(span.latest));
-            (place_of(&span.partition), Partition { assignment, reached_ms: i64::MIN, is_paused: false })
+            (id_of(&span.partition), Partition { assignment, reached_ms: i64::MIN, is_paused: false })
         };
         let partitions: BTreeMap<_, _> =
             spans.iter().filter(|span| span.start < span.latest).map(partition).collect();
-        let unfinished = partitions.keys().map(|place| (i64::MIN, place.clone())).collect();
+        let unfinished = partitions.keys().map(|partition_id| (i64::MIN, partition_id.clone())).collect();
         Self { held: Held::new(Order::Merged, usize::MAX), partitions, unfinished, restart_bytes: HELD_BYTES }
     }
 
@@ -73,54 +73,55 @@ impl Merge {
     fn start(&mut self, reader: &mut Reader<'_>) -> anyhow::Result<Consumer> {
         let share = HELD_BYTES / 2 / self.unfinished.len().max(1);
         let mut assignments = Vec::new();
-        for (position, (_, place)) in self.unfinished.iter().enumerate() {
-            let Some(partition) = self.partitions.get_mut(place) else { continue };
-            partition.is_paused = position > 0 && self.held.bytes_of(place) > share;
+        for (position, (_, partition_id)) in self.unfinished.iter().enumerate() {
+            let Some(partition) = self.partitions.get_mut(partition_id) else { continue };
+            partition.is_paused = position > 0 && self.held.bytes_of(partition_id) > share;
             assignments.extend((!partition.is_paused).then(|| partition.assignment.clone()));
         }
         self.restart_bytes = HELD_BYTES.max(self.held.bytes() + HELD_BYTES / 2);
         reader.source.start_limited(assignments, i32::try_from((share / 2).max(READ_BYTES_MIN))?)
     }
 
-    fn handle(&mut self, pulled: &ConsumerEvent, reader: &mut Reader<'_>) -> anyhow::Result<()> {
-        match pulled {
+    fn handle(&mut self, event: &ConsumerEvent, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+        match event {
             ConsumerEvent::Data(fetched) => {
                 let reached_ms = if self.partitions.len() == 1 {
                     reader.print(fetched).map(|()| None)?
                 } else {
                     reader.hold(fetched, &mut self.held)?.reached_ms
                 };
-                let place = (Arc::clone(&fetched.topic), fetched.partition);
-                self.advance(place, fetched.next_position().0, reached_ms);
+                let partition_id = (Arc::clone(&fetched.topic), fetched.partition);
+                self.advance(partition_id, fetched.next_position().0, reached_ms);
             }
             ConsumerEvent::PositionReset { partition, to, .. } => {
-                self.advance(place_of(partition), *to, None);
+                self.advance(id_of(partition), *to, None);
             }
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
-                let place = place_of(partition);
-                if let Some(partition) = self.partitions.get(&place) {
-                    self.unfinished.remove(&(partition.reached_ms, place));
+                let partition_id = id_of(partition);
+                if let Some(partition) = self.partitions.get(&partition_id) {
+                    self.unfinished.remove(&(partition.reached_ms, partition_id));
                 }
             }
             _ => {}
         }
         let slowest = self.unfinished.first();
         reader.print_held(&mut self.held, |held| {
-            let is_safe = |(time_ms, place): &(i64, Place)| {
-                held.oldest().is_some_and(|rank| (rank.time_ms, &rank.place) <= (*time_ms, place))
+            let is_safe = |(time_ms, partition_id): &(i64, PartitionId)| {
+                held.oldest()
+                    .is_some_and(|rank| (rank.time_ms, &rank.partition_id) <= (*time_ms, partition_id))
             };
             slowest.is_none_or(is_safe) || held.bytes() > HELD_BYTES_MAX
         })?;
-        reader.report(pulled);
+        reader.report(event);
         Ok(())
     }
 
-    fn advance(&mut self, place: Place, offset: i64, reached_ms: Option<i64>) {
-        let Some(partition) = self.partitions.get_mut(&place) else { return };
+    fn advance(&mut self, partition_id: PartitionId, offset: i64, reached_ms: Option<i64>) {
+        let Some(partition) = self.partitions.get_mut(&partition_id) else { return };
         partition.assignment.start = partition.assignment.end.map_or(offset, |end| offset.min(end));
         if let Some(reached_ms) = reached_ms {
-            self.unfinished.remove(&(partition.reached_ms, place.clone()));
-            self.unfinished.insert((reached_ms, place));
+            self.unfinished.remove(&(partition.reached_ms, partition_id.clone()));
+            self.unfinished.insert((reached_ms, partition_id));
             partition.reached_ms = reached_ms;
         }
     }

@@ -42,8 +42,8 @@ impl Notices {
         if self.has_damage && !self.has_failed { Exit::Damage } else { Exit::failed_if(self.has_failed) }
     }
 
-    pub(crate) fn report(&mut self, pulled: &ConsumerEvent, output: &mut Output) {
-        match pulled {
+    pub(crate) fn report(&mut self, event: &ConsumerEvent, output: &mut Output) {
+        match event {
             ConsumerEvent::Data(_) | ConsumerEvent::Ended(_) => {}
             ConsumerEvent::PositionReset { partition, from, to } => {
                 output.warn(format_args!(

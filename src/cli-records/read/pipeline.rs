@@ -143,8 +143,8 @@ impl Threads {
             thread::Builder::new().name("format".to_owned()).spawn(run).is_ok()
         };
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
-        let wanted = if cores > 1 { cores.min(THREADS_MAX) } else { 0 };
-        Self { jobs, count: (0..wanted).filter(spawn).count() }
+        let threads = if cores > 1 { cores.min(THREADS_MAX) } else { 0 };
+        Self { jobs, count: (0..threads).filter(spawn).count() }
     }
 }
 
@@ -217,7 +217,7 @@ mod tests {
 
     /// What sets a batch apart from ordinary JSON lines.
     #[derive(Debug, Clone, Copy)]
-    enum Oddity {
+    enum Anomaly {
         None,
         NotJson,
         NotAnObject,
@@ -227,42 +227,41 @@ mod tests {
         Corrupt,
     }
 
-    fn batch(offset: i64, (count, oddity, is_compressed): (i64, Oddity, bool)) -> Vec<u8> {
+    fn batch(offset: i64, (count, anomaly, is_compressed): (i64, Anomaly, bool)) -> Vec<u8> {
         let compression = if is_compressed { Compression::from(Codec::Zstd) } else { Compression::NONE };
         let mut builder = BatchBuilder::new(compression).at(Offset(offset), LeaderEpoch(0));
         for id in offset..offset + count {
-            let value = match oddity {
+            let value = match anomaly {
                 _ if id != offset + count / 2 => format!(
                     r#"{{"id":{id},"ms":{},"text":"{}"}}"#,
                     id * 7 % 10,
                     "x".repeat(id as usize % 900)
                 )
                 .into(),
-                Oddity::NotJson => b"{\"id\":".to_vec(),
-                Oddity::NotAnObject => format!("[{id}]").into(),
-                Oddity::TooDeep => vec![b'['; 6_000],
-                Oddity::NotUtf8 => b"{\"ms\":9,\"text\":\"x\xff\"}".to_vec(),
-                Oddity::Large => vec![b'x'; RECORD_BYTES_MAX + 1],
-                Oddity::None | Oddity::Corrupt => b"{}".to_vec(),
+                Anomaly::NotJson => b"{\"id\":".to_vec(),
+                Anomaly::NotAnObject => format!("[{id}]").into(),
+                Anomaly::TooDeep => vec![b'['; 6_000],
+                Anomaly::NotUtf8 => b"{\"ms\":9,\"text\":\"x\xff\"}".to_vec(),
+                Anomaly::Large => vec![b'x'; RECORD_BYTES_MAX + 1],
+                Anomaly::None | Anomaly::Corrupt => b"{}".to_vec(),
             };
             builder.append(id, None, Some(&value), []);
         }
         let mut bytes = builder.build().unwrap().to_vec();
-        if matches!(oddity, Oddity::Corrupt) {
+        if matches!(anomaly, Anomaly::Corrupt) {
             *bytes.last_mut().unwrap() ^= 0x7f;
         }
         bytes
     }
 
     fn fetches() -> impl Strategy<Value = Vec<Fetched>> {
-        let oddities =
-            [Oddity::NotJson, Oddity::NotAnObject, Oddity::TooDeep, Oddity::NotUtf8, Oddity::Large];
-        let oddity =
-            prop_oneof![12 => Just(Oddity::None), 6 => select(oddities.to_vec()), 1 => Just(Oddity::Corrupt)];
-        let shapes = prop::collection::vec((1..900i64, oddity, any::<bool>()), 1..4);
+        let anomalies =
+            [Anomaly::NotJson, Anomaly::NotAnObject, Anomaly::TooDeep, Anomaly::NotUtf8, Anomaly::Large];
+        let anomaly = prop_oneof![12 => Just(Anomaly::None), 6 => select(anomalies.to_vec()), 1 => Just(Anomaly::Corrupt)];
+        let shapes = prop::collection::vec((1..900i64, anomaly, any::<bool>()), 1..4);
         prop::collection::vec((shapes, 0..3i64), 1..5).prop_map(|fetches| {
             let mut offset = 0;
-            let fetched = |(shapes, margin): (Vec<(i64, Oddity, bool)>, i64)| {
+            let fetched = |(shapes, margin): (Vec<(i64, Anomaly, bool)>, i64)| {
                 let (from, mut bytes) = (offset + margin, Vec::new());
                 for shape in shapes {
                     bytes.extend(batch(offset, shape));

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_of_a_record_can_be_asked_for() {
+    fn each_part_of_a_record_can_be_matched() {
         for yes in [
             "paid",
             "v:^paid",
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_that_are_none_are_named() {
+    fn invalid_patterns_are_named_in_the_error() {
         for bad in ["(", "k:[", "h:source"] {
             assert!(Filter::parse(bad).unwrap_err().contains(bad), "{bad}");
         }

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_clearly_a_time_is_refused() {
+    fn ambiguous_times_are_rejected() {
         for text in ["", "15", "0930", "25:00", "25:00:00", "soon", "yesterday noon", "2026-13-01", "1e99d"] {
             assert!(parse(text, &now()).is_err_and(|error| error.contains("yesterday with")), "{text}");
         }

@@ -136,9 +136,9 @@ mod tests {
 
     #[test]
     fn names_partitions_and_patterns_add_up() {
-        let wanted = parse("a:0 a:2-3 b ^c- ^_", Some("1")).unwrap();
+        let requested = parse("a:0 a:2-3 b ^c- ^_", Some("1")).unwrap();
         let included =
-            |topic, number| wanted.includes(&TopicPartition::new(TopicName::new(topic).unwrap(), number));
+            |topic, number| requested.includes(&TopicPartition::new(TopicName::new(topic).unwrap(), number));
         for (topic, expected) in [
             ("a", &[0, 2, 3][..]),
             ("b", &[1]),

@@ -135,7 +135,7 @@ impl Guard {
             .into_iter()
             .map(|(number, (first, _))| (TopicPartition::new(name.clone(), number), first))
             .collect();
-        let places: Vec<_> =
+        let locations: Vec<_> =
             starts.iter().map(|(partition, first)| format!("{partition} from offset {first}")).collect();
         let reset = async {
             // An unfinished job may precede the held ones.
@@ -153,7 +153,7 @@ impl Guard {
             format!(
                 "the brokers archived jobs that reached the delivery limit ({}); once the group has no members, \
                  restore them with 'klamm groups reset {}'",
-                places.join(", "),
+                locations.join(", "),
                 group.id()
             )
         })

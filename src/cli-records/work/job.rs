@@ -126,13 +126,13 @@ pub(super) fn key_and_headers(record: &RecordRef<'_>) -> BTreeMap<String, String
 pub(super) fn check_program(words: &[OsString]) -> anyhow::Result<()> {
     let Some(program) = words.first() else { return Ok(()) };
     let (name, is_path) = (program.display(), program.as_bytes().contains(&b'/'));
-    let places: Vec<PathBuf> = match std::env::var_os("PATH") {
+    let candidates: Vec<PathBuf> = match std::env::var_os("PATH") {
         _ if is_path => vec![program.into()],
         Some(path) => std::env::split_paths(&path).map(|folder| folder.join(program)).collect(),
         None => return Ok(()),
     };
-    let Some(found) = places.iter().find(|place| is_executable(place)) else {
-        match places.iter().find(|place| place.is_file()) {
+    let Some(found) = candidates.iter().find(|path| is_executable(path)) else {
+        match candidates.iter().find(|path| path.is_file()) {
             Some(file) => {
                 bail!("{name} cannot be started: it is not executable; run 'chmod +x {}'", file.display())
             }

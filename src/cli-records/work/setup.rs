@@ -117,9 +117,9 @@ async fn set_dead_letters(
              {DEAD_LETTERS_ENABLE}=true'"
         );
     }
-    let mut wanted = vec![(DEAD_LETTER_TOPIC, topic), (COPY_RECORD, "true")];
-    wanted.retain(|&(key, value)| settings.is_none_or(|own| own.value(key) != Some(value)));
-    set_for_group(cluster, group.id(), &wanted).await
+    let mut changes = vec![(DEAD_LETTER_TOPIC, topic), (COPY_RECORD, "true")];
+    changes.retain(|&(key, value)| settings.is_none_or(|own| own.value(key) != Some(value)));
+    set_for_group(cluster, group.id(), &changes).await
 }
 
 /// The end offsets of the non-empty partitions.

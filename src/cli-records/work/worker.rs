@@ -206,7 +206,7 @@ impl<'a> Worker<'a> {
     }
 
     fn take(&mut self, acquired: &Acquired) -> anyhow::Result<()> {
-        let mut fault = None;
+        let mut format_error = None;
         let read = self.consumer.read(acquired, &mut |batch, record, span, count| {
             if !self.unacknowledged.insert(span) {
                 return;
@@ -215,7 +215,7 @@ impl<'a> Worker<'a> {
             let mut input = Vec::new();
             let fetched = FetchedRecord { fetched: &acquired.fetched, batch, record };
             if let Err(why) = self.input.write(fetched, self.received, &mut input) {
-                fault.get_or_insert((span.first, why.to_string()));
+                format_error.get_or_insert((span.first, why.to_string()));
             }
             self.received += 1;
             let key_and_headers =
@@ -229,7 +229,7 @@ impl<'a> Worker<'a> {
             });
         });
         self.input.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
-        match fault.or(read.err().map(|(offset, error)| (offset, error.to_string()))) {
+        match format_error.or(read.err().map(|(offset, error)| (offset, error.to_string()))) {
             Some((offset, why)) => {
                 bail!("{}-{}, offset {offset}: {why}", self.args.topic, acquired.fetched.partition)
             }
@@ -315,9 +315,9 @@ impl<'a> Worker<'a> {
 
     fn describe(&self, first: &Delivery, others: usize, failure_message: &str) -> String {
         let others = if others > 0 { format!(" and {others} more") } else { String::new() };
-        let place =
+        let location =
             format!("{}-{}, offset {}{others}", self.args.topic, first.span.partition.1, first.span.first);
-        format!("{place}, delivery {}: {} {failure_message}", first.count, self.program())
+        format!("{location}, delivery {}: {} {failure_message}", first.count, self.program())
     }
 
     /// Releases records after `--retry-after`, or when the worker exits.

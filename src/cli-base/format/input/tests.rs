@@ -50,7 +50,7 @@ fn value(text: &'static str) -> Result<InputRecord<'static>, String> {
 }
 
 #[test]
-fn lines_are_cut_at_delimiters_and_empty_ones_kept() {
+fn lines_are_split_at_delimiters_and_empty_ones_kept() {
     let lines = Splitter::Delimited(Box::new(Delimited::new(b"\n", None, false)));
     assert_eq!(all(&lines, b"a\n\nb"), [value("a"), value(""), value("b")]);
     let long = Splitter::Delimited(Box::new(Delimited::new(b"-=-", None, false)));
@@ -109,8 +109,8 @@ fn every_prefix_of_a_record_is_incomplete() {
     let format = InputFormat::compile("%K{big16}%k%H %h{%K{big8}%k%V{big8}%v}%v\n", false).unwrap();
     let splitter = Splitter::Format(format);
     let bytes = b"\0\x01k2 \x01a\x01x\x01b\xffvalue\n";
-    for cut in 1..bytes.len() {
-        assert_eq!(splitter.take(&bytes[..cut], false), Take::Incomplete, "{cut}");
+    for length in 1..bytes.len() {
+        assert_eq!(splitter.take(&bytes[..length], false), Take::Incomplete, "{length}");
     }
     assert!(matches!(splitter.take(bytes, false), Take::Record(taken, _) if taken == bytes.len()));
 }

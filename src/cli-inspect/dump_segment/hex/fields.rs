@@ -182,7 +182,7 @@ impl<'a> Parser<'a> {
         let size = self.bytes.len();
         self.number("base offset", 8, plain)?;
         let (declared, present) = (self.number("length", 4, plain)?, size - LOG_OVERHEAD);
-        let is_cut = declared > present as i64;
+        let is_truncated = declared > present as i64;
         if declared != present as i64 {
             let left = plural(present, "byte");
             self.mark(
@@ -206,7 +206,7 @@ impl<'a> Parser<'a> {
         self.number("record count", 4, plain)?;
         let header = header?;
         let decompressed = self.payload(&header);
-        if !is_cut {
+        if !is_truncated {
             self.check_crc(header.crc);
         }
         decompressed

@@ -13,14 +13,14 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_log_reader::verify::RegularFiles;
 use klamm_storage::{Disk, RealDisk};
-pub(super) use select::Wanted;
+pub(super) use select::Requested;
 
 use crate::dump_segment::range::Bound;
 use crate::dump_segment::targets::Discovered;
 
 pub(super) fn run(
     paths: &[PathBuf],
-    wanted: Wanted,
+    requested: Requested,
     json: bool,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
@@ -30,8 +30,8 @@ pub(super) fn run(
     if found.has_failed {
         return Ok(Exit::Failed);
     }
-    let Some((target, chosen)) = select::find(&disk, &found.targets, wanted)? else {
-        match (wanted.position, wanted.from) {
+    let Some((target, chosen)) = select::find(&disk, &found.targets, requested)? else {
+        match (requested.position, requested.from) {
             (Some(position), _) => bail!("position {position} is beyond the end of the file"),
             (_, Some(Bound::Offset(offset))) => bail!("there is no batch at or after offset {offset}"),
             (_, Some(Bound::TimeMs(_))) => bail!("there is no batch at or after that time"),

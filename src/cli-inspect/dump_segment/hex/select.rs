@@ -17,7 +17,7 @@ const DAMAGED_BYTES_MAX: u64 = 16 << 20;
 
 /// With neither, the first damaged batch or else the first.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::dump_segment) struct Wanted {
+pub(in crate::dump_segment) struct Requested {
     pub(in crate::dump_segment) position: Option<u64>,
     pub(in crate::dump_segment) from: Option<Bound>,
 }
@@ -46,8 +46,8 @@ impl Chosen {
     }
 
     /// `next` is the base offset of the next intact batch.
-    fn is(&self, wanted: Wanted, next: Option<Offset>) -> bool {
-        match (wanted.position, wanted.from, &self.intact) {
+    fn is(&self, requested: Requested, next: Option<Offset>) -> bool {
+        match (requested.position, requested.from, &self.intact) {
             (Some(position), ..) => position < self.bytes.end,
             (None, None, intact) => intact.is_none() || self.expected_offset.is_some(),
             (None, Some(Bound::Offset(offset)), Some((offsets, _))) if self.expected_offset.is_none() => {
@@ -62,18 +62,18 @@ impl Chosen {
 pub(super) fn find<'t>(
     disk: &Arc<dyn Disk>,
     targets: &'t [Target],
-    wanted: Wanted,
+    requested: Requested,
 ) -> anyhow::Result<Option<(&'t Target, Chosen)>> {
     for (index, target) in targets.iter().enumerate() {
-        let following = targets.get(index + 1).filter(|next| next.folder() == target.folder());
-        let chosen = find_in(disk, target, wanted, following.and_then(Target::segment));
+        let following = targets.get(index + 1).filter(|next| next.dir() == target.dir());
+        let chosen = find_in(disk, target, requested, following.and_then(Target::segment));
         if let Some(chosen) = chosen.with_context(|| target.to_string())? {
             return Ok(Some((target, chosen)));
         }
     }
-    match wanted {
-        Wanted { position: None, from: None } => {
-            find(disk, targets, Wanted { position: Some(0), from: None })
+    match requested {
+        Requested { position: None, from: None } => {
+            find(disk, targets, Requested { position: Some(0), from: None })
         }
         _ => Ok(None),
     }
@@ -83,7 +83,7 @@ pub(super) fn find<'t>(
 fn find_in(
     disk: &Arc<dyn Disk>,
     target: &Target,
-    wanted: Wanted,
+    requested: Requested,
     limit: Option<Offset>,
 ) -> io::Result<Option<Chosen>> {
     let file = target.open(&**disk)?;
@@ -104,7 +104,7 @@ fn find_in(
                     Some((offsets, _)) => chosen.expected_offset = misplacement(offsets, &mut expected, next),
                     None => chosen.bound = end,
                 }
-                if chosen.is(wanted, next.or(limit)) {
+                if chosen.is(requested, next.or(limit)) {
                     return Ok(Some(chosen));
                 }
             }

@@ -182,11 +182,11 @@ impl Member<'_> {
             self.membership.start_processing();
             match next {
                 Next::Event(event) => self.handle_rebalance(event)?,
-                Next::ConsumerEvent(pulled) => {
-                    if !matches!(pulled, ConsumerEvent::Delayed(..)) {
+                Next::ConsumerEvent(event) => {
+                    if !matches!(event, ConsumerEvent::Delayed(..)) {
                         self.idle_since = self.clock.elapsed();
                     }
-                    self.take(pulled, sink)?;
+                    self.take(event, sink)?;
                 }
                 Next::Time => self.check_reader()?,
                 Next::Idle if !self.ends => {
@@ -222,8 +222,8 @@ impl Member<'_> {
             return Ok(Next::ConsumerEvent(ConsumerEvent::Data(rest)));
         }
         self.consumer.take_if(|consumer| consumer.is_over());
-        if let Some(pulled) = self.consumer.as_mut().and_then(Consumer::try_next) {
-            return Ok(Next::ConsumerEvent(pulled));
+        if let Some(event) = self.consumer.as_mut().and_then(Consumer::try_next) {
+            return Ok(Next::ConsumerEvent(event));
         }
         self.flush()?;
         self.membership.start_waiting();
@@ -243,7 +243,7 @@ impl Member<'_> {
             tokio::select! {
                 biased;
                 event = membership.next() => Next::Event(event),
-                pulled = next_event(consumer) => Next::ConsumerEvent(pulled),
+                event = next_event(consumer) => Next::ConsumerEvent(event),
                 () = interrupt.wait() => Next::Stop,
                 _ = output.closed() => Next::Time,
                 () = clock.wait_until(timeout), if timeout != Duration::MAX => Next::Idle,
@@ -395,9 +395,9 @@ impl Member<'_> {
         Ok(())
     }
 
-    fn take(&mut self, pulled: ConsumerEvent, sink: &mut Sink) -> anyhow::Result<()> {
+    fn take(&mut self, event: ConsumerEvent, sink: &mut Sink) -> anyhow::Result<()> {
         // It is not an error if a topic that only matched a pattern is deleted.
-        if let ConsumerEvent::Failed(partition, _) = &pulled
+        if let ConsumerEvent::Failed(partition, _) = &event
             && !self.subscription.topics.contains(partition.topic.as_str())
             && self.is_topic_gone(partition)
         {
@@ -407,12 +407,12 @@ impl Member<'_> {
         if let ConsumerEvent::Failed(
             _,
             ConsumeError::Client(error @ ClientError::Offline { is_permanent: true, .. }),
-        ) = pulled
+        ) = event
         {
             return Err(error.into());
         }
-        self.notices.report(&pulled, self.output);
-        match pulled {
+        self.notices.report(&event, self.output);
+        match event {
             ConsumerEvent::Data(fetched) => self.print(fetched, sink)?,
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
                 self.positions.ended(&partition);
@@ -485,8 +485,8 @@ impl Member<'_> {
     fn commit_ahead(&mut self, partition: &TopicPartition, (offset, leader_epoch): (i64, i32)) -> bool {
         let committed = Committed { offset, leader_epoch, ..Default::default() };
         let due = BTreeMap::from([(partition.clone(), committed)]);
-        let refused = self.send_commit(&due, self.config.client.api_timeout);
-        if refused.is_empty() {
+        let rejected = self.send_commit(&due, self.config.client.api_timeout);
+        if rejected.is_empty() {
             return true;
         }
         self.wait_for_rebalance();

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_of_a_topic_that_was_made_again_is_committed_to_the_new_one() {
+    fn no_offset_of_a_recreated_topic_is_committed_to_the_new_one() {
         let mut positions = Positions::default();
         positions.add(partition(0), ID, (0, -1), None, None);
         positions.read(&partition(0), (9, 2));
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_beyond_the_end_is_looked_into() {
+    fn a_commit_beyond_the_end_is_still_fetched() {
         let mut positions = Positions::default();
         positions.add(partition(0), ID, (10, -1), Some(10), Some(3));
         assert!(!positions.have_ended());

@@ -37,10 +37,10 @@ pub(crate) fn start(
     if skips_corrupt {
         readers.iter_mut().for_each(PartitionReader::skip_corrupt);
     }
-    let (tell, pulled) = mpsc::channel(WAITING_MAX);
+    let (sender, events) = mpsc::channel(WAITING_MAX);
     let count = readers.len();
-    task::spawn(run(readers, is_committed_only, follows.then(|| Watch::new(clock)), tell));
-    Ok(Consumer::from_channel(pulled, count))
+    task::spawn(run(readers, is_committed_only, follows.then(|| Watch::new(clock)), sender));
+    Ok(Consumer::from_channel(events, count))
 }
 
 /// Reads the partitions in turn. One that has reached the end of its log is left alone until its files change.
@@ -48,7 +48,7 @@ async fn run(
     mut readers: Vec<PartitionReader>,
     is_committed_only: bool,
     mut watch: Option<Watch>,
-    tell: mpsc::Sender<ConsumerEvent>,
+    sender: mpsc::Sender<ConsumerEvent>,
 ) {
     // The watches precede the first read, so that no write falls between the two.
     if let Some(watch) = &mut watch {
@@ -64,19 +64,19 @@ async fn run(
                 continue;
             }
             // Reserved first, so that whatever is read reaches a consumer that closes in the meantime.
-            let Ok(slot) = tell.reserve().await else { return };
-            let Some(pulled) = reader.next(is_committed_only) else {
+            let Ok(slot) = sender.reserve().await else { return };
+            let Some(event) = reader.next(is_committed_only) else {
                 still.push(reader);
                 continue;
             };
-            if let ConsumerEvent::TopicRecreated { partition, .. } = &pulled {
+            if let ConsumerEvent::TopicRecreated { partition, .. } = &event {
                 recreated.insert(partition.topic.clone());
             }
-            if !matches!(pulled, ConsumerEvent::Ended(_) | ConsumerEvent::Failed(..)) {
+            if !matches!(event, ConsumerEvent::Ended(_) | ConsumerEvent::Failed(..)) {
                 unfinished.insert(reader.dir().to_owned());
                 still.push(reader);
             }
-            slot.send(pulled);
+            slot.send(event);
         }
         readers = still;
         let Some(watch) = &mut watch else { continue };
@@ -92,7 +92,7 @@ async fn run(
         }
         due = tokio::select! {
             changes = watch.changes(unfinished) => changes,
-            () = tell.closed() => return,
+            () = sender.closed() => return,
         };
     }
 }

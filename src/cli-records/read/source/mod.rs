@@ -119,7 +119,7 @@ impl Source {
         topics: &[TopicName],
         ranges: &[(i32, i32)],
     ) -> anyhow::Result<Vec<TopicPartition>> {
-        let mut wanted = Vec::new();
+        let mut requested = Vec::new();
         for topic in topics {
             let existing = match self {
                 Self::Cluster { cluster, .. } => {
@@ -144,9 +144,9 @@ impl Source {
                 anyhow::bail!("topic {topic} has no partition {missing}: it has {count}");
             }
             let selected = existing.into_iter().filter(|partition| is_among(ranges, *partition));
-            wanted.extend(selected.map(|partition| TopicPartition::new(topic.clone(), partition)));
+            requested.extend(selected.map(|partition| TopicPartition::new(topic.clone(), partition)));
         }
-        Ok(wanted)
+        Ok(requested)
     }
 
     /// Those of `partitions` whose log directories are offline, each with its error.

@@ -11,7 +11,7 @@ use klamm_types::{Offset, ProducerId, plural};
 use super::{Finding, Severity};
 
 #[derive(Debug, Default)]
-pub(super) struct Omissions {
+pub(super) struct SkippedOffsets {
     lost: Runs,
     /// The start of a loss whose end is unknown.
     lost_from: Option<Offset>,
@@ -23,7 +23,7 @@ pub(super) struct Omissions {
     reported: BTreeSet<ProducerId>,
 }
 
-impl Omissions {
+impl SkippedOffsets {
     /// An empty range is a loss of unknown size.
     pub(super) fn add_lost(&mut self, offsets: &Range<Offset>) {
         match offsets.is_empty() {
