@@ -367,12 +367,15 @@ impl Table {
     fn parts(&self, screen: Option<usize>) -> Vec<Range<usize>> {
         let all = 0..self.headings.len();
         let Some(screen) = screen else { return vec![all] };
-        let (mut parts, mut from, mut used) = (Vec::new(), 0, 0);
+        let mut parts = Vec::new();
+        let mut from = 0;
+        let mut used = 0;
         for (column, width) in self.columns(all.clone()).column_max_content_widths().into_iter().enumerate() {
             let width = usize::from(width);
             if column > from && used + width > screen {
                 parts.push(from..column);
-                (from, used) = (column, GAP);
+                from = column;
+                used = GAP;
             }
             used += width + GAP;
         }

@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn both_ends_come_to_the_same_in_any_order_and_a_lost_record_shows() {
-        let (mut one, mut other) = (Tally::default(), Tally::default());
+        let mut one = Tally::default();
+        let mut other = Tally::default();
         let records: Vec<(i32, i64, i64)> = (0..100).map(|n| ((n % 3) as i32, n, n * 1_000)).collect();
         for &(partition, offset, at) in &records {
             one.count("t", partition, Some(offset), at, at);
@@ -172,7 +173,8 @@ mod tests {
         for &(partition, offset, at) in records.iter().rev() {
             other.count("t", partition, Some(offset), at, 1_000_000);
         }
-        let (one, other) = (one.changed(), other.changed());
+        let one = one.changed();
+        let other = other.changed();
         assert_eq!(
             one.iter().map(|c| (c.bucket, c.bucket_counts.count)).collect::<Vec<_>>(),
             [(0, 60), (60_000, 40)]

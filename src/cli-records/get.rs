@@ -222,8 +222,8 @@ fn partitions(search: &Search, reader: &Reader<'_>) -> anyhow::Result<(Vec<Topic
 /// Prints the newest of the key's last records in each span. If that is a tombstone, returns its location instead.
 fn print_newest(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<Option<String>> {
     reader.source.skip_corrupt();
-    let (mut backward, mut last) =
-        (Backward::for_last(spans, FIRST_OFFSETS), BTreeMap::<PartitionId, Held>::new());
+    let mut backward = Backward::for_last(spans, FIRST_OFFSETS);
+    let mut last = BTreeMap::<PartitionId, Held>::new();
     while backward.read(reader, |reader, fetched| {
         let held = last.entry((Arc::clone(&fetched.topic), fetched.partition));
         reader.hold(fetched, held.or_insert_with(|| Held::new(Order::Merged, 1)))

@@ -23,7 +23,8 @@ pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
         return Ok(());
     }
     let as_typed = dir.parent().filter(|typed| typed.canonicalize().is_ok_and(|typed| typed == parent));
-    let (dir, parent) = (dir.display(), as_typed.unwrap_or(parent).display());
+    let dir = dir.display();
+    let parent = as_typed.unwrap_or(parent).display();
     bail!(
         "{dir} is the directory of partition {}, not a log directory: use '-d {parent}'",
         partition_dir.partition
@@ -124,7 +125,8 @@ impl Directory {
         if !self.is_replicated(partition) || self.high_watermarks.contains_key(partition) {
             return None;
         }
-        let (start, end) = (log.log_start_offset().ok()?, log.log_end_offset().ok()?);
+        let start = log.log_start_offset().ok()?;
+        let end = log.log_end_offset().ok()?;
         let severity = if self.reader.is_clean().ok()? { Severity::Damage } else { Severity::Warning };
         let text = format!(
             "{}: no high watermark for {partition}, so offsets {start} to {} are not known to be committed and are \

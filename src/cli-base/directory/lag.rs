@@ -11,14 +11,15 @@ const READ_ONE_BYTES: usize = 4 << 10;
 
 /// The first unread record at `position`, by the rules of [`klamm_client::Cluster::unread`].
 pub fn unread(directory: &Arc<Directory>, position: &Position) -> Unread {
-    let first = || first_unread(directory, &position.partition, (position.offset(), position.end));
+    let first = || first_unread(directory, &position.partition, position.offset(), position.end);
     position.unread().unwrap_or_else(|| first().unwrap_or_else(|error| Unread::Unknown(format!("{error:#}"))))
 }
 
 fn first_unread(
     directory: &Arc<Directory>,
     partition: &TopicPartition,
-    (start, end): (i64, i64),
+    start: i64,
+    end: i64,
 ) -> anyhow::Result<Unread> {
     let assignment = Assignment {
         partition: partition.clone(),
@@ -30,8 +31,8 @@ fn first_unread(
     let mut reader = PartitionReader::open(directory, assignment, READ_ONE_BYTES)?;
     // Records of open transactions are part of the lag too.
     for is_committed_only in [true, false] {
-        while let Some(pulled) = reader.read(is_committed_only)? {
-            let ConsumerEvent::Data(fetched) = pulled else { continue };
+        while let Some(event) = reader.read(is_committed_only)? {
+            let ConsumerEvent::Data(fetched) = event else { continue };
             if let Some(written_ms) = fetched.first_timestamp().map_err(|(_, error)| error)? {
                 return Ok(Unread::since(written_ms));
             }

@@ -93,8 +93,8 @@ impl Directory {
         let disk: Arc<dyn Disk> = RealDisk::new();
         require_log_directory(dir)?;
         let mut directory = Self::blank(dir)?;
-        (directory.meta, directory.partition_dirs) =
-            (directory.reader.meta_properties()?, directory.reader.dirs()?);
+        directory.meta = directory.reader.meta_properties()?;
+        directory.partition_dirs = directory.reader.dirs()?;
         directory.high_watermarks = directory.reader.checkpoint(HIGH_WATERMARK_FILE)?;
         let metadata_log = TopicName::new(METADATA_TOPIC).map(|topic| TopicPartition::new(topic, 0))?;
         let Some(log) = directory.reader.log(&metadata_log)? else { return Ok((directory, None)) };

@@ -129,7 +129,7 @@ impl PartitionReader {
                 return self.note_deletion();
             }
             match read? {
-                Some(pulled) => return Ok(Some(pulled)),
+                Some(event) => return Ok(Some(event)),
                 None if !self.notices.is_empty() => {}
                 None if self.stage == Stage::Reading => self.check_end(),
                 // A bounded read ends at the last visible record: it does not wait for open transactions.
@@ -251,7 +251,8 @@ impl PartitionReader {
     fn skip_damage(&mut self, damage: &Damage) -> Result<(), ConsumeError> {
         self.position = self.cursor.next_offset().0;
         if damage.kind == DamageKind::Corrupt && !self.skips_corrupt {
-            let (partition, offset) = (self.assignment.partition.partition, self.position);
+            let partition = self.assignment.partition.partition;
+            let offset = self.position;
             return Err(unreadable(format_args!(
                 "{}. 'klamm consume --skip-damaged' prints every intact batch, and 'klamm consume -p {partition} \
                  -o {offset}' continues after this one",
@@ -295,7 +296,9 @@ impl PartitionReader {
         end: i64,
         is_committed_only: bool,
     ) -> Result<Option<Fetched>, ConsumeError> {
-        let (mut whole, mut aborted, from) = (0, Vec::new(), self.position);
+        let mut whole = 0;
+        let mut aborted = Vec::new();
+        let from = self.position;
         for batch in batches(bytes) {
             let header =
                 batch.map_err(|source| ConsumeError::Damaged { offset: self.position, source })?.header;
@@ -337,7 +340,8 @@ impl PartitionReader {
         if let Some(salvage) = &self.directory.salvage {
             return salvage.outcome(&self.assignment.partition, header).map_err(unreadable);
         }
-        let (producer, offset) = (header.producer_id, header.base_offset);
+        let producer = header.producer_id;
+        let offset = header.base_offset;
         let outcome = self.transactions.outcome(producer, offset, end).map_err(unreadable)?;
         if outcome != TransactionOutcome::Open || self.assignment.end.is_none() {
             return Ok(outcome);
@@ -350,7 +354,8 @@ impl PartitionReader {
     /// Warns that the read ends at this batch. For a following reader that is normal, so it warns only after
     /// a long wait, or if no process holds the directory that could end it.
     fn note_open_transaction(&mut self, header: &BatchHeader) {
-        let (offset, now_ms) = (header.base_offset, SystemClock::new().now_ms());
+        let offset = header.base_offset;
+        let now_ms = SystemClock::new().now_ms();
         let first_seen = Blocked { offset, since_ms: now_ms, has_warned: false };
         let mut blocked = self.blocked.filter(|blocked| blocked.offset == offset).unwrap_or(first_seen);
         let is_stuck =

@@ -69,7 +69,8 @@ impl Salvage {
         match self.logs.entry(partition) {
             Entry::Vacant(entry) => _ = entry.insert((log, OnceLock::new())),
             Entry::Occupied(other) => {
-                let (first, second) = (other.get().0.dir().display(), log.dir().display());
+                let first = other.get().0.dir().display();
+                let second = log.dir().display();
                 return Err(usage(format!(
                     "{first} and {second} both stand for {}: read one at a time",
                     other.key()
@@ -292,7 +293,8 @@ fn lone_segments(files: &[&PathBuf]) -> anyhow::Result<BTreeMap<PathBuf, BTreeMa
             .unwrap_or(Path::new("."));
         let other = partition_dirs.entry(partition_dir.to_owned()).or_default().insert(base, segment);
         if let Some(other) = other.filter(|other| other.path != **path) {
-            let (first, second) = (other.path.display(), shown.display());
+            let first = other.path.display();
+            let second = shown.display();
             return Err(usage(format!(
                 "{first} and {second} both begin at offset {base}: read one at a time"
             )));

@@ -26,9 +26,10 @@ pub(super) struct SkippedOffsets {
 impl SkippedOffsets {
     /// An empty range is a loss of unknown size.
     pub(super) fn add_lost(&mut self, offsets: &Range<Offset>) {
-        match offsets.is_empty() {
-            true => self.lost_from = Some(offsets.start),
-            false => self.lost.add(offsets.clone()),
+        if offsets.is_empty() {
+            self.lost_from = Some(offsets.start);
+        } else {
+            self.lost.add(offsets.clone());
         }
     }
 
@@ -39,7 +40,8 @@ impl SkippedOffsets {
         outcome: TransactionOutcome,
         notices: &mut VecDeque<Finding>,
     ) {
-        let (producer, offsets) = (header.producer_id, header.base_offset..header.next_offset());
+        let producer = header.producer_id;
+        let offsets = header.base_offset..header.next_offset();
         match outcome {
             TransactionOutcome::Committed | TransactionOutcome::Aborted => {}
             TransactionOutcome::Open => self.open.add(offsets),

@@ -220,9 +220,10 @@ pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'
 fn parse_with_parts_as_text(line: &[u8], has_schemas: (bool, bool)) -> Result<Value, String> {
     let mut embedded = Vec::new();
     let scanned = scan::members(line, DEPTH_MAX - 1, |key, text| {
-        let name = match key.has_escapes {
-            true => Cow::Owned(unescaped(key.text).into_bytes()),
-            false => Cow::Borrowed(key.text),
+        let name = if key.has_escapes {
+            Cow::Owned(unescaped(key.text).into_bytes())
+        } else {
+            Cow::Borrowed(key.text)
         };
         let (name, has_schema) = match &*name {
             b"key" => ("key", has_schemas.0),

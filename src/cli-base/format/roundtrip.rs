@@ -49,12 +49,14 @@ fn records() -> impl Strategy<Value = Vec<Owned>> {
 }
 
 fn check(splitter: &Splitter, printed: &[u8], expected: &[Owned]) {
-    let (mut at, mut found) = (0, 0);
+    let mut at = 0;
+    let mut found = 0;
     while at < printed.len() {
         match splitter.take(&printed[at..], true) {
             Take::Record(taken, read) => {
                 assert!(same(&read, &expected[found]), "{read:?} is not {:?}", expected[found]);
-                (at, found) = (at + taken, found + 1);
+                at += taken;
+                found += 1;
             }
             other => panic!("{other:?} at {at}"),
         }

@@ -45,9 +45,10 @@ fn escape(bytes: &[u8], write_control: fn(char, &mut Vec<u8>)) -> Cow<'_, [u8]> 
     let mut out = Vec::with_capacity(bytes.len() + 16);
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
-            match is_escaped(character) {
-                true => write_control(character, &mut out),
-                false => out.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),
+            if is_escaped(character) {
+                write_control(character, &mut out);
+            } else {
+                out.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
             }
         }
         write_hex(chunk.invalid(), &mut out);

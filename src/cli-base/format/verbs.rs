@@ -267,7 +267,9 @@ pub(super) fn pieces(format: &str) -> Result<Vec<Piece<'_>>, String> {
 /// and braces inside brackets are ignored.
 fn braces(text: &str) -> Option<usize> {
     let bytes = text.as_bytes();
-    let (mut depth, mut brackets, mut at) = (0, 0, 0);
+    let mut depth = 0;
+    let mut brackets = 0;
+    let mut at = 0;
     while at < bytes.len() {
         match bytes[at] {
             b'%' if matches!(bytes.get(at + 1), Some(b'%' | b'{' | b'}')) => at += 1,

@@ -77,7 +77,8 @@ pub(super) fn log(
 /// The file position to start from for `--from`, taken from the offset index if the log confirms the entry.
 fn first_position(dump: &Dump<'_>, target: &Target, file: &dyn ReadFile) -> u64 {
     let find = || {
-        let (base, first) = (target.segment()?, dump.range.first_offset()?);
+        let base = target.segment()?;
+        let first = dump.range.first_offset()?;
         let index = OffsetIndexFile::read(&*dump.disk, &target.path.with_extension("index"), base).ok()?;
         let position = index.position_before(first);
         match LogWalk::new(file, position, u64::MAX).ok()?.next().ok()?? {
@@ -111,7 +112,8 @@ impl Log<'_, '_> {
     }
 
     fn unreadable(&mut self, bytes: &Unreadable, file: &dyn ReadFile) -> Result<(), DumpError> {
-        let (target, end) = (self.target, bytes.position + bytes.count);
+        let target = self.target;
+        let end = bytes.position + bytes.count;
         if target.is_preallocated(&self.dump.disk, file, bytes) {
             return Ok(());
         }
@@ -165,7 +167,8 @@ impl Log<'_, '_> {
         scratch: &mut Scratch,
     ) -> Result<(), DumpError> {
         let Ok(batch) = raw.batch() else { return Ok(()) };
-        let (position, base) = (raw.position, batch.header.base_offset);
+        let position = raw.position;
+        let base = batch.header.base_offset;
         let header = BatchHeader { base_offset: expected, ..batch.header };
         self.damage(format_args!(
             "position {position}: its base offset is {base}, but the batches around it leave offsets {expected} to {}",
@@ -216,15 +219,18 @@ impl Log<'_, '_> {
         if !is_requested || !self.dump.deep {
             return Ok(Ok(()));
         }
-        let skip_reason = self.dump.restore.as_mut().and_then(|restore| match is_repeated {
-            true => Some(SkipReason::Repeated),
-            false => restore.skip_reason(
-                &self.dump.disk,
-                &batch.header,
-                self.target,
-                self.following,
-                self.coverage,
-            ),
+        let skip_reason = self.dump.restore.as_mut().and_then(|restore| {
+            if is_repeated {
+                Some(SkipReason::Repeated)
+            } else {
+                restore.skip_reason(
+                    &self.dump.disk,
+                    &batch.header,
+                    self.target,
+                    self.following,
+                    self.coverage,
+                )
+            }
         });
         let mut records = match batch.records(&LIMITS, scratch) {
             Ok(records) => records,

@@ -275,7 +275,8 @@ struct Check<'a> {
 
 impl Check<'_> {
     fn run(&self) -> Vec<Finding> {
-        let (mut findings, mut reported) = (Vec::new(), Runs::default());
+        let mut findings = Vec::new();
+        let mut reported = Runs::default();
         let mut missing = self.gaps().unwrap_or_else(|error| {
             findings.push((Severity::Damage, format!("the gaps in the offsets cannot be checked: {error}")));
             Vec::new()
@@ -286,7 +287,8 @@ impl Check<'_> {
             missing.extend(self.ends(&self.log, &mut findings));
         }
         for (severity, location, offsets) in missing {
-            let (first, last) = (offsets.start, offsets.end + -1);
+            let first = offsets.start;
+            let last = offsets.end + -1;
             findings
                 .push((severity, format!("{location}: offsets {first} to {last} are missing: {RESTORE}")));
             reported.add(offsets);
@@ -377,7 +379,8 @@ impl Check<'_> {
             && topic.is_some()
             && !self.clipped(remote.offsets.clone()).is_empty()
         {
-            let (path, first) = (self.path.display(), remote.offsets.end);
+            let path = self.path.display();
+            let first = remote.offsets.end;
             let what = format!(
                 "{path}: records before offset {first} are in remote storage, which klamm does not read"
             );

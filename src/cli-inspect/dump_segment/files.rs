@@ -114,13 +114,16 @@ impl<'o> Dump<'o> {
 
     /// Prints batches with `lines`, which has no form for the entries of other files.
     pub(super) fn show_batches(&mut self, lines: impl Lines + 'static) {
-        (self.lines, self.only_batches, self.rejects_other_files) = (Box::new(lines), true, true);
+        self.lines = Box::new(lines);
+        self.only_batches = true;
+        self.rejects_other_files = true;
     }
 
     /// Like [`Self::show_batches`], for the committed records of intact batches.
     pub(super) fn show_records(&mut self, lines: impl Lines + 'static) {
         self.show_batches(lines);
-        (self.deep, self.restore) = (true, Some(Restore::for_format()));
+        self.deep = true;
+        self.restore = Some(Restore::for_format());
     }
 
     pub(super) fn run(mut self, paths: &[PathBuf]) -> anyhow::Result<Exit> {
@@ -137,9 +140,10 @@ impl<'o> Dump<'o> {
         let mut coverage = Coverage::new(Arc::clone(&self.disk), &found.dirs, &found.targets);
         for (index, target) in found.targets.iter().enumerate() {
             self.lines.begin(self.output, target)?;
-            let dumped = match target.content.holds_batches() {
-                true => batches::log(&mut self, target, &found.targets[index + 1..], &mut coverage),
-                false => self.content(target),
+            let dumped = if target.content.holds_batches() {
+                batches::log(&mut self, target, &found.targets[index + 1..], &mut coverage)
+            } else {
+                self.content(target)
             };
             match dumped {
                 Err(DumpError::Output(error)) => return Err(error.into()),

@@ -33,7 +33,8 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
             let found = u64::try_from(entry.position).ok().and_then(|position| last_offset_at(log, position));
             if found != Some(entry.offset) {
                 let found = found.map_or_else(|| "none".to_owned(), |offset| offset.to_string());
-                let (at, position) = (slot * OFFSET_ENTRY_SIZE, entry.position);
+                let at = slot * OFFSET_ENTRY_SIZE;
+                let position = entry.position;
                 mismatches.push(format!(
                     "  Index offset: {}, log offset: {found} (byte {at} of the index, byte {position} of the log)",
                     entry.offset

@@ -93,7 +93,8 @@ impl Segment {
         if timestamp_ms != NO_TIMESTAMP {
             let first = self.first_timestamp_ms.map_or(timestamp_ms, |first| first.min(timestamp_ms));
             let last = self.last_timestamp_ms.map_or(timestamp_ms, |last| last.max(timestamp_ms));
-            (self.first_timestamp_ms, self.last_timestamp_ms) = (Some(first), Some(last));
+            self.first_timestamp_ms = Some(first);
+            self.last_timestamp_ms = Some(last);
         }
     }
 
@@ -127,7 +128,8 @@ pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow:
         ">PRODUCERS",
         "STATE",
     ]);
-    let (mut rows, mut filled) = (Vec::new(), BTreeSet::new());
+    let mut rows = Vec::new();
+    let mut filled = BTreeSet::new();
     let mut is_damaged = false;
     for log in &logs {
         let segment =
@@ -177,7 +179,8 @@ fn read(
     if let Some((dir, base)) = location {
         walk = walk.within(base, dir.logs_after(base).next());
     }
-    let (mut segment, mut seen) = (Segment::default(), LogSummary::default());
+    let mut segment = Segment::default();
+    let mut seen = LogSummary::default();
     while let Some(step) = walk.next()? {
         match step {
             Step::Entry { raw, is_intact } => {

@@ -51,7 +51,8 @@ impl Layout {
 
     fn line(self, row: &Row, widths: &[usize]) -> String {
         let cells = self.columns().map(|column| {
-            let (cell, width) = (if row[column].is_empty() { "-" } else { &row[column] }, widths[column]);
+            let cell = if row[column].is_empty() { "-" } else { &row[column] };
+            let width = widths[column];
             if NUMBER_COLUMNS.contains(&column) {
                 format!("{cell:>width$}")
             } else {
@@ -148,7 +149,8 @@ impl Lines for BatchTable {
 
     fn unreadable(&mut self, out: &mut Output, _target: &Target, bytes: Range<u64>) -> io::Result<()> {
         let mut row = Row::default();
-        (row[0], row[4]) = (bytes.start.to_string(), (bytes.end - bytes.start).to_string());
+        row[0] = bytes.start.to_string();
+        row[4] = (bytes.end - bytes.start).to_string();
         row[HEADINGS.len() - 1] = "INVALID".to_owned();
         self.add(out, row)
     }

@@ -83,7 +83,8 @@ impl Discovered {
         entries.sort_by(|a, b| a.name.cmp(&b.name));
         self.dirs.push(dir.to_owned());
         let partition = partition_of(dir);
-        let (mut files, mut dirs) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut dirs = Vec::new();
         for entry in entries {
             let path = dir.join(&entry.name);
             match Content::of(&entry.name) {

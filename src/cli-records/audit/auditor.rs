@@ -69,10 +69,12 @@ impl Auditor {
             session: random::id().to_string(),
             since: client.clock.now_ms(),
         };
-        let (tally, client) = (Arc::<Mutex<Tally>>::default(), client.clone());
+        let tally = Arc::<Mutex<Tally>>::default();
+        let client = client.clone();
         let (close, closing) = oneshot::channel();
         let (ready, is_ready) = std::sync::mpsc::channel();
-        let (counted, connection) = (Arc::clone(&tally), connection.clone());
+        let counted = Arc::clone(&tally);
+        let connection = connection.clone();
         let work = move || {
             let runtime = Runtime::new(if matches!(target, Target::Dir(_)) { 2 } else { 0 })?;
             runtime.block_on(async {

@@ -136,7 +136,8 @@ impl Sum {
             let mut spans = spans.clone();
             spans.sort_unstable();
             let counted = spans.iter().fold(0u64, |sum, span| sum.saturating_add(span.2));
-            let (mut offsets, mut end) = (0u64, i64::MIN);
+            let mut offsets = 0u64;
+            let mut end = i64::MIN;
             for (first, last, _) in spans {
                 let from = first.max(end);
                 let behind = last.saturating_add(1);
@@ -189,8 +190,8 @@ impl Ledger {
 
     /// One row for each bucket and consumer name. Buckets that ended less than `grace_ms` ago are open.
     pub(super) fn rows(&self, now_ms: i64, grace_ms: i64) -> Vec<Row> {
-        let (mut consumers, mut producing_since) =
-            (BTreeMap::<&str, BTreeSet<&str>>::new(), BTreeMap::<&str, i64>::new());
+        let mut consumers = BTreeMap::<&str, BTreeSet<&str>>::new();
+        let mut producing_since = BTreeMap::<&str, i64>::new();
         for ((topic, _), sessions) in &self.buckets {
             for session in sessions.keys().filter_map(|id| self.sessions.get(id)) {
                 match session.side {
@@ -215,10 +216,8 @@ impl Ledger {
             let is_open = end.saturating_add(grace_ms) > now_ms;
             let is_before = producing_since.get(topic.as_str()).is_none_or(|since| end <= *since);
             let names = consumers.get(topic.as_str()).into_iter().flatten().map(|name| Some(*name));
-            let names: Vec<Option<&str>> = match consumers.contains_key(topic.as_str()) {
-                true => names.collect(),
-                false => vec![None],
-            };
+            let names: Vec<Option<&str>> =
+                if consumers.contains_key(topic.as_str()) { names.collect() } else { vec![None] };
             for name in names {
                 let consumed = if name.is_some() { of(Side::Consumed, name) } else { Sum::default() };
                 let verdict = match (name, is_open) {

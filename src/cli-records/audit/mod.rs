@@ -114,7 +114,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         Some(text) => parse_time(text, now_ms).map_err(|error| usage(format!("'--{flag}': {error}"))),
         None => Ok(otherwise),
     };
-    let (from, until) = (time("from", &args.from, i64::MIN)?, time("until", &args.until, i64::MAX)?);
+    let from = time("from", &args.from, i64::MIN)?;
+    let until = time("until", &args.until, i64::MAX)?;
     block_on(0, async {
         let ledger = read(&args.connection, &topic, output).await?;
         let grace_ms = i64::try_from(args.grace.as_millis()).unwrap_or(i64::MAX);
@@ -137,7 +138,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 /// Reads the audit topic up to its current end.
 async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -> anyhow::Result<Ledger> {
     let mut consumer = read_to_end(connection, topic, output).await?;
-    let (mut ledger, mut invalid) = (Ledger::default(), 0u64);
+    let mut ledger = Ledger::default();
+    let mut invalid = 0u64;
     while let Some(event) = consumer.next().await {
         match event {
             ConsumerEvent::Data(fetched) => invalid += take(&mut ledger, &fetched)?,

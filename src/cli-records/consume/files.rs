@@ -48,7 +48,8 @@ pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Optio
         anyhow::bail!("{} belongs to topic {found}, not to {requested}", first.display());
     }
     args.topics = topics.iter().map(ToString::to_string).collect();
-    (args.connection.dir, args.exit) = (Some(directory.path().to_owned()), true);
+    args.connection.dir = Some(directory.path().to_owned());
+    args.exit = true;
     Ok(Some(directory))
 }
 

@@ -34,13 +34,15 @@ impl GroupSession {
     pub(crate) async fn open(
         connection: &Connection,
         config: &mut ClientConfig,
-        (group, subscription): (&str, &Subscription),
+        group: &str,
+        subscription: &Subscription,
         ends: bool,
     ) -> anyhow::Result<Self> {
         if let Target::Dir(dir) = connection.target()? {
             require_log_directory(&dir)?;
             report_unread_damage(&dir, group, subscription);
-            let (options, default) = (&mut config.group, GroupOptions::default());
+            let options = &mut config.group;
+            let default = GroupOptions::default();
             if (options.session_timeout, options.heartbeat_interval)
                 == (default.session_timeout, default.heartbeat_interval)
             {

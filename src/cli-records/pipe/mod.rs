@@ -156,11 +156,11 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let interrupt = Interrupt::listen(&runtime, true);
     let outcome = runtime.block_on(async {
         let session =
-            GroupSession::open(&args.connection, &mut config, (&args.group, &subscription), args.exit)
-                .await?;
+            GroupSession::open(&args.connection, &mut config, &args.group, &subscription, args.exit).await?;
         let outcome = async {
             session.check_topics(&subscription).await?;
-            let (cluster, group) = (session.cluster.clone(), session.group.clone());
+            let cluster = session.cluster.clone();
+            let group = session.group.clone();
             let (producer, destination) =
                 open_destination(&cluster, &config, &args.destination, output).await?;
             let rack = &config.consumer.rack;
@@ -284,12 +284,11 @@ fn splitter(args: &Args) -> anyhow::Result<Splitter> {
         }
         None => {
             let (delimiter, key_delimiter) = delimiters(&args.delimiter, args.key_delimiter.as_deref())?;
-            Ok(match delimiter.is_empty() {
-                true => Splitter::Whole { key_delimiter, empty_is_null: args.null },
-                false => {
-                    let delimited = Delimited::new(&delimiter, key_delimiter.as_deref(), args.null);
-                    Splitter::Delimited(Box::new(delimited))
-                }
+            Ok(if delimiter.is_empty() {
+                Splitter::Whole { key_delimiter, empty_is_null: args.null }
+            } else {
+                let delimited = Delimited::new(&delimiter, key_delimiter.as_deref(), args.null);
+                Splitter::Delimited(Box::new(delimited))
             })
         }
     }

@@ -250,7 +250,8 @@ impl Partitions {
         }
         state.position = batch.next;
         state.records = state.records.saturating_sub(batch.records);
-        (state.failures, state.since) = (0, now);
+        state.failures = 0;
+        state.since = now;
         if is_committed {
             state.committed = Some(next);
         }

@@ -235,7 +235,8 @@ impl Processor<'_> {
     async fn handle_rebalance(&mut self, event: MembershipEvent) -> anyhow::Result<()> {
         match event {
             MembershipEvent::Assigned(partitions) => {
-                (self.state.has_assignment, self.state.others_end) = (true, None);
+                self.state.has_assignment = true;
+                self.state.others_end = None;
                 self.state.initializing.extend(partitions);
                 self.begin();
             }
@@ -262,7 +263,8 @@ impl Processor<'_> {
     fn begin(&mut self) {
         let partitions: Vec<TopicPartition> = self.state.initializing.iter().cloned().collect();
         self.state.pending_starts = (!partitions.is_empty()).then(|| {
-            let (group, options) = (self.group.clone(), self.config.consumer.clone());
+            let group = self.group.clone();
+            let options = self.config.consumer.clone();
             let ends = self.plan.ends;
             Box::pin(async move { starts::find(&group, &partitions, &options, ends).await }) as PendingStarts
         });
@@ -271,7 +273,8 @@ impl Processor<'_> {
     fn start_with(&mut self, starts: anyhow::Result<Vec<Start>>) -> anyhow::Result<()> {
         match starts {
             Ok(starts) => {
-                (self.state.pending_starts, self.state.initializing) = (None, BTreeSet::new());
+                self.state.pending_starts = None;
+                self.state.initializing = BTreeSet::new();
                 self.state.has_warned = false;
                 for start in starts {
                     if let Some(offset) = start.hidden_from {
@@ -352,7 +355,8 @@ impl Processor<'_> {
         let Plan { policy, input, .. } = &mut self.plan;
         let mut batch = self.state.assigned.batch(partition, policy.records_max, input)?;
         input.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
-        let (input, batch) = (std::mem::take(&mut batch.input), &batch);
+        let input = std::mem::take(&mut batch.input);
+        let batch = &batch;
         if batch.records == 0 {
             self.state.assigned.advance(partition, batch, false, self.clock.elapsed());
             return Ok(());
@@ -376,7 +380,8 @@ impl Processor<'_> {
         reason: AbortReason,
     ) -> anyhow::Result<()> {
         let (first, last) = batch.offsets;
-        let (assigned, now) = (&mut self.state.assigned, self.clock.elapsed());
+        let assigned = &mut self.state.assigned;
+        let now = self.clock.elapsed();
         match reason {
             AbortReason::Cancelled => {}
             AbortReason::Fatal(error) => return Err(error),
@@ -451,9 +456,10 @@ impl Processor<'_> {
                 Ok(CommandEvent::Ended(status)) => break status,
                 Ok(CommandEvent::Output(piece)) => {
                     pending.held.extend(piece);
-                    match pending.held.len() > HELD_BYTES_MAX {
-                        true => self.send(&mut pending, partition, false).await,
-                        false => Ok(()),
+                    if pending.held.len() > HELD_BYTES_MAX {
+                        self.send(&mut pending, partition, false).await
+                    } else {
+                        Ok(())
                     }
                 }
                 Err(reason) => Err(reason),

@@ -284,7 +284,8 @@ impl Run<'_> {
 
     /// Sends one input.
     fn input(&mut self, source: &mut Source, bar: Option<&ProgressBar>) -> anyhow::Result<()> {
-        let (mut is_begun, mut searched) = (false, 0);
+        let mut is_begun = false;
+        let mut searched = 0;
         while !source.is_exhausted() {
             self.wait_for_input(source)?;
             if self.is_over() {
@@ -418,9 +419,10 @@ impl Run<'_> {
     }
 
     fn tee(&mut self, input: &[u8]) -> std::io::Result<()> {
-        match self.output.is_terminal() && !self.feed.is_raw {
-            true => self.output.write_all(&escape_text(input)),
-            false => self.output.write_all(input),
+        if self.output.is_terminal() && !self.feed.is_raw {
+            self.output.write_all(&escape_text(input))
+        } else {
+            self.output.write_all(input)
         }
     }
 

@@ -50,9 +50,12 @@ impl Field {
     }
 
     fn find(&self, value: Option<&[u8]>) -> Result<Option<Vec<u8>>, FieldError> {
-        self.query.find(value).map_err(|error: QueryError| match error.is_of_record() {
-            true => FieldError::OfRecord(format!("'{}': {error}", self.given)),
-            false => FieldError::OfQuery(format!("'{}': {error}", self.given)),
+        self.query.find(value).map_err(|error: QueryError| {
+            if error.is_of_record() {
+                FieldError::OfRecord(format!("'{}': {error}", self.given))
+            } else {
+                FieldError::OfQuery(format!("'{}': {error}", self.given))
+            }
         })
     }
 
@@ -70,7 +73,8 @@ impl Field {
 impl Fields {
     /// A key that is serialized with a schema (`key_is_json`) keeps the quotes of a string.
     pub(super) fn new(
-        (key, timestamp): (Option<&str>, Option<&str>),
+        key: Option<&str>,
+        timestamp: Option<&str>,
         key_is_json: bool,
         empty_is_null: bool,
     ) -> anyhow::Result<Self> {

@@ -37,7 +37,9 @@ impl Interrupt {
         // Installed before anything is read.
         let mut signals = Signals::all()?;
         let interrupt = Arc::<Self>::default();
-        let (listening, waker, clock) = (Arc::clone(&interrupt), Arc::clone(waker), Arc::clone(clock));
+        let listening = Arc::clone(&interrupt);
+        let waker = Arc::clone(waker);
+        let clock = Arc::clone(clock);
         let has_parts = commits.is_some_and(|commits| commits.every.is_some());
         runtime.spawn(async move {
             let mut first_at = None;

@@ -28,9 +28,12 @@ impl Run<'_> {
             return 0;
         };
         let fixed = &self.feed.fixed;
-        let (partition, timestamp_ms) = (fixed.partition, fixed.timestamp_ms.unwrap_or(self.now_ms));
-        let (default_key, count_max) = (fixed.key.as_deref(), self.feed.count_max - self.sent);
-        let (mut at, mut count) = (0, 0);
+        let partition = fixed.partition;
+        let timestamp_ms = fixed.timestamp_ms.unwrap_or(self.now_ms);
+        let default_key = fixed.key.as_deref();
+        let count_max = self.feed.count_max - self.sent;
+        let mut at = 0;
+        let mut count = 0;
         for end in ends {
             let Some((key, value)) = delimited.split(&bytes[at..end]) else { break };
             let record = NewRecord { partition, timestamp_ms, key: key.or(default_key), value };
@@ -41,7 +44,8 @@ impl Run<'_> {
                 break;
             }
             self.returns += u64::from(counts_returns && value.and_then(<[u8]>::last) == Some(&b'\r'));
-            (at, count) = (end + 1, count + 1);
+            at = end + 1;
+            count += 1;
         }
         if count > 0 {
             self.check_age(topic, timestamp_ms, self.tag + 1);

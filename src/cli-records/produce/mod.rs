@@ -322,7 +322,8 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
     }
     if matches!(args.connection.target()?, Target::Dir(_)) {
         // Another process can take over the directory at any time, and only idempotent batches can be retried safely.
-        (producer.acks, producer.idempotence) = (Acks::All, None);
+        producer.acks = Acks::All;
+        producer.idempotence = None;
     }
     Ok(config)
 }
@@ -351,7 +352,6 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
     if due.is_some() && topic.is_none() {
         return Err(usage("'--delay' and '--at' require a topic on the command line"));
     }
-    let fields = (args.key_field.as_deref(), args.timestamp_field.as_deref());
     Ok(Feed {
         splitter: splitter(args)?,
         files: args.files.clone(),
@@ -369,7 +369,12 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
             due,
             keeps_partition: args.keep_partition,
         },
-        fields: Fields::new(fields, args.key_schema.is_some(), args.null)?,
+        fields: Fields::new(
+            args.key_field.as_deref(),
+            args.timestamp_field.as_deref(),
+            args.key_schema.is_some(),
+            args.null,
+        )?,
         rate: args.rate,
         decompresses: args.decompress,
         is_report: args.report,
@@ -385,7 +390,8 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
 
 fn splitter(args: &Args) -> anyhow::Result<Splitter> {
     if args.reads_json() {
-        let (key, value) = (args.key_schema.is_some(), args.schema.is_some());
+        let key = args.key_schema.is_some();
+        let value = args.schema.is_some();
         return Ok(if key || value { Splitter::JsonValues { key, value } } else { Splitter::Json });
     }
     if let Some(format) = &args.format {

@@ -23,9 +23,10 @@ impl FromStr for Rate {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (amount, period) = text.split_once('/').unwrap_or((text, "s"));
         let counts_bytes = amount.ends_with(['b', 'B']);
-        let amount = match counts_bytes {
-            true => amount.parse::<ByteSize>().ok().map(|size| size.0 as f64),
-            false => amount.parse::<f64>().ok(),
+        let amount = if counts_bytes {
+            amount.parse::<ByteSize>().ok().map(|size| size.0 as f64)
+        } else {
+            amount.parse::<f64>().ok()
         };
         let count = if period.starts_with(char::is_alphabetic) { "1" } else { "" };
         let period = parse_duration(&format!("{count}{period}")).ok();

@@ -353,9 +353,10 @@ impl Reporter {
                 write_decimal(offset, line);
                 line.push(b'\n');
             }
-            match self.is_holding {
-                true => self.held.extend_from_slice(&self.line),
-                false => output.write_all(&self.line)?,
+            if self.is_holding {
+                self.held.extend_from_slice(&self.line);
+            } else {
+                output.write_all(&self.line)?;
             }
         }
         Ok(())

@@ -71,7 +71,9 @@ impl Source {
         let started = self.file.try_clone().and_then(|file| Decompression::start(file, bar));
         let (decompression, pipe) = started.with_context(|| self.name.clone())?;
         self.file = OwnedFd::from(pipe).into();
-        (self.decompression, self.is_decompressed, self.size) = (Some(decompression), true, None);
+        self.decompression = Some(decompression);
+        self.is_decompressed = true;
+        self.size = None;
         Ok(())
     }
 
@@ -99,7 +101,8 @@ impl Source {
 
     /// Leaves the rest unread.
     pub(super) fn abandon(&mut self) {
-        (self.start, self.is_at_end) = (self.end, true);
+        self.start = self.end;
+        self.is_at_end = true;
     }
 
     pub(super) fn is_exhausted(&self) -> bool {

@@ -40,7 +40,8 @@ impl Run<'_> {
         if let Some(topic) = self.producer.opened(name) {
             return Ok(topic);
         }
-        let (runtime, cluster) = (self.runtime, &self.cluster);
+        let runtime = self.runtime;
+        let cluster = &self.cluster;
         let exists = runtime.block_on(has_topic(cluster, name));
         if let (Ok(_), Some(due)) = (&exists, self.feed.fixed.due) {
             let prepared = runtime.block_on(prepare_topic(cluster, name, due, self.output));
@@ -49,12 +50,15 @@ impl Run<'_> {
                 Err(error) => error,
             })?;
         }
-        let exists = exists.map_err(|error| match is_denial(error.code()) {
-            true => anyhow::anyhow!(
-                "{}; a topic that does not exist yet also requires the 'create' permission",
-                self.explain_denial(error, "write", name)
-            ),
-            false => error.into(),
+        let exists = exists.map_err(|error| {
+            if is_denial(error.code()) {
+                anyhow::anyhow!(
+                    "{}; a topic that does not exist yet also requires the 'create' permission",
+                    self.explain_denial(error, "write", name)
+                )
+            } else {
+                error.into()
+            }
         })?;
         let opened = runtime.block_on(self.producer.open_topic(name));
         let topic = opened.map_err(|error| self.explain_denial(error, "create", name))?;

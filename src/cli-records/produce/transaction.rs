@@ -91,7 +91,9 @@ impl Run<'_> {
                 }
             })?;
             begun.map_err(|error| self.explain(error))?;
-            (self.open.is_open, self.open.since, self.open.records) = (true, None, 0);
+            self.open.is_open = true;
+            self.open.since = None;
+            self.open.records = 0;
             self.open.begun_ms = self.clock.now_ms();
         }
         Ok(())
@@ -143,7 +145,8 @@ impl Run<'_> {
 
     /// The time until the transaction must be ended.
     pub(super) fn due_in(&self) -> Option<Duration> {
-        let (commits, since) = (self.feed.commits?, self.open.since?);
+        let commits = self.feed.commits?;
+        let since = self.open.since?;
         let timeout = match commits.every {
             None => commits.timeout,
             // If the input stalls, commit an incomplete part before the coordinator aborts it.
@@ -177,7 +180,8 @@ impl Run<'_> {
         }
         let committed = self.runtime.block_on(self.producer.commit());
         committed.map_err(|error| self.explain(error))?;
-        (self.open.is_open, self.open.committed) = (false, self.tag);
+        self.open.is_open = false;
+        self.open.committed = self.tag;
         Ok(self.reporter.release(self.output)?)
     }
 

@@ -33,8 +33,8 @@ impl Decoder {
         match (InternalTopic::named(topic).filter(|_| self.decodes_internal), &mut self.schemas) {
             (Some(internal), _) => {
                 let (key, value) = internal.decode(topic, record);
-                (decoded.key, decoded.value) =
-                    (key.map(|key| key.to_string().into()), value.map(|value| value.to_string().into()));
+                decoded.key = key.map(|key| key.to_string().into());
+                decoded.value = value.map(|value| value.to_string().into());
             }
             (None, Some(schemas)) => decoded = schemas.decode(topic, record)?,
             (None, None) => {}

@@ -108,8 +108,15 @@ struct OpenRun {
 
 impl Held {
     pub(crate) fn new(order: Order, count_max: usize) -> Self {
-        let (runs, partitions, scratch) = Default::default();
-        Self { order, count_max, count: 0, bytes: 0, runs, partitions, scratch }
+        Self {
+            order,
+            count_max,
+            count: 0,
+            bytes: 0,
+            runs: BinaryHeap::new(),
+            partitions: BTreeMap::new(),
+            scratch: Scratch::new(),
+        }
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -133,7 +140,8 @@ impl Held {
     /// Announces that the records added from now on precede, in their logs, those added so far.
     pub(crate) fn begin_earlier(&mut self) {
         for partition in self.partitions.values_mut().filter(|_| self.order == Order::Merged) {
-            (partition.floor_ms, partition.ceiling_ms) = (i64::MIN, partition.lowest_ms);
+            partition.floor_ms = i64::MIN;
+            partition.ceiling_ms = partition.lowest_ms;
         }
     }
 
@@ -144,7 +152,8 @@ impl Held {
         reading: &mut ReadState,
         mut selects: impl FnMut(FetchedRecord<'_>) -> Result<bool, E>,
     ) -> Result<Added, E> {
-        let (mut added, mut open) = (Added::default(), None::<OpenRun>);
+        let mut added = Added::default();
+        let mut open = None::<OpenRun>;
         let _ = fetched.read(reading, |batch, record| {
             added.reached_ms = Some(record.timestamp_ms);
             added.newest_ms = added.newest_ms.max(added.reached_ms);
@@ -181,7 +190,8 @@ impl Held {
 
     pub(super) fn remove_oldest(&mut self) -> Result<(), BatchError> {
         let Some(mut top) = self.runs.peek_mut() else { return Ok(()) };
-        let (run, partition) = (&mut top.0, &mut self.partitions);
+        let run = &mut top.0;
+        let partition = &mut self.partitions;
         let before = run.size();
         run.remove_first(&mut self.scratch)?;
         let freed = if run.left == 0 { before } else { before - run.size() };
@@ -191,7 +201,8 @@ impl Held {
         if run.left == 0 {
             PeekMut::pop(top);
         }
-        (self.count, self.bytes) = (self.count - 1, self.bytes - freed);
+        self.count -= 1;
+        self.bytes -= freed;
         Ok(())
     }
 
@@ -228,7 +239,8 @@ impl Held {
         partition.floor_ms = times.fold(partition.floor_ms, i64::max).min(partition.ceiling_ms);
         partition.lowest_ms = partition.lowest_ms.min(run.rank.time_ms);
         partition.bytes += run.size();
-        (self.count, self.bytes) = (self.count + run.left, self.bytes + run.size());
+        self.count += run.left;
+        self.bytes += run.size();
         self.runs.push(Reverse(run));
         self.drop_excess()
     }
@@ -396,7 +408,8 @@ mod tests {
     #[test]
     fn the_newest_records_are_kept_in_little_memory_whatever_the_order_of_their_timestamps() {
         let time = |partition: i32, offset: i64| (offset * 7_919 + i64::from(partition) * 104_729) % 5_003;
-        let (mut held, mut all) = (Held::new(Order::Timestamp, 1_000), Vec::new());
+        let mut held = Held::new(Order::Timestamp, 1_000);
+        let mut all = Vec::new();
         for partition in 0..10 {
             add(&mut held, partition, 0, (0..3_000).map(|offset| time(partition, offset)));
             all.extend((0..3_000).map(|offset| (time(partition, offset), partition, offset)));

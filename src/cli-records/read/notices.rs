@@ -92,13 +92,16 @@ impl Notices {
     /// Reports a recreated topic. Without topic ids, that is only an inference.
     fn recreated(&mut self, partition: &TopicPartition, topic_id: Uuid, output: &mut Output) {
         self.found(&partition.topic);
-        output.warn(match topic_id.is_zero() {
-            false => format!("{partition}: the topic was deleted and recreated; reading it from the beginning"),
-            true => format!(
+        if topic_id.is_zero() {
+            output.warn(format_args!(
                 "{partition}: the topic disappeared and came back. This cluster has no topic ids, so klamm treats it \
                  as new and reads it from the beginning"
-            ),
-        });
+            ));
+        } else {
+            output.warn(format_args!(
+                "{partition}: the topic was deleted and recreated; reading it from the beginning"
+            ));
+        }
     }
 
     /// Reports a partition that is temporarily unreadable.
@@ -144,7 +147,8 @@ impl Notices {
 
     /// Converts a failure to print `fetched` into the command's error.
     pub(crate) fn explain(&self, error: PrintError, fetched: &Fetched, output: &mut Output) -> anyhow::Error {
-        let (topic, partition) = (&fetched.topic, fetched.partition);
+        let topic = &fetched.topic;
+        let partition = fetched.partition;
         match error {
             PrintError::Output(error) => error.into(),
             PrintError::Damaged { offset, source } => {

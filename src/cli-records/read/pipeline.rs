@@ -121,7 +121,9 @@ fn divide(fetched: &Fetched) -> Vec<Fetched> {
     if !fetched.aborted.is_empty() {
         return vec![fetched.clone()];
     }
-    let (mut jobs, mut rest, mut size) = (Vec::new(), fetched.batches.clone(), 0);
+    let mut jobs = Vec::new();
+    let mut rest = fetched.batches.clone();
+    let mut size = 0;
     for batch in batches(&fetched.batches).map_while(Result::ok) {
         size += batch.bytes.len();
         if size >= JOB_BYTES && size < rest.len() {
@@ -137,7 +139,8 @@ impl Threads {
         let (jobs, queue) = channel();
         let queue = Arc::new(Mutex::new(queue));
         let spawn = |_: &usize| {
-            let (queue, mut worker) = (Arc::clone(&queue), Worker::new(sink, spare));
+            let queue = Arc::clone(&queue);
+            let mut worker = Worker::new(sink, spare);
             let take = move || queue.lock().recv().ok();
             let run = move || std::iter::from_fn(take).for_each(|(job, chunks)| worker.run(&job, &chunks));
             thread::Builder::new().name("format".to_owned()).spawn(run).is_ok()
@@ -227,7 +230,7 @@ mod tests {
         Corrupt,
     }
 
-    fn batch(offset: i64, (count, anomaly, is_compressed): (i64, Anomaly, bool)) -> Vec<u8> {
+    fn batch(offset: i64, count: i64, anomaly: Anomaly, is_compressed: bool) -> Vec<u8> {
         let compression = if is_compressed { Compression::from(Codec::Zstd) } else { Compression::NONE };
         let mut builder = BatchBuilder::new(compression).at(Offset(offset), LeaderEpoch(0));
         for id in offset..offset + count {
@@ -262,10 +265,11 @@ mod tests {
         prop::collection::vec((shapes, 0..3i64), 1..5).prop_map(|fetches| {
             let mut offset = 0;
             let fetched = |(shapes, margin): (Vec<(i64, Anomaly, bool)>, i64)| {
-                let (from, mut bytes) = (offset + margin, Vec::new());
-                for shape in shapes {
-                    bytes.extend(batch(offset, shape));
-                    offset += shape.0;
+                let from = offset + margin;
+                let mut bytes = Vec::new();
+                for (count, anomaly, is_compressed) in shapes {
+                    bytes.extend(batch(offset, count, anomaly, is_compressed));
+                    offset += count;
                 }
                 Fetched {
                     topic: "t".into(),
@@ -299,7 +303,8 @@ mod tests {
         mut sink: Sink,
         uses_pipeline: bool,
     ) -> (Vec<u8>, Option<String>, u64, Skipped, bool) {
-        let (mut pipeline, mut output) = (Pipeline::default(), Output::in_memory());
+        let mut pipeline = Pipeline::default();
+        let mut output = Output::in_memory();
         let mut fetches = fetches.iter();
         let mut error = None;
         while error.is_none() && !sink.is_done() {

@@ -81,7 +81,8 @@ impl Range {
             return Ok(Self { start, end: None });
         }
         for (at, _) in text.match_indices(':') {
-            let (start, end) = (&text[..at], &text[at + 1..]);
+            let start = &text[..at];
+            let end = &text[at + 1..];
             if is_hour_and_minute(start, end) {
                 continue;
             }

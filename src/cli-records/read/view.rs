@@ -199,7 +199,8 @@ mod tests {
     }
 
     fn show(view: &mut View, timestamp_ms: i64, key: Option<&str>, value: Option<&[u8]>) -> String {
-        let (key, headers) = (key.map(str::as_bytes), Default::default());
+        let key = key.map(str::as_bytes);
+        let headers = Default::default();
         let record =
             RecordRef { offset: Offset(7), timestamp_ms, sequence: -1, key, value, headers, body_size: 0 };
         let mut out = Vec::new();

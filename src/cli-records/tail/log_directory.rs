@@ -28,7 +28,8 @@ pub(super) fn wait_for(
     output: &mut Output,
 ) -> anyhow::Result<Option<Exit>> {
     output.warn(format_args!("{} is not a log directory yet; waiting for it", dir.display()));
-    let (clock, mut exists) = (SystemClock::new(), false);
+    let clock = SystemClock::new();
+    let mut exists = false;
     let deadline = idle.map_or(Duration::MAX, |idle| clock.elapsed().saturating_add(idle));
     let exit = block_on(0, async {
         while !exists && clock.elapsed() < deadline {

@@ -22,7 +22,8 @@ pub(super) async fn unfinished_partitions(
     group: Group,
     ends: BTreeMap<TopicPartition, i64>,
 ) -> Result<Unfinished, ClientError> {
-    let (clock, options) = (group.cluster().clock(), group.cluster().options());
+    let clock = group.cluster().clock();
+    let options = group.cluster().options();
     let deadline = clock.elapsed() + options.api_timeout;
     let (in_flight, offsets) = loop {
         clock.wait(PAUSE).await;

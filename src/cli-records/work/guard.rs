@@ -124,7 +124,8 @@ impl Guard {
         let mut partitions: BTreeMap<i32, (i64, bool)> = BTreeMap::new();
         for (span, count) in self.held.iter().flat_map(|verdict| &verdict.jobs) {
             let (first, is_lost) = partitions.entry(span.partition.1).or_insert((span.first, false));
-            (*first, *is_lost) = (span.first.min(*first), *is_lost || self.is_last(*count));
+            *first = span.first.min(*first);
+            *is_lost |= self.is_last(*count);
         }
         partitions.retain(|_, (_, is_lost)| *is_lost);
         if partitions.is_empty() {

@@ -100,7 +100,9 @@ pub(super) fn key_and_headers(record: &RecordRef<'_>) -> BTreeMap<String, String
         |byte: &u8| if byte.is_ascii_alphanumeric() { char::from(byte.to_ascii_uppercase()) } else { '_' };
     let name = |key: &[u8]| HEADER.chars().chain(key.iter().map(letter)).collect::<String>();
     let headers = record.headers.iter().map(|header| (name(header.key), header.value));
-    let (mut variables, mut room, mut omitted) = (BTreeMap::new(), ENVIRONMENT_BYTES_MAX, 0);
+    let mut variables = BTreeMap::new();
+    let mut room = ENVIRONMENT_BYTES_MAX;
+    let mut omitted = 0;
     for (name, value) in std::iter::once((KEY.to_owned(), record.key)).chain(headers) {
         let Some(value) = value else { continue };
         let (name, value) = match str::from_utf8(value) {
@@ -125,7 +127,8 @@ pub(super) fn key_and_headers(record: &RecordRef<'_>) -> BTreeMap<String, String
 /// each time a supervisor restarts the worker.
 pub(super) fn check_program(words: &[OsString]) -> anyhow::Result<()> {
     let Some(program) = words.first() else { return Ok(()) };
-    let (name, is_path) = (program.display(), program.as_bytes().contains(&b'/'));
+    let name = program.display();
+    let is_path = program.as_bytes().contains(&b'/');
     let candidates: Vec<PathBuf> = match std::env::var_os("PATH") {
         _ if is_path => vec![program.into()],
         Some(path) => std::env::split_paths(&path).map(|folder| folder.join(program)).collect(),

@@ -187,7 +187,8 @@ async fn work(
     cluster: &Cluster,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let (group, mut signals) = (Group::new(cluster, &args.group), Signals::all()?);
+    let group = Group::new(cluster, &args.group);
+    let mut signals = Signals::all()?;
     let queue = tokio::select! {
         queue = setup::prepare(args, &group, output) => queue?,
         exit = signals.next() => return Ok(exit),

@@ -35,7 +35,9 @@ pub(super) struct Queue {
 }
 
 pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> anyhow::Result<Queue> {
-    let (cluster, name, topic) = (group.cluster(), group.id(), &args.topic);
+    let cluster = group.cluster();
+    let name = group.id();
+    let topic = &args.topic;
     match cluster.any_connection().await?.version_of::<ShareFetchRequest>(i16::MAX) {
         Ok(1) => output
             .warn("this broker cannot renew acquisition locks: a record that is not processed in time is redelivered"),
@@ -124,7 +126,8 @@ async fn set_dead_letters(
 
 /// The end offsets of the non-empty partitions.
 pub(super) async fn ends(cluster: &Cluster, topic: &str) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
-    let (name, known) = (TopicName::new(topic)?, cluster.topic(topic, false).await?);
+    let name = TopicName::new(topic)?;
+    let known = cluster.topic(topic, false).await?;
     let all: Vec<_> =
         known.partitions.iter().map(|one| TopicPartition::new(name.clone(), one.partition)).collect();
     let mut ends = BTreeMap::new();

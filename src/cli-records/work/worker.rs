@@ -120,7 +120,8 @@ impl<'a> Worker<'a> {
                 if !self.has_failed {
                     self.output.error(format_args!("{error:#}"));
                 }
-                (self.left, self.has_failed) = (0, true);
+                self.left = 0;
+                self.has_failed = true;
             }
         }
         tokio::select! {
@@ -137,7 +138,8 @@ impl<'a> Worker<'a> {
                 self.send_held();
             }
         }
-        let (program, guard) = (self.program(), self.guard.filter(Guard::is_holding));
+        let program = self.program();
+        let guard = self.guard.filter(Guard::is_holding);
         let (unconfirmed, is_uncounted) = match guard {
             Some(_) => self.consumer.close_uncounted().await,
             None => (self.consumer.close().await, false),
@@ -249,7 +251,8 @@ impl<'a> Worker<'a> {
                 self.abandon(&records);
                 anyhow!("{} cannot be started: {error}", self.program())
             })?;
-            (self.running, self.left) = (self.running + 1, self.left - count);
+            self.running += 1;
+            self.left -= count;
             let outcome =
                 job::outcome(command, self.args.job_timeout, self.stop.subscribe(), Arc::clone(&self.clock));
             self.tasks.spawn(async move { Done::Job(records, outcome.await) });
@@ -323,12 +326,14 @@ impl<'a> Worker<'a> {
     /// Releases records after `--retry-after`, or when the worker exits.
     fn retry(&mut self, records: &[Delivery], failure: &str) {
         let pause = self.args.retry_after;
-        match pause.is_zero() || self.left == 0 {
-            true => self.output.warn(format_args!("{failure}; released")),
-            false => self.output.warn(format_args!("{failure}; retrying in {}", print_duration(pause))),
+        if pause.is_zero() || self.left == 0 {
+            self.output.warn(format_args!("{failure}; released"));
+        } else {
+            self.output.warn(format_args!("{failure}; retrying in {}", print_duration(pause)));
         }
         for record in records {
-            let (clock, span) = (Arc::clone(&self.clock), record.span);
+            let clock = Arc::clone(&self.clock);
+            let span = record.span;
             self.pausing += 1;
             self.tasks.spawn(async move {
                 clock.wait(pause).await;

@@ -209,7 +209,8 @@ fn take_part<'a>(
         let delimiter = key_delimiter.unwrap_or_default().escape_ascii();
         return Take::Invalid(taken, format!("no key delimiter \"{delimiter}\"; the record is not sent"));
     };
-    let (key, value) = (key.map(Cow::Borrowed), value.map(Cow::Borrowed));
+    let key = key.map(Cow::Borrowed);
+    let value = value.map(Cow::Borrowed);
     Take::Record(taken, InputRecord { key, value, ..InputRecord::default() })
 }
 
@@ -377,7 +378,9 @@ impl InputFormat {
 fn compile(format: &str, in_header: bool) -> Result<Vec<Step>, String> {
     let pieces = pieces(format)?;
     let mut steps = Vec::with_capacity(pieces.len());
-    let (mut key_sized, mut value_sized, mut headers_counted) = (false, false, false);
+    let mut key_sized = false;
+    let mut value_sized = false;
+    let mut headers_counted = false;
     for (index, piece) in pieces.iter().enumerate() {
         let (verb, argument) = match piece {
             Piece::Literal(bytes) => {
@@ -535,7 +538,8 @@ impl<'a> Input<'a> {
             };
         }
         let found = &rest[..rest.len().min(16)];
-        let (expected, found) = (literal.escape_ascii(), found.escape_ascii());
+        let expected = literal.escape_ascii();
+        let found = found.escape_ascii();
         Err(Mismatch::Invalid(format!("expected \"{expected}\", found \"{found}\"")))
     }
 

@@ -3,7 +3,8 @@
 use super::*;
 
 fn all(splitter: &Splitter, bytes: &[u8]) -> Vec<Result<InputRecord<'static>, String>> {
-    let (mut found, mut at) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut at = 0;
     while at < bytes.len() {
         match splitter.take(&bytes[at..], true) {
             Take::Record(taken, record) => {

@@ -181,7 +181,8 @@ impl<'a> Parser<'a> {
     fn batch(&mut self) -> Option<Section<'static>> {
         let size = self.bytes.len();
         self.number("base offset", 8, plain)?;
-        let (declared, present) = (self.number("length", 4, plain)?, size - LOG_OVERHEAD);
+        let declared = self.number("length", 4, plain)?;
+        let present = size - LOG_OVERHEAD;
         let is_truncated = declared > present as i64;
         if declared != present as i64 {
             let left = plural(present, "byte");
@@ -270,7 +271,8 @@ impl<'a> Parser<'a> {
                 return None;
             };
             self.end = self.at + length;
-            let (last_byte, is_whole) = (self.end - 1, self.record_fields(header).is_some());
+            let last_byte = self.end - 1;
+            let is_whole = self.record_fields(header).is_some();
             if !is_whole && self.at == self.end {
                 self.mark(last_byte, "the record ends before its last field");
             }

@@ -40,9 +40,10 @@ pub(super) fn run(
     };
     let bytes = chosen.read(&*disk, target).with_context(|| target.to_string())?;
     let sections = fields::annotate(&bytes, &chosen);
-    match json {
-        true => print::json(&sections, target, output)?,
-        false => print::text(&sections, target, output)?,
+    if json {
+        print::json(&sections, target, output)?;
+    } else {
+        print::text(&sections, target, output)?;
     }
     let marks = sections.iter().flat_map(|section| &section.fields).flat_map(|field| &field.marks);
     match marks.map(|mark| &mark.why).next() {

@@ -66,7 +66,8 @@ struct Printer<'a> {
 impl Printer<'_> {
     /// As in `hexdump`, `*` stands for repetitions of the line above.
     fn field(&mut self, field: &Field) -> io::Result<()> {
-        let (mut previous, mut is_repeating) = (&[][..], false);
+        let mut previous = &[][..];
+        let mut is_repeating = false;
         for start in field.bytes.clone().step_by(LINE_BYTES) {
             let line = start..field.bytes.end.min(start + LINE_BYTES);
             let is_here = |mark: &&Mark| line.contains(&mark.byte.unwrap_or(field.bytes.start));
@@ -87,7 +88,8 @@ impl Printer<'_> {
     }
 
     fn line(&mut self, field: &Field, line: &Range<usize>) -> io::Result<()> {
-        let (bytes, width) = (&self.bytes[line.clone()], self.width);
+        let bytes = &self.bytes[line.clone()];
+        let width = self.width;
         let digits = bytes.chunks(1).map(hex).collect::<Vec<_>>().join(" ");
         let name = if line.start == field.bytes.start { field.name } else { "" };
         let position = self.first + line.start as u64;

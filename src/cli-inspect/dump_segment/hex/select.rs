@@ -92,7 +92,8 @@ fn find_in(
         walk = walk.within(base, limit);
     }
     // An intact batch and the damage after it wait here until the next intact batch is known.
-    let (mut waiting, mut expected) = (Vec::<Chosen>::new(), target.segment());
+    let mut waiting = Vec::<Chosen>::new();
+    let mut expected = target.segment();
     loop {
         let is_unused = |step: &Step<'_>| matches!(step, Step::Unreadable(bytes) if target.is_preallocated(disk, &*file, bytes));
         let step = walk.next()?.filter(|step| !is_unused(step)).map(|step| describe(&step));

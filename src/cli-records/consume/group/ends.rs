@@ -41,7 +41,8 @@ impl Member<'_> {
     }
 
     pub(super) fn warn_of_hidden_at_idle(&mut self) {
-        let (partitions, isolation) = (self.positions.partitions(), self.config.consumer.isolation);
+        let partitions = self.positions.partitions();
+        let isolation = self.config.consumer.isolation;
         for (partition, offset) in self.runtime.block_on(hidden::now(&self.cluster, &partitions, isolation)) {
             self.output.warn(hidden::warning(&partition, offset, &self.target));
         }

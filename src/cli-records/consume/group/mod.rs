@@ -59,10 +59,11 @@ pub(super) fn run(
     let session = runtime.block_on(GroupSession::open(
         &args.connection,
         &mut config,
-        (group, &subscription),
+        group,
+        &subscription,
         args.exit,
     ))?;
-    let outcome = run_member(args, (&runtime, &session), subscription, config, sink, output);
+    let outcome = run_member(args, &runtime, &session, subscription, config, sink, output);
     let closed = runtime.block_on(session.close());
     runtime.shutdown_timeout(Duration::ZERO);
     // A failure to sync commits to disk takes precedence over a closed stdout.
@@ -72,19 +73,19 @@ pub(super) fn run(
 /// Joins the group, consumes, and leaves.
 fn run_member(
     args: &Args,
-    (runtime, session): (&Runtime, &GroupSession),
+    runtime: &Runtime,
+    session: &GroupSession,
     subscription: Subscription,
     config: ClientConfig,
     sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let commit = args.commit.unwrap_or(match config.group.commits {
-        true => CommitWhen::After,
-        false => CommitWhen::Never,
-    });
+    let commit =
+        args.commit.unwrap_or(if config.group.commits { CommitWhen::After } else { CommitWhen::Never });
     runtime.block_on(session.check_topics(&subscription))?;
     let interrupt = Interrupt::listen(runtime, true);
-    let (cluster, group) = (session.cluster.clone(), session.group.clone());
+    let cluster = session.cluster.clone();
+    let group = session.group.clone();
     let membership = Membership::join(
         &group,
         subscription.clone(),
@@ -318,8 +319,8 @@ impl Member<'_> {
 
     /// Starts reading newly assigned partitions. If their start offsets are unavailable, schedules a retry.
     fn initialize_positions(&mut self) -> anyhow::Result<()> {
-        let (partitions, has_warned) =
-            (std::mem::take(&mut self.initializing), self.initialize_at.take().is_some());
+        let partitions = std::mem::take(&mut self.initializing);
+        let has_warned = self.initialize_at.take().is_some();
         if partitions.is_empty() {
             return Ok(());
         }
@@ -331,8 +332,8 @@ impl Member<'_> {
                 if !has_warned {
                     self.output.warn(format_args!("{error:#}; retrying"));
                 }
-                (self.initializing, self.initialize_at) =
-                    (partitions, Some(self.clock.elapsed() + INITIALIZE_BACKOFF));
+                self.initializing = partitions;
+                self.initialize_at = Some(self.clock.elapsed() + INITIALIZE_BACKOFF);
             }
             Err(error) => return Err(error),
         }
@@ -362,7 +363,8 @@ impl Member<'_> {
         };
         let committed = self.runtime.block_on(self.group.committed(Some(partitions), true))?;
         let mut starts: BTreeMap<TopicPartition, ((i64, i32), Option<i64>)> = BTreeMap::new();
-        let (mut fresh, mut recreated) = (Vec::new(), Vec::new());
+        let mut fresh = Vec::new();
+        let mut recreated = Vec::new();
         for partition in partitions {
             match (committed.get(partition), topic_of(partition)) {
                 (Some(Ok(found)), _) => {
@@ -388,7 +390,8 @@ impl Member<'_> {
         starts.extend(firsts.into_iter().map(|(partition, offset)| (partition, ((offset, -1), None))));
         let ends = if self.ends { self.ends_of(partitions)? } else { BTreeMap::new() };
         for (partition, (start, committed)) in starts {
-            let (topic_id, end) = (topic_of(&partition).unwrap_or_default(), ends.get(&partition).copied());
+            let topic_id = topic_of(&partition).unwrap_or_default();
+            let end = ends.get(&partition).copied();
             self.notices.found(&partition.topic);
             self.positions.add(partition, topic_id, start, committed, end);
         }
@@ -524,7 +527,8 @@ impl Member<'_> {
         let deadline = self.clock.elapsed() + timeout;
         let mut left = due.clone();
         loop {
-            let (identity, topic_ids) = (self.membership.identity(), self.positions.topic_ids());
+            let identity = self.membership.identity();
+            let topic_ids = self.positions.topic_ids();
             if !identity.is_member() {
                 let why = || "this member is no longer in the group".to_owned();
                 return left.into_keys().map(|partition| (partition, why())).collect();

@@ -105,7 +105,8 @@ impl Positions {
     /// Records that everything below `offset` has been read; `epoch` is the leader epoch of the last record.
     pub(super) fn read(&mut self, partition: &TopicPartition, (offset, epoch): (i64, i32)) {
         if let Some(position) = self.of.get_mut(partition) {
-            (position.read, position.read_epoch) = (offset, epoch);
+            position.read = offset;
+            position.read_epoch = epoch;
         }
     }
 
@@ -131,13 +132,15 @@ impl Positions {
     /// before exiting.
     pub(super) fn rewind_unread(&mut self, bytes: u64) {
         for position in self.of.values_mut() {
-            (position.written, position.written_epoch) = (position.committed.unwrap_or(position.start), -1);
+            position.written = position.committed.unwrap_or(position.start);
+            position.written_epoch = -1;
         }
         for (written, partition, (offset, epoch)) in &self.written {
             if *written <= bytes
                 && let Some(position) = self.of.get_mut(partition)
             {
-                (position.written, position.written_epoch) = (*offset, *epoch);
+                position.written = *offset;
+                position.written_epoch = *epoch;
             }
         }
     }

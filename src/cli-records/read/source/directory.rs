@@ -57,7 +57,8 @@ async fn run(
     let mut due = Changes::Unknown;
     while !readers.is_empty() {
         let mut still = Vec::with_capacity(readers.len());
-        let (mut unfinished, mut recreated) = (BTreeSet::new(), BTreeSet::new());
+        let mut unfinished = BTreeSet::new();
+        let mut recreated = BTreeSet::new();
         for mut reader in readers {
             if !due.includes(reader.dir()) {
                 still.push(reader);

@@ -107,7 +107,8 @@ impl Watch {
 
     /// Renews the watches too, since a directory may have been replaced unnoticed.
     fn poll(&mut self) -> Changes {
-        (self.polled_at, self.is_complete) = (self.clock.elapsed(), self.inotify.is_some());
+        self.polled_at = self.clock.elapsed();
+        self.is_complete = self.inotify.is_some();
         let all: Vec<PathBuf> = self.log_dirs.union(&self.partitions).cloned().collect();
         all.iter().for_each(|path| self.install(path));
         Changes::Unknown
@@ -130,7 +131,8 @@ impl Watch {
         let Some(inotify) = &self.inotify else { return true };
         let mut buffer = [MaybeUninit::uninit(); EVENT_BYTES];
         let mut events = inotify::Reader::new(inotify, &mut buffer);
-        let (mut is_specific, mut entries) = (true, Vec::new());
+        let mut is_specific = true;
+        let mut entries = Vec::new();
         while let Ok(event) = events.next() {
             is_specific &= !event.events().contains(ReadFlags::QUEUE_OVERFLOW);
             let Some(directory) = self.watched.get(&event.wd()) else { continue };
@@ -173,7 +175,8 @@ mod tests {
     #[tokio::test]
     async fn a_write_is_reported_without_a_poll_even_in_a_directory_that_is_created_later() {
         let log_dir = tempfile::tempdir().unwrap();
-        let (quiet, later) = (log_dir.path().join("t-0"), log_dir.path().join("t-1"));
+        let quiet = log_dir.path().join("t-0");
+        let later = log_dir.path().join("t-1");
         std::fs::create_dir(&quiet).unwrap();
         // Its time stands still, so there is no poll.
         let mut watch = Watch::new(ManualClock::new(0));
