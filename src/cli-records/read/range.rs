@@ -118,7 +118,7 @@ impl Range {
 
     /// Resolves the range for a partition that contains `earliest..latest`. `first_at` finds the first offset at or
     /// after a time. The end is capped at `latest`.
-    pub(crate) fn resolve<E>(
+    pub(super) fn resolve<E>(
         &self,
         earliest: i64,
         latest: i64,
@@ -140,8 +140,13 @@ impl Range {
         Ok((start, end))
     }
 
+    /// False if the range ends before the record at `offset`, whatever the log contains.
+    pub(super) fn may_reach(&self, offset: i64) -> bool {
+        !matches!(self.end, Some(End::Offset(end)) if end <= offset)
+    }
+
     /// The timestamp to look up for the start, if any.
-    pub(crate) fn time(&self) -> Option<i64> {
+    pub(super) fn time(&self) -> Option<i64> {
         if let Start::TimeMs(time) = self.start { Some(time) } else { None }
     }
 
@@ -285,6 +290,15 @@ mod tests {
         assert_eq!(Range::parse_all(&given[..1], NOW), Ok(range(Start::TimeMs(NEW_YEAR), None)));
         assert!(Range::parse_all(&["1".to_owned(), "2".to_owned()], NOW).is_err());
         assert_eq!(Range::parse_all(&[], NOW), Ok(Range::default()));
+    }
+
+    #[test]
+    fn only_an_end_offset_excludes_later_records() {
+        for (text, expected) in
+            [("0:5", false), ("0:6", true), ("0", true), (":end", true), ("@2026-01-01:@2026-01-02", true)]
+        {
+            assert_eq!(Range::parse(text, NOW).unwrap().may_reach(5), expected, "{text}");
+        }
     }
 
     #[test]

@@ -127,7 +127,7 @@ impl Reader<'_> {
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
         let spans = self.runtime.block_on(self.source.spans(partitions, range))?;
-        self.warn_of_hidden(&spans);
+        self.warn_of_hidden(&spans, range);
         Ok(spans)
     }
 
@@ -138,12 +138,12 @@ impl Reader<'_> {
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
         let spans = self.runtime.block_on(self.source.stable_spans(partitions, range))?;
-        self.warn_of_hidden(&spans);
+        self.warn_of_hidden(&spans, range);
         Ok(spans)
     }
 
-    fn warn_of_hidden(&mut self, spans: &[Span]) {
-        for span in spans.iter().filter(|span| span.has_hidden_records && span.end.is_none()) {
+    fn warn_of_hidden(&mut self, spans: &[Span], range: &Range) {
+        for span in spans.iter().filter(|span| span.has_hidden_records && range.may_reach(span.latest)) {
             self.output.warn(hidden::warning(&span.partition, span.latest, &self.target));
         }
     }

@@ -22,7 +22,7 @@ const READ_BYTES: usize = 1 << 20;
 const WAITING_MAX: usize = 4;
 
 /// Starts reading on the current runtime, at most `bytes_max` of a partition at a time.
-pub(crate) fn start(
+pub(super) fn start(
     directory: Arc<Directory>,
     assignments: Vec<Assignment>,
     bytes_max: usize,

@@ -33,7 +33,7 @@ pub(crate) enum Changes {
 }
 
 impl Changes {
-    pub(crate) fn includes(&self, path: &Path) -> bool {
+    pub(super) fn includes(&self, path: &Path) -> bool {
         match self {
             Self::In(paths) => paths.contains(path),
             Self::Unknown => true,
@@ -81,7 +81,7 @@ impl Watch {
     }
 
     /// Watches the files of a partition, also if its directory is created or replaced later.
-    pub(crate) fn add_partition(&mut self, path: &Path) {
+    pub(super) fn add_partition(&mut self, path: &Path) {
         path.parent().into_iter().for_each(|log_dir| self.add_log_dir(log_dir));
         self.partitions.insert(path.to_owned());
         self.install(path);
