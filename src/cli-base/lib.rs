@@ -2,7 +2,6 @@
 //! log directory.
 
 pub mod args;
-pub use klamm_log_reader::backup;
 pub mod brokers;
 pub mod conditions;
 pub mod configs;

@@ -19,7 +19,6 @@ use jaq_core::load::parse::Def;
 use jaq_core::load::{self, Arena, Error, File, Loader};
 use jaq_core::{Compiler, Ctx, DataT, Filter, Lut, Vars, unwrap_valr};
 use jaq_json::{Map, Val, ValR, read};
-pub use klamm_json::scan as json;
 use klamm_record::RecordRef;
 pub use limits::DEPTH_MAX;
 use limits::{Budget, is_deeper, on_large_stack, within_budget};
