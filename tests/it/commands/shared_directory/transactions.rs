@@ -81,3 +81,22 @@ fn groups_report_which_transaction_they_wait_for() {
     let read = dir.run("consume t -g g -e", "");
     assert_eq!((read.succeeded().as_str(), read.err.as_str()), ("after\n", ""));
 }
+
+#[test]
+fn a_range_that_an_open_transaction_ends_early_gets_a_warning() {
+    let dir = blocked();
+    let check = |target: &str| {
+        for (range, is_warned) in [("0:2", false), ("0:3", true), (":end", true), ("@-1h:@+2h", true)] {
+            let output = dir.run(&format!("consume t -o {range} {target}"), "");
+            assert_eq!(output.succeeded(), "before\n", "{range} {target}");
+            assert_eq!(
+                output.err.contains("hides the records from offset 2 on"),
+                is_warned,
+                "{range} {target}"
+            );
+        }
+    };
+    check("");
+    let (_server, address) = dir.listening();
+    check(&format!("-b {address}"));
+}
