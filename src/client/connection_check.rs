@@ -166,7 +166,8 @@ impl Checker<'_> {
         for address in found {
             attempts.spawn(async move { (address, TcpStream::connect(address).await) });
         }
-        let (mut made, mut refused) = (None, Vec::new());
+        let mut made = None;
+        let mut refused = Vec::new();
         let all = async {
             while let Some(attempt) = attempts.join_next().await {
                 match attempt {
@@ -179,10 +180,8 @@ impl Checker<'_> {
             Err(io::ErrorKind::ConnectionRefused.into())
         };
         let outcome = self.with_timeout(all).await;
-        let except = match refused.is_empty() {
-            true => String::new(),
-            false => format!(", but not {}", refused.join(", ")),
-        };
+        let except =
+            if refused.is_empty() { String::new() } else { format!(", but not {}", refused.join(", ")) };
         match (outcome, made) {
             (Ok(address), Some((_, tcp))) => {
                 self.pass(Step::Port, format!("{address}{except}"));

@@ -122,8 +122,10 @@ mod tests {
     /// gone; then the request succeeds.
     #[tokio::test]
     async fn a_controller_that_died_or_moved_is_asked_for_and_asked_again() {
-        let (asked_metadata, asked_topics) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
-        let (looks, creates) = (Arc::clone(&asked_metadata), Arc::clone(&asked_topics));
+        let asked_metadata = Arc::<AtomicUsize>::default();
+        let asked_topics = Arc::<AtomicUsize>::default();
+        let looks = Arc::clone(&asked_metadata);
+        let creates = Arc::clone(&asked_topics);
         let bootstrap = Fake::bootstrap(move |asked: MockRequest| match asked.key() {
             ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => {

@@ -134,7 +134,8 @@ impl ClientFiles {
                 ("sasl.password", password.reveal().to_owned()),
             ]);
         }
-        let (mut of_java, mut of_librdkafka) = (Tls::default(), Tls::default());
+        let mut of_java = Tls::default();
+        let mut of_librdkafka = Tls::default();
         let mut head = "For librdkafka and what is built on it (kcat -F)".to_owned();
         if let Some(ClientTls { authority, certificate }) = tls {
             // Inline, so that the file can be copied to other machines.

@@ -269,7 +269,8 @@ impl Mirrors {
     /// Removes the batch that contains `offset`, and all later ones, from every replica. A replica that is down does so
     /// when it starts.
     pub async fn cut(&self, partition: &TopicPartition, id: Uuid, offset: Offset) -> Result<(), ClientError> {
-        let (name, index) = (partition.topic.as_str(), partition.partition);
+        let name = partition.topic.as_str();
+        let index = partition.partition;
         let attempt = || async {
             let topic = self.describe_one(name, id).await?;
             let known = usize::try_from(index).ok().and_then(|index| topic.partitions.get(index));
@@ -376,8 +377,10 @@ impl Mirrors {
 
     /// Repeats the writes that may still succeed.
     async fn write_all(&self, mut writes: Vec<Fenced>, aborts: bool) -> Vec<Outcome> {
-        let (clock, options) = (self.cluster.clock(), self.cluster.options());
-        let (start, mut failures) = (clock.elapsed(), 0);
+        let clock = self.cluster.clock();
+        let options = self.cluster.options();
+        let start = clock.elapsed();
+        let mut failures = 0;
         let mut outcomes = BTreeMap::new();
         let mut open: Vec<usize> = (0..writes.len()).collect();
         while !open.is_empty() {

@@ -224,7 +224,8 @@ impl Api {
         match authenticator.check(&Credentials::new(incoming.authorization.as_deref(), peer)).await {
             Ok(Some(allowed)) if if is_writing { allowed.write } else { allowed.read } => Ok(()),
             Ok(Some(_)) => {
-                let (operation, topic) = (if is_writing { "write to" } else { "read" }, self.log.topic());
+                let operation = if is_writing { "write to" } else { "read" };
+                let topic = self.log.topic();
                 Err(ApiError::new(40301, format!("The user may not {operation} topic {topic}")))
             }
             Ok(None) => Err(ApiError::new(

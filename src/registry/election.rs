@@ -64,7 +64,8 @@ impl Identity {
 }
 
 fn url(identity: &Value) -> Option<Url> {
-    let (host, port) = (identity.get("host")?.as_str()?, identity.get("port")?.as_u64()?);
+    let host = identity.get("host")?.as_str()?;
+    let port = identity.get("port")?.as_u64()?;
     let scheme = identity.get("scheme").and_then(Value::as_str).unwrap_or("http");
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     format!("{scheme}://{host}:{port}").parse().ok()
@@ -72,8 +73,8 @@ fn url(identity: &Value) -> Option<Url> {
 
 impl Election {
     pub(super) fn new(identity: Identity, parent: Option<Arc<Parent>>) -> Self {
-        let (leader, lease_expiry) =
-            (watch::Sender::new(Leader::Unknown), watch::Sender::new(Duration::ZERO));
+        let leader = watch::Sender::new(Leader::Unknown);
+        let lease_expiry = watch::Sender::new(Duration::ZERO);
         Self { identity, leader, lease_expiry, member: Mutex::default(), parent }
     }
 
@@ -90,7 +91,8 @@ impl Election {
 
     /// Waits for an election in progress; `Unknown` if it does not end in time.
     pub(super) async fn leader(&self, cluster: &Cluster) -> Leader {
-        let (mut leader, mut lease_expiry) = (self.leader.subscribe(), self.lease_expiry.subscribe());
+        let mut leader = self.leader.subscribe();
+        let mut lease_expiry = self.lease_expiry.subscribe();
         let found = async {
             loop {
                 let found = leader.wait_for(|leader| *leader != Leader::Unknown).await;
@@ -114,7 +116,8 @@ impl Election {
     /// Takes part in elections until it is dropped. `member` is the id to join with, or empty.
     pub(super) async fn run(self: Arc<Self>, cluster: Cluster, group: String, mut member: Str) {
         let coordinator = Coordinator::of_group(&cluster, &group);
-        let (mut term, mut failures) = (0, 0);
+        let mut term = 0;
+        let mut failures = 0;
         loop {
             match self.run_generation(&cluster, &coordinator, &group, &mut member, &mut term).await {
                 Ok(()) => failures = 0,
@@ -304,8 +307,9 @@ mod tests {
             let assignment: Value = serde_json::from_slice(&shares[0].assignment).unwrap();
             url(&assignment["master_identity"]).map(|url| url.to_string())
         };
-        let (first, second, reader) =
-            (member("a", &of(2, false)), member("b", &of(3, true)), member("0", &reader));
+        let first = member("a", &of(2, false));
+        let second = member("b", &of(3, true));
+        let reader = member("0", &reader);
         assert_eq!(chosen(&[first.clone(), second, reader.clone()]).unwrap(), "http://h:3/");
         assert_eq!(chosen(&[reader.clone(), first]).unwrap(), "http://h:2/");
         assert_eq!(chosen(&[reader]), None);

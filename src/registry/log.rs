@@ -149,7 +149,8 @@ impl Log {
         let timestamp_ms = self.cluster.clock().now_ms();
         let first = *written;
         for record in records {
-            let (key, value) = (record.key.bytes(), record.value.as_ref().map(ToString::to_string));
+            let key = record.key.bytes();
+            let value = record.value.as_ref().map(ToString::to_string);
             let value = value.as_ref().map(String::as_bytes);
             let new = NewRecord { partition: Some(0), timestamp_ms, key: Some(&key), value };
             let appended = producer.append(*topic, new, &[], *written);
@@ -160,7 +161,8 @@ impl Log {
             *written += 1;
         }
         producer.send_open();
-        let (mut left, mut end) = (records.len(), 0);
+        let mut left = records.len();
+        let mut end = 0;
         while left > 0 {
             let Some(delivery) = deliveries.recv().await else {
                 return Err(unwritable(WriteFailure::Other, "the registry stops".to_owned()));

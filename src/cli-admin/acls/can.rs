@@ -100,7 +100,8 @@ fn yes_or_no(decision: &Decision) -> &'static str {
 }
 
 pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    let (who, options) = (&args.who.0, &args.options);
+    let who = &args.who.0;
+    let options = &args.options;
     let requested = combine(&args.terms)?.into_iter().flat_map(|(resource, operation)| {
         let all = match operation {
             Operation::All => resource.kind.operations(),
@@ -125,14 +126,15 @@ pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
         let mut table = Table::new(["MAY", "RIGHT", "RESOURCE", "BECAUSE"]);
         for check in &checks {
             let AccessCheck { resource, operation, decision } = check;
-            match options.json {
-                true => output.json(&check.json(who))?,
-                false => table.row([
+            if options.json {
+                output.json(&check.json(who))?
+            } else {
+                table.row([
                     yes_or_no(decision),
                     &word(operation.name()),
                     &resource.to_string(),
                     &decision.reason(*operation),
-                ]),
+                ])
             }
         }
         output.table(&table)?;
@@ -158,7 +160,8 @@ fn report_host_specific<'e>(entries: impl Iterator<Item = &'e Entry>, output: &m
 }
 
 pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    let (who, options) = (&*args.who.0, &args.options);
+    let who = &*args.who.0;
+    let options = &args.options;
     block_on(0, async {
         let filters =
             [who, WILDCARD_PRINCIPAL].map(|who| AclFilter { principal: Some(who), ..AclFilter::EVERY });
@@ -185,9 +188,10 @@ pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
                 }
                 continue;
             }
-            let names = match operations.len() == resource.kind.operations().len() {
-                true => "all".to_owned(),
-                false => operations.iter().map(|it| word(it.name())).collect::<Vec<_>>().join(","),
+            let names = if operations.len() == resource.kind.operations().len() {
+                "all".to_owned()
+            } else {
+                operations.iter().map(|it| word(it.name())).collect::<Vec<_>>().join(",")
             };
             table.row([yes_or_no(&decision), &names, &resource.to_string(), &entry.to_string()]);
         }

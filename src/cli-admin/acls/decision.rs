@@ -76,7 +76,8 @@ impl<'e> Evaluator<'e> {
     }
 
     fn about(&self, resource: &Resource) -> impl Iterator<Item = &'e Entry> + use<'e> {
-        let (kind, name) = (resource.kind, resource.example());
+        let kind = resource.kind;
+        let name = resource.example();
         self.entries.iter().filter(move |entry| {
             let filter = AclFilter {
                 resource_type: Some(kind),

@@ -64,7 +64,8 @@ impl From<&Acl<'_>> for Entry {
 
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (permission, operation) = (word(self.permission.name()), word(self.operation.name()));
+        let permission = word(self.permission.name());
+        let operation = word(self.operation.name());
         write!(f, "{permission} {} {operation} {}", self.principal, self.resource)?;
         if self.host == ANY { Ok(()) } else { write!(f, " from {}", self.host) }
     }

@@ -39,15 +39,16 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
         entries.retain(|entry| selection.concerns(entry));
         let mut table = Table::new(["RESOURCE", "PRINCIPAL", "PERMISSION", "RIGHT", "HOST"]);
         for entry in &entries {
-            match args.json {
-                true => output.json(&entry.json(None))?,
-                false => table.row([
+            if args.json {
+                output.json(&entry.json(None))?
+            } else {
+                table.row([
                     &entry.resource.to_string(),
                     &entry.principal,
                     &word(entry.permission.name()),
                     &word(entry.operation.name()),
                     &entry.host,
-                ]),
+                ])
             }
         }
         output.table(&table)?;

@@ -52,10 +52,11 @@ impl FromStr for Principal {
         if kind.eq_ignore_ascii_case(USER) {
             return Ok(Self(format!("{USER}:{name}")));
         }
-        match ResourceType::EACH.iter().any(|known| kind == word(known.name())) {
-            true => Err("a principal is expected, not a resource: the order is PRINCIPAL OPERATION RESOURCE"
-                .to_owned()),
-            false => Ok(Self(text.to_owned())),
+        if ResourceType::EACH.iter().any(|known| kind == word(known.name())) {
+            Err("a principal is expected, not a resource: the order is PRINCIPAL OPERATION RESOURCE"
+                .to_owned())
+        } else {
+            Ok(Self(text.to_owned()))
         }
     }
 }

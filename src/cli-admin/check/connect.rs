@@ -50,7 +50,9 @@ pub(super) async fn check_brokers(
 ) -> anyhow::Result<ReachableBrokers> {
     let mut approaches = JoinSet::new();
     for (id, broker) in &cluster.brokers {
-        let (id, address, options) = (*id, broker.address.clone(), options.clone());
+        let id = *id;
+        let address = broker.address.clone();
+        let options = options.clone();
         approaches.spawn(async move {
             let approach = match &address {
                 Some(address) => Some(ConnectionCheck::run(address, &options).await),
@@ -93,10 +95,13 @@ fn evaluate(
             let other = other.unwrap_or("without an id");
             format!("{address} leads to another cluster, {other}")
         }
-        Some(Err(FailedStep { step: Step::Name | Step::Port, why })) => match why.starts_with(&address) {
-            true => why.clone(),
-            false => format!("{address}: {why}"),
-        },
+        Some(Err(FailedStep { step: Step::Name | Step::Port, why })) => {
+            if why.starts_with(&address) {
+                why.clone()
+            } else {
+                format!("{address}: {why}")
+            }
+        }
         // The address is reachable, so the problem is not `advertised.listeners`.
         Some(Err(FailedStep { step: at, why })) => {
             return Finding::failed(step, format!("{address}: {at}: {why}"), None);

@@ -89,13 +89,14 @@ fn evaluate_permissions(
         (false, true) => "you may write, but not read",
         (false, false) => "you may neither read nor write",
     };
-    match reads || (writes && !consumes) {
-        true => Finding::ok("rights", format!("{name}: {found}")),
-        false => Finding::failed(
+    if reads || (writes && !consumes) {
+        Finding::ok("rights", format!("{name}: {found}"))
+    } else {
+        Finding::failed(
             "rights",
             format!("{name}: {found}"),
             Some(grant(who, "read", &format!("topic:{name}"))),
-        ),
+        )
     }
 }
 
@@ -224,7 +225,8 @@ mod tests {
     #[test]
     fn a_consumer_needs_read_permission() {
         let bits = |operations: &[Operation]| operations.iter().map(|it| 1 << it.id()).sum();
-        let (reads, writes) = (bits(&[Operation::Read]), bits(&[Operation::Write, Operation::Describe]));
+        let reads = bits(&[Operation::Read]);
+        let writes = bits(&[Operation::Write, Operation::Describe]);
         let is_ok = |operations, consumes| {
             evaluate_permissions("t", None, AuthorizedOperations(operations), consumes).is_ok
         };

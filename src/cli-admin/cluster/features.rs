@@ -136,9 +136,10 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             }
             let without = brokers.iter().filter(|broker| !feature.ranges.contains_key(broker));
             let without: Vec<String> = without.map(ToString::to_string).collect();
-            let note = match without.is_empty() {
-                true => String::new(),
-                false => format!("broker {} does not support it", without.join(",")),
+            let note = if without.is_empty() {
+                String::new()
+            } else {
+                format!("broker {} does not support it", without.join(","))
             };
             let text = |level: Option<i16>| level.map(|level| level.to_string()).unwrap_or_default();
             table.row([

@@ -170,7 +170,8 @@ impl Row {
     /// A controller that is not a broker.
     fn of_controller(node: &QuorumMember) -> Self {
         let object = json!({ "node": node.id, "state": "controller", "quorum": node.role });
-        let (id, address) = (node.id.to_string(), node.address.clone().unwrap_or_default());
+        let id = node.id.to_string();
+        let address = node.address.clone().unwrap_or_default();
         let cells = [&id, &address, "", "controller", node.role, "", ""].map(str::to_owned);
         Self { id: node.id, object, cells }
     }
@@ -180,9 +181,10 @@ pub(super) fn show_id(args: &IdArgs, output: &mut Output) -> anyhow::Result<Exit
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let (id, _) = cluster.registered_brokers().await?;
-        match args.json {
-            true => output.json(&json!({ "cluster": id }))?,
-            false => output.line(id)?,
+        if args.json {
+            output.json(&json!({ "cluster": id }))?
+        } else {
+            output.line(id)?
         }
         Ok(Exit::Done)
     })

@@ -192,7 +192,8 @@ impl Survey {
         min_in_sync: &BTreeMap<String, usize>,
     ) -> Vec<Obstacle> {
         let is_stopped = |id: i32| node.is_none_or(|node| node == id);
-        let (mut offline, mut read_only) = (Vec::new(), Vec::new());
+        let mut offline = Vec::new();
+        let mut read_only = Vec::new();
         for (topic, partition) in partitions(&self.metadata) {
             if !partition.in_sync.iter().any(|id| is_stopped(id.0)) {
                 continue;
@@ -237,7 +238,8 @@ impl Survey {
         &self,
         cluster: &Cluster,
     ) -> Result<BTreeMap<i32, Vec<LogDir>>, ClientError> {
-        let (mut unlisted, mut by_broker) = (BTreeSet::new(), BTreeMap::new());
+        let mut unlisted = BTreeSet::new();
+        let mut by_broker = BTreeMap::new();
         for &broker in &self.answering {
             let directories = cluster.log_dirs(BrokerId(broker), None).await?;
             let replicas = directories.iter().flat_map(|directory| &directory.replicas);

@@ -96,7 +96,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let timeout = args.connection.timeout.time;
     let mut options = args.connection.client_config(output)?.client;
     let request_timeout = timeout.clamp(REQUEST_TIMEOUT_MIN, REQUEST_TIMEOUT_MAX);
-    (options.bootstrap_timeout, options.connect_timeout) = (request_timeout, request_timeout);
+    options.bootstrap_timeout = request_timeout;
+    options.connect_timeout = request_timeout;
     options.limit(request_timeout);
     block_on(0, async {
         let clock = options.clock.clone();
@@ -140,10 +141,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 fn report(state: &State, waited: Duration, args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let (lasting, warnings) = state.interruptions.split_at(match args.allow_downtime {
-        true => 0,
-        false => state.interruptions.len(),
-    });
+    let (lasting, warnings) =
+        state.interruptions.split_at(if args.allow_downtime { 0 } else { state.interruptions.len() });
     let is_safe = state.obstacles.is_empty() && lasting.is_empty();
     let waited_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
     if args.json {

@@ -45,7 +45,8 @@ impl Row {
     /// Parses a line without quoting: the group is everything before the last three cells.
     pub(super) fn unquoted(line: &str) -> Option<Self> {
         let mut cells = line.rsplitn(4, ',');
-        let (offset, partition) = (cells.next()?.parse().ok()?, cells.next()?.parse().ok()?);
+        let offset = cells.next()?.parse().ok()?;
+        let partition = cells.next()?.parse().ok()?;
         let topic = TopicName::new(cells.next()?).ok()?.to_string();
         Some(Self { group: cells.next().map(str::to_owned), topic, partition, offset })
     }
@@ -177,12 +178,13 @@ fn number(text: &str) -> Result<i64, RowError> {
     let is_formatted = text.starts_with(|first: char| first.is_ascii_digit())
         && text.chars().all(|character| character.is_ascii_digit() || is_of_format(character))
         && text.contains(is_of_format);
-    text.trim().parse().map_err(|_| match is_formatted {
-        true => RowError::Number(format!(
+    text.trim().parse().map_err(|_| if is_formatted {
+RowError::Number(format!(
             "{text:?} is not a plain number: save the column without thousands separators, decimals or exponents"
-        )),
-        false => RowError::Number(format!("{text:?} is not a number")),
-    })
+        ))
+} else {
+RowError::Number(format!("{text:?} is not a number"))
+})
 }
 
 enum RowError {

@@ -80,17 +80,18 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 }
                 let (committed, _) = source.committed(view, output).await?;
                 is_any = true;
-                match args.json {
-                    true => output.json(&json!({
+                if args.json {
+                    output.json(&json!({
                         "group": view.group, "type": view.kind, "offsets": committed.len(), "deleted": false,
-                    }))?,
-                    false => output.line(format_args!(
+                    }))?
+                } else {
+                    output.line(format_args!(
                         "would delete group {}: {}, {}, {} offsets committed",
                         view.group,
                         view.kind,
                         view.state,
                         committed.len()
-                    ))?,
+                    ))?
                 }
             }
             if is_any {
@@ -132,12 +133,13 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
             let source = Source::open(&args.connection, output).await?;
             let (_, selected) = selected(args, &source, output).await?;
             for (partition, committed) in &selected {
-                match args.json {
-                    true => output.json(&row(&args.group, partition, committed.offset, false))?,
-                    false => output.line(format_args!(
+                if args.json {
+                    output.json(&row(&args.group, partition, committed.offset, false))?
+                } else {
+                    output.line(format_args!(
                         "would delete offset {} of {partition} in group {}",
                         committed.offset, args.group
-                    ))?,
+                    ))?
                 }
             }
             output.info("nothing was deleted: add --execute to delete");
@@ -147,9 +149,10 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
     args.connection.for_changing(output, async |cluster, output| {
         let group = Group::new(&cluster, &args.group);
         let (view, selected) = selected(args, &Source::Cluster(cluster), output).await?;
-        let outcomes = match view.is_share() {
-            true => delete_share_offsets(&group, &selected).await?,
-            false => group.delete_offsets(&selected.keys().cloned().collect::<Vec<_>>()).await?,
+        let outcomes = if view.is_share() {
+            delete_share_offsets(&group, &selected).await?
+        } else {
+            group.delete_offsets(&selected.keys().cloned().collect::<Vec<_>>()).await?
         };
         let mut failed = false;
         for (partition, committed) in &selected {
@@ -222,7 +225,8 @@ async fn delete_share_offsets(
     group: &Group,
     selected: &BTreeMap<TopicPartition, Committed>,
 ) -> anyhow::Result<BTreeMap<TopicPartition, ErrorCode>> {
-    let (partitions, mut outcomes) = (selected.keys().collect::<Vec<_>>(), BTreeMap::new());
+    let partitions = selected.keys().collect::<Vec<_>>();
+    let mut outcomes = BTreeMap::new();
     for own in partitions.chunk_by(|a, b| a.topic == b.topic) {
         let code = group.delete_share_offsets(own[0].topic.as_str()).await?;
         outcomes.extend(own.iter().map(|&one| (one.clone(), code)));

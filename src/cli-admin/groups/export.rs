@@ -50,7 +50,8 @@ pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit
             let (committed, some_failed) = source.committed(view, output).await?;
             failed |= some_failed;
             for (partition, committed) in &committed {
-                let (topic, number) = (partition.topic.as_str(), partition.partition);
+                let topic = partition.topic.as_str();
+                let number = partition.partition;
                 if !args.topic.is_empty() && !args.topic.iter().any(|wanted| wanted.names(topic, number)) {
                     continue;
                 }

@@ -181,7 +181,8 @@ impl Total {
                 Some(format!("group {group} is {records} records behind, more than {most}"))
             }
             (Limit::Time(most), _, Some(longest), _) if longest > most => {
-                let (longest, most) = (print_duration(longest), print_duration(most));
+                let longest = print_duration(longest);
+                let most = print_duration(most);
                 Some(format!("group {group} is {longest} behind, more than {most}"))
             }
             (Limit::Time(_), .., Some(why)) => {
@@ -226,9 +227,10 @@ fn check_limits(
             exceeded.iter().for_each(|message| output.error(message));
         } else if !why.is_empty() && !has_failed {
             let message = format!("the lag of group {group} is unknown: {why}");
-            match args.fail_above.is_empty() {
-                false => output.error(message),
-                true => output.warn(message),
+            if args.fail_above.is_empty() {
+                output.warn(message)
+            } else {
+                output.error(message)
             }
             is_above |= !args.fail_above.is_empty();
         }
@@ -319,8 +321,10 @@ pub(super) fn progress_table(all: &[Progress], has_ages: bool) -> Table {
         let is_last = all.get(index + 1).is_none_or(|next| next.group != one.group);
         if has_ages && is_last {
             let mut cells = [const { String::new() }; 10];
-            (cells[0], cells[1]) = (one.group.clone(), "(total)".to_owned());
-            (cells[5], cells[9]) = (number(total.lag()), time(total.age()));
+            cells[0] = one.group.clone();
+            cells[1] = "(total)".to_owned();
+            cells[5] = number(total.lag());
+            cells[9] = time(total.age());
             table.row(cells);
         }
         if is_last {

@@ -108,7 +108,9 @@ fn parse_lines(text: &str, group: &str) -> Result<Lines, String> {
 
 /// Parses JSON and RFC 4180. Also returns whether every line is exactly as `groups export --csv` writes it.
 fn standard_lines(mut text: &str) -> Result<(Lines, bool), String> {
-    let (mut lines, mut number, mut is_exact) = (Vec::new(), 1, true);
+    let mut lines = Vec::new();
+    let mut number = 1;
+    let mut is_exact = true;
     let mut separators = SEPARATORS.to_vec();
     while !text.is_empty() {
         let at = |why: String| format!("line {number}: {why}");

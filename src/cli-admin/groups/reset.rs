@@ -246,7 +246,8 @@ async fn plan(
                 change.metadata = target_offset.metadata;
                 if change.is_clamped {
                     let (start, end) = bounds;
-                    let (target_offset, nearest) = (target_offset.offset, change.offset);
+                    let target_offset = target_offset.offset;
+                    let nearest = change.offset;
                     output.warn(format_args!(
                         "{partition}: offset {target_offset} is out of range ({start} to {end}); the nearest is {nearest}"
                     ));
@@ -263,10 +264,7 @@ async fn plan(
 }
 
 fn in_use_message(view: &GroupView) -> String {
-    let who = match view.members.is_empty() {
-        true => String::new(),
-        false => format!(" by {}", view.member_summary()),
-    };
+    let who = if view.members.is_empty() { String::new() } else { format!(" by {}", view.member_summary()) };
     format!(
         "group {} is in use{who} ({}): stop its members first, or wait until their sessions expire",
         view.group, view.state

@@ -106,9 +106,10 @@ pub(super) struct GroupSelection {
 impl GroupSelection {
     /// The given group ids; empty for `--all`.
     pub(super) fn named(&self) -> anyhow::Result<&[String]> {
-        match self.all || !self.groups.is_empty() {
-            true => Ok(&self.groups),
-            false => Err(usage("specify the groups: 'GROUP…' or '--all'")),
+        if self.all || !self.groups.is_empty() {
+            Ok(&self.groups)
+        } else {
+            Err(usage("specify the groups: 'GROUP…' or '--all'"))
         }
     }
 }
@@ -136,7 +137,8 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
                 continue;
             }
             let coordinator = group.coordinator.map(|broker| broker.to_string()).unwrap_or_default();
-            let (name, kind) = (group.group.clone(), group.kind.clone());
+            let name = group.group.clone();
+            let kind = group.kind.clone();
             table.row([name, kind, group.state.clone(), group.protocol_type.clone(), coordinator]);
         }
         output.table(&table)?;

@@ -127,14 +127,16 @@ impl Source {
         match self {
             Self::Cluster(cluster) => {
                 let offsets_of = |view: &GroupView| {
-                    let (group, is_share) = (Group::new(cluster, &view.group), view.is_share());
+                    let group = Group::new(cluster, &view.group);
+                    let is_share = view.is_share();
                     async move {
-                        Ok(match is_share {
-                            true => GroupOffsets::of_share_group(group.share_offsets().await?),
-                            false => GroupOffsets {
+                        Ok(if is_share {
+                            GroupOffsets::of_share_group(group.share_offsets().await?)
+                        } else {
+                            GroupOffsets {
                                 committed: group.committed(None, false).await?,
                                 ..Default::default()
-                            },
+                            }
                         })
                     }
                 };
@@ -179,7 +181,8 @@ impl Source {
         // Do not wait a second time for a partition that failed.
         existing.retain(|partition| starts.get(partition).is_some_and(Result::is_ok));
         let mut ends = self.offsets(&existing, LATEST).await;
-        let (mut bounds, mut failed) = (Bounds::new(), false);
+        let mut bounds = Bounds::new();
+        let mut failed = false;
         for (partition, start) in starts {
             match (start, ends.remove(&partition)) {
                 (Ok(start), Some(Ok(end))) => {
@@ -281,7 +284,8 @@ impl Source {
         groups: &[GroupView],
         output: &mut Output,
     ) -> anyhow::Result<(Vec<Vec<Progress>>, bool)> {
-        let (mut of_groups, mut failed) = (Vec::new(), false);
+        let mut of_groups = Vec::new();
+        let mut failed = false;
         for (group, found) in groups.iter().zip(self.group_offsets(groups).await) {
             failed |= found.is_err();
             let GroupOffsets { committed, lags } =
@@ -348,7 +352,8 @@ fn readable(
     found: CommittedOffsets,
     output: &mut Output,
 ) -> (BTreeMap<TopicPartition, Committed>, bool) {
-    let (mut committed, mut failed) = (BTreeMap::new(), false);
+    let mut committed = BTreeMap::new();
+    let mut failed = false;
     for (partition, found) in found {
         match found {
             Ok(found) => {
@@ -356,7 +361,8 @@ fn readable(
             }
             Err(code) => {
                 failed = true;
-                let (message, code) = (code.message(), code.name());
+                let message = code.message();
+                let code = code.name();
                 output.error(format_args!("group {name}, {partition}: {message} ({code})"));
             }
         }

@@ -199,14 +199,16 @@ async fn wait(
     let clock = SystemClock::new();
     let bar = output.progress_bytes(0, "moving");
     let mut failed = false;
-    let (mut done_bytes, mut is_first) = (0, true);
+    let mut done_bytes = 0;
+    let mut is_first = true;
     while !moves.is_empty() {
         if !is_first {
             clock.wait(POLL_INTERVAL).await;
         }
         is_first = false;
         let dirs = poll(cluster, &moves).await?;
-        let (mut total, mut copied) = (done_bytes, done_bytes);
+        let mut total = done_bytes;
+        let mut copied = done_bytes;
         let mut left = Vec::new();
         for each in moves {
             match state_of(&each, &dirs).with_context(|| format!("broker {}", each.broker))? {
@@ -215,7 +217,8 @@ async fn wait(
                     report(args, &each, true, output)?;
                 }
                 MoveState::InProgress { of, bytes } => {
-                    (total, copied) = (total + of, copied + bytes.min(of));
+                    total = total + of;
+                    copied = copied + bytes.min(of);
                     left.push(each);
                 }
                 MoveState::Abandoned => {

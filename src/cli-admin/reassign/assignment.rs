@@ -192,7 +192,8 @@ pub fn parse(text: &str) -> Result<Vec<(TopicPartition, Vec<i32>)>, String> {
             return Err(format!("{}: partition {} is negative", entry.topic, entry.partition));
         }
         check_replicas(&entry.replicas).map_err(|why| format!("{partition}: {why}"))?;
-        let (replicas, directories) = (entry.replicas.len(), entry.log_dirs.len());
+        let replicas = entry.replicas.len();
+        let directories = entry.log_dirs.len();
         if directories > 0 && directories != replicas {
             return Err(format!(
                 "{partition}: {replicas} replicas but {directories} log_dirs; each replica needs one"
@@ -258,7 +259,8 @@ mod tests {
                 r#"{{"version":1,"partitions":[{{"topic":"a","partition":0,"replicas":[{broker}],"log_dirs":["any"]}}]}}"#
             )
         };
-        let (current, proposed) = (plan(1), plan(2));
+        let current = plan(1);
+        let proposed = plan(2);
         let generated = format!(
             "Current partition replica assignment\n{current}\n\nProposed partition reassignment configuration\n{proposed}\n"
         );

@@ -77,11 +77,10 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             }
             return Ok(Exit::failed_if(failed));
         }
-        let rejected = match args.execute {
-            true => {
-                cluster.alter_reassignments(in_progress.keys().map(|partition| (partition, None))).await?
-            }
-            false => BTreeMap::new(),
+        let rejected = if args.execute {
+            cluster.alter_reassignments(in_progress.keys().map(|partition| (partition, None))).await?
+        } else {
+            BTreeMap::new()
         };
         rejected.values().for_each(|error| output.error(error));
         in_progress.retain(|partition, _| !rejected.contains_key(partition));

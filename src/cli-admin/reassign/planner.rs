@@ -433,7 +433,8 @@ mod tests {
             after.iter().for_each(|id| *load.entry(*id).or_default() += 1);
         }
         if balances && racks.is_none() {
-            let (least, most) = (load.values().min().unwrap(), load.values().max().unwrap());
+            let least = load.values().min().unwrap();
+            let most = load.values().max().unwrap();
             assert!(most - least <= 1, "seed {seed}: {load:?}");
         }
         assert_eq!(plan(&there, &brokers, options).unwrap(), changes, "seed {seed}: the same again");

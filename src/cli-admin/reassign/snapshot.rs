@@ -35,7 +35,8 @@ impl Sizes {
         let topics = Arc::new(topics);
         let mut pending = tokio::task::JoinSet::new();
         for broker in brokers {
-            let (cluster, topics) = (cluster.clone(), Arc::clone(&topics));
+            let cluster = cluster.clone();
+            let topics = Arc::clone(&topics);
             pending.spawn(async move {
                 let clock = Arc::clone(&cluster.options().clock);
                 let response = tokio::select! {
@@ -118,9 +119,10 @@ impl Snapshot {
         let concerned: BTreeSet<i32> =
             ongoing.values().flat_map(|one| one.replicas.iter().copied()).collect();
         let alive = metadata.brokers.keys().copied().filter(|broker| concerned.contains(&broker.0));
-        let sizes = match ongoing.is_empty() {
-            true => Sizes::default(),
-            false => Sizes::query(cluster, alive.collect::<Vec<_>>(), ongoing.keys()).await,
+        let sizes = if ongoing.is_empty() {
+            Sizes::default()
+        } else {
+            Sizes::query(cluster, alive.collect::<Vec<_>>(), ongoing.keys()).await
         };
         Ok(Self { ongoing, metadata, sizes })
     }

@@ -65,9 +65,10 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             (topics, all.iter().map(|(partition, one)| (partition.clone(), one.target())).collect(), true)
         };
         let snapshot = Snapshot::at(&cluster, &topics).await?;
-        let alive: Vec<BrokerId> = match snapshot.ongoing.is_empty() {
-            true => Vec::new(),
-            false => snapshot.metadata.brokers.keys().copied().collect(),
+        let alive: Vec<BrokerId> = if snapshot.ongoing.is_empty() {
+            Vec::new()
+        } else {
+            snapshot.metadata.brokers.keys().copied().collect()
         };
         let throttles = Throttles::read(&cluster, alive, &topics).await?;
         let rows = rows(&snapshot, &targets, &throttles);
@@ -131,10 +132,8 @@ fn print(args: &Args, rows: &[Row], output: &mut Output) -> anyhow::Result<()> {
             }))?;
             continue;
         }
-        let size = |bytes: u64| match row.adding.is_empty() {
-            true => String::new(),
-            false => ByteSize(bytes).to_string(),
-        };
+        let size =
+            |bytes: u64| if row.adding.is_empty() { String::new() } else { ByteSize(bytes).to_string() };
         table.row([
             row.partition.topic.to_string(),
             row.partition.partition.to_string(),

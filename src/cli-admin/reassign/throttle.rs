@@ -283,7 +283,8 @@ mod tests {
 
     #[test]
     fn the_lower_rate_applies_if_its_replica_is_throttled() {
-        let (zero, one) = (partition("a-0"), partition("a-1"));
+        let zero = partition("a-0");
+        let one = partition("a-1");
         let set = throttles("0:1", "*");
         assert_eq!(set.rate(&zero, Some(1), 2), Some(5000));
         assert_eq!(set.rate(&one, Some(1), 2), Some(7000));

@@ -147,7 +147,8 @@ impl<'a> Watch<'a> {
                         waiting.moved = now;
                         waiting.last_reason.clear();
                     }
-                    (waiting.copied, waiting.lost) = (copied, 0);
+                    waiting.copied = copied;
+                    waiting.lost = 0;
                 }
                 Some(ongoing) => {
                     let why = format!("another reassignment, to {}, has replaced it", ids(&ongoing.target()));

@@ -138,9 +138,10 @@ fn parse_assignment(text: &str) -> Result<Assignment, String> {
         let brokers: Result<Vec<i32>, _> = partition.split(':').map(|broker| broker.trim().parse()).collect();
         let brokers = brokers.map_err(|_| expected())?;
         let doubled = brokers.iter().enumerate().any(|(index, broker)| brokers[..index].contains(broker));
-        match doubled || brokers.iter().any(|&broker| broker < 0) {
-            true => Err(format!("{partition:?} has a duplicate or negative broker id")),
-            false => Ok(brokers),
+        if doubled || brokers.iter().any(|&broker| broker < 0) {
+            Err(format!("{partition:?} has a duplicate or negative broker id"))
+        } else {
+            Ok(brokers)
         }
     });
     partitions.collect::<Result<_, _>>().map(Assignment)

@@ -41,7 +41,8 @@ pub(super) struct TerminateArgs {
 
 pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Result<Exit> {
     with_source(&args.connection, args.execute, output, async |source, output| {
-        let (mut selected, mut failed) = (Vec::new(), false);
+        let mut selected = Vec::new();
+        let mut failed = false;
         for id in &args.ids {
             match source.describe(id).await? {
                 Some(one) => selected.push(one),
@@ -59,9 +60,10 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
                 }
             }
         }
-        match args.json {
-            true => selected.iter().try_for_each(|one| output.json(one))?,
-            false => output.table(&described_table(&selected))?,
+        if args.json {
+            selected.iter().try_for_each(|one| output.json(one))?
+        } else {
+            output.table(&described_table(&selected))?
         }
         if !args.execute && !selected.is_empty() {
             output.info("nothing was aborted: add --execute to abort");
@@ -125,7 +127,8 @@ impl FromStr for TransactionStart {
 
 pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exit> {
     with_source(&args.connection, args.execute, output, async |source, output| {
-        let (mut selected, mut failed) = (Vec::new(), false);
+        let mut selected = Vec::new();
+        let mut failed = false;
         for start in &args.transactions {
             match find(args, &source, start).await {
                 Ok(active) => selected.push((start, active)),
@@ -144,9 +147,10 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
             }
         }
         let active: Vec<ActiveProducer> = selected.into_iter().map(|(_, active)| active).collect();
-        match args.json {
-            true => active.iter().try_for_each(|one| output.json(one))?,
-            false => output.table(&active_table(&active))?,
+        if args.json {
+            active.iter().try_for_each(|one| output.json(one))?
+        } else {
+            output.table(&active_table(&active))?
         }
         if !args.execute && !active.is_empty() {
             output.info("nothing was aborted: add --execute to abort");
@@ -166,9 +170,10 @@ async fn find(args: &AbortArgs, source: &Source, start: &TransactionStart) -> an
     let Some(found) = open.iter().find(|one| one.start_offset == Some(*start_offset)) else {
         let starts: Vec<String> =
             open.iter().filter_map(|one| one.start_offset).map(|start| start.to_string()).collect();
-        let others = match starts.is_empty() {
-            true => "the partition has no open transactions".to_owned(),
-            false => format!("open transactions start at {}", starts.join(", ")),
+        let others = if starts.is_empty() {
+            "the partition has no open transactions".to_owned()
+        } else {
+            format!("open transactions start at {}", starts.join(", "))
         };
         bail!("{partition}: no open transaction starts at offset {start_offset}; {others}");
     };

@@ -66,9 +66,10 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         errors.extend(more_errors);
         open.retain(|one| !is_tracked(one, known.get(&one.producer_id)));
         errors.iter().for_each(|error| output.error(in_one_line(error)));
-        match args.json {
-            true => open.iter().try_for_each(|one| output.json(one))?,
-            false => output.table(&active_table(&open))?,
+        if args.json {
+            open.iter().try_for_each(|one| output.json(one))?
+        } else {
+            output.table(&active_table(&open))?
         }
         // After a failed request, a transaction that appears to hang may still be tracked.
         if !errors.is_empty() || !complete {
@@ -91,16 +92,15 @@ async fn selected_partitions(
     output: &mut Output,
 ) -> anyhow::Result<(Vec<TopicPartition>, bool)> {
     let metadata = cluster.metadata(Topics::All).await?;
-    let (mut partitions, complete) = match args.partitions.is_empty() {
-        false => expand_in_cluster(cluster, &args.partitions, output).await?,
-        true => {
-            let all =
-                metadata.topics.iter().filter_map(|(name, topic)| Some((TopicName::new(name).ok()?, topic)));
-            let partitions = all.flat_map(|(name, topic)| {
-                topic.partitions.iter().map(move |one| TopicPartition::new(name.clone(), one.partition))
-            });
-            (partitions.collect(), true)
-        }
+    let (mut partitions, complete) = if args.partitions.is_empty() {
+        let all =
+            metadata.topics.iter().filter_map(|(name, topic)| Some((TopicName::new(name).ok()?, topic)));
+        let partitions = all.flat_map(|(name, topic)| {
+            topic.partitions.iter().map(move |one| TopicPartition::new(name.clone(), one.partition))
+        });
+        (partitions.collect(), true)
+    } else {
+        expand_in_cluster(cluster, &args.partitions, output).await?
     };
     if let Some(broker) = args.broker.map(BrokerId) {
         partitions.retain(|partition| {

@@ -81,7 +81,8 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
         } else {
             let mut table = Table::new(["ID", "STATE", ">PRODUCER-ID", ">COORDINATOR"]);
             for one in &listed {
-                let (producer, coordinator) = (one.producer_id.to_string(), one.coordinator.to_string());
+                let producer = one.producer_id.to_string();
+                let coordinator = one.coordinator.to_string();
                 table.row([one.id.as_str(), &one.state, &producer, &coordinator]);
             }
             output.table(&table)?;
@@ -111,7 +112,8 @@ pub(super) struct DescribeArgs {
 
 pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
     with_source(&args.connection, false, output, async |source, output| {
-        let (mut described, mut failed) = (Vec::new(), false);
+        let mut described = Vec::new();
+        let mut failed = false;
         for id in &args.ids {
             match source.describe(id).await? {
                 Some(one) => described.push(one),
@@ -121,9 +123,10 @@ pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Resu
                 }
             }
         }
-        match args.json {
-            true => described.iter().try_for_each(|one| output.json(one))?,
-            false => output.table(&described_table(&described))?,
+        if args.json {
+            described.iter().try_for_each(|one| output.json(one))?
+        } else {
+            output.table(&described_table(&described))?
         }
         Ok(Exit::failed_if(failed))
     })
@@ -193,9 +196,10 @@ pub(super) fn producers(args: &ProducersArgs, output: &mut Output) -> anyhow::Re
         let (mut active, errors) = source.producers(&partitions, args.broker.map(BrokerId)).await?;
         active.retain(|one| !args.open || one.start_offset.is_some());
         errors.iter().for_each(|error| output.error(in_one_line(error)));
-        match args.json {
-            true => active.iter().try_for_each(|one| output.json(one))?,
-            false => output.table(&active_table(&active))?,
+        if args.json {
+            active.iter().try_for_each(|one| output.json(one))?
+        } else {
+            output.table(&active_table(&active))?
         }
         Ok(Exit::failed_if(!complete || !errors.is_empty()))
     })

@@ -140,7 +140,8 @@ impl Files {
     }
 
     fn list(&self, filter: &TransactionFilter) -> anyhow::Result<Partial<TransactionListing>> {
-        let (stored, now_ms) = (self.transactions()?, SystemClock::new().now_ms());
+        let stored = self.transactions()?;
+        let now_ms = SystemClock::new().now_ms();
         let matching = stored.by_id.iter().filter(|(_, it)| {
             (filter.states.is_empty() || filter.states.iter().any(|state| state == it.status.name()))
                 && (filter.producer_ids.is_empty() || filter.producer_ids.contains(&it.producer_id))
@@ -185,7 +186,8 @@ impl Files {
             let dir = self.directory.path().display();
             ensure!(self.directory.node() == Some(broker), "{dir} is not a log directory of broker {broker}");
         }
-        let (mut active, mut errors) = (Vec::new(), Vec::new());
+        let mut active = Vec::new();
+        let mut errors = Vec::new();
         for partition in partitions {
             match stored::producers(&self.directory, partition).with_context(|| partition.to_string()) {
                 Ok(entries) => active.extend(entries.iter().map(|entry| active_producer(partition, entry))),

@@ -145,9 +145,10 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
             let (there, missing): (Vec<&String>, Vec<_>) =
                 args.users.iter().partition(|user| known.contains_key(*user));
             for user in &there {
-                match args.json {
-                    true => output.json(&json!({ "user": user, "deleted": false }))?,
-                    false => output.line(format_args!("would delete user {user}"))?,
+                if args.json {
+                    output.json(&json!({ "user": user, "deleted": false }))?
+                } else {
+                    output.line(format_args!("would delete user {user}"))?
                 }
             }
             for user in &missing {
@@ -171,9 +172,10 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
             for hash in mechanisms.keys() {
                 cluster.delete_credential(user, *hash).await?;
             }
-            match args.json {
-                true => output.json(&json!({ "user": user, "deleted": true }))?,
-                false => output.info(format_args!("user {user} deleted")),
+            if args.json {
+                output.json(&json!({ "user": user, "deleted": true }))?
+            } else {
+                output.info(format_args!("user {user} deleted"))
             }
         }
         Ok(Exit::failed_if(failed))

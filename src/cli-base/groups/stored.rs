@@ -117,12 +117,14 @@ impl StoredGroups {
                         continue;
                     }
                     let owned = |bytes: Option<&[u8]>| bytes.map(Bytes::copy_from_slice);
-                    let (key, value) = (owned(record.key), owned(record.value));
+                    let key = owned(record.key);
+                    let value = owned(record.value);
                     let decoded = GroupRecord::decode(key.as_ref(), value.as_ref());
                     let decoded = decoded.with_context(|| format!("offset {}", record.offset))?;
-                    match batch.header.is_transactional() {
-                        true => pending.entry(producer).or_default().push(decoded),
-                        false => self.apply(decoded),
+                    if batch.header.is_transactional() {
+                        pending.entry(producer).or_default().push(decoded)
+                    } else {
+                        self.apply(decoded)
                     }
                 }
             }
@@ -184,7 +186,8 @@ impl StoredGroups {
                 let Some(value) = value else { return };
                 let members = &mut self.group(&key.group_id).members;
                 if let Some(member) = members.get_mut(&*key.member_id) {
-                    (member.epoch, member.assignment) = (Some(value.member_epoch), named);
+                    member.epoch = Some(value.member_epoch);
+                    member.assignment = named;
                 }
             }
             record => self.apply_share(record),
@@ -195,7 +198,8 @@ impl StoredGroups {
         match record {
             GroupRecord::ShareGroupMetadata(key, value) => {
                 let group = self.group(&key.group_id);
-                (group.is_share, group.epoch) = (value.is_some(), value.map(|value| value.epoch));
+                group.is_share = value.is_some();
+                group.epoch = value.map(|value| value.epoch);
             }
             GroupRecord::ShareGroupTargetAssignmentMetadata(key, value) => {
                 self.group(&key.group_id).assignment_epoch = value.map(|value| value.assignment_epoch);
@@ -206,7 +210,8 @@ impl StoredGroups {
             GroupRecord::ShareGroupMemberMetadata(key, Some(value)) => {
                 let member = self.group(&key.group_id).members.entry(key.member_id.to_string()).or_default();
                 member.member = key.member_id.to_string();
-                (member.client, member.host) = (value.client_id.to_string(), value.client_host.to_string());
+                member.client = value.client_id.to_string();
+                member.host = value.client_host.to_string();
                 member.rack = value.rack_id.as_ref().map(ToString::to_string);
                 member.topics = value.subscribed_topic_names.iter().map(ToString::to_string).collect();
             }
@@ -215,7 +220,8 @@ impl StoredGroups {
                 let named =
                     assigned.filter_map(|one| Some((self.name_of(one.topic_id)?, one.partitions))).collect();
                 if let Some(member) = self.group(&key.group_id).members.get_mut(&*key.member_id) {
-                    (member.epoch, member.assignment) = (Some(value.member_epoch), named);
+                    member.epoch = Some(value.member_epoch);
+                    member.assignment = named;
                 }
             }
             GroupRecord::ShareGroupStatePartitionMetadata(key, value) => {
@@ -235,7 +241,8 @@ impl StoredGroups {
         let name = match &record {
             GroupRecord::StreamsGroupMetadata(key, value) => {
                 let group = self.group(&key.group_id);
-                (group.is_streams, group.epoch) = (value.is_some(), value.as_ref().map(|value| value.epoch));
+                group.is_streams = value.is_some();
+                group.epoch = value.as_ref().map(|value| value.epoch);
                 group.streams.is_ready =
                     value.as_ref().is_some_and(|value| value.validated_topology_epoch >= 0);
                 return;

@@ -26,7 +26,8 @@ pub fn add(stored: &mut StoredGroups) -> anyhow::Result<()> {
             let state = shard.state(&ShareKey { group: name.as_str().into(), topic_id, partition: number });
             let topic = directory.image().and_then(|image| image.topic_by_id(topic_id));
             let (Some(state), Some(topic)) = (state, topic) else { continue };
-            let (partition, progress) = (TopicPartition::new(topic.name.clone(), number), &state.progress);
+            let partition = TopicPartition::new(topic.name.clone(), number);
+            let progress = &state.progress;
             let start = (progress.start_offset >= 0).then_some(progress.start_offset);
             let end = directory.offset_at(&partition, LATEST).ok().and_then(|found| found.offset);
             let finished = i64::from(progress.complete_count.max(0));
@@ -40,7 +41,8 @@ pub fn add(stored: &mut StoredGroups) -> anyhow::Result<()> {
 
 fn read(directory: &Directory, partition: &TopicPartition, shard: &mut Shard) -> anyhow::Result<()> {
     let Some(log) = directory.log(partition)? else { return Ok(()) };
-    let (start, end) = (log.log_start_offset()?, directory.end_offset(partition, &log)?);
+    let start = log.log_start_offset()?;
+    let end = directory.end_offset(partition, &log)?;
     let mut cursor = log.cursor(start);
     while let Some(bytes) = cursor.read_intact(READ_BYTES, end, |damage| Finding::of(&damage).report())? {
         replay(shard, &bytes, start)?;

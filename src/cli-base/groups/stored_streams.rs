@@ -32,7 +32,8 @@ impl StoredStreams {
                 let member = self.member(&key.member_id);
                 member.instance = value.instance_id.as_ref().map(ToString::to_string);
                 member.rack = value.rack_id.as_ref().map(ToString::to_string);
-                (member.client, member.host) = (value.client_id.to_string(), value.client_host.to_string());
+                member.client = value.client_id.to_string();
+                member.host = value.client_host.to_string();
                 let streams = member.streams.get_or_insert_default();
                 streams.process = value.process_id.to_string();
                 streams.endpoint = value.user_endpoint.map(|at| format!("{}:{}", at.host, at.port));

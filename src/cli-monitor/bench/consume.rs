@@ -77,9 +77,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let mut workers: Vec<Box<dyn Worker>> = Vec::new();
     for index in 0..connections {
         // With more connections than partitions, several connections read the same partition.
-        let own: Vec<&PartitionLeader> = match targets.len() > connections {
-            true => targets.iter().skip(index).step_by(connections).collect(),
-            false => vec![&targets[index % targets.len()]],
+        let own: Vec<&PartitionLeader> = if targets.len() > connections {
+            targets.iter().skip(index).step_by(connections).collect()
+        } else {
+            vec![&targets[index % targets.len()]]
         };
         let mut reader = Reader {
             wires: Vec::new(),

@@ -127,7 +127,8 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         Target::Dir(dir) => {
             let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
             let (embedded, address) = runtime.block_on(Embedded::listening(&dir, shared.timeout))?;
-            (shared.bootstrap, shared.dir) = (Some(address), None);
+            shared.bootstrap = Some(address);
+            shared.dir = None;
             let report = args.bench.run(output);
             runtime.block_on(embedded.stop())?;
             report?

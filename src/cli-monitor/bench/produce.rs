@@ -343,7 +343,8 @@ impl Worker for Writer {
     fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
         let mut latency = histogram()?;
         let template = &self.prepared.template;
-        let (records, bytes) = (u64::from(template.records), template.batch_bytes as u64);
+        let records = u64::from(template.records);
+        let bytes = template.batch_bytes as u64;
         let mut ring = Ring {
             frames: template.frame.repeat(self.depth),
             sent_at: vec![plan.start; self.depth],

@@ -159,8 +159,8 @@ impl Report {
             }
             return output.json(&object);
         }
-        let (requests, requests_per_second) =
-            (thousands(self.requests), thousands(rate(self.requests) as u64));
+        let requests = thousands(self.requests);
+        let requests_per_second = thousands(rate(self.requests) as u64);
         if self.bench == "connect" {
             output.line(format_args!("opened      {requests} connections, {:.2} s", self.seconds))?;
             output.line(format_args!("throughput  {requests_per_second} connections/s"))?;

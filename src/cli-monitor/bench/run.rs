@@ -88,16 +88,15 @@ pub fn drive(
     let connections = workers.len();
     let meter = Meter::default();
     // Without a warm-up the first response must be counted, so start counting before the first request.
-    let begun = match shared.warm_up.is_zero() {
-        true => Some(MeasurementStart::now(shared, &meter)?),
-        false => None,
-    };
+    let begun = if shared.warm_up.is_zero() { Some(MeasurementStart::now(shared, &meter)?) } else { None };
     let start = Instant::now();
     let plan = Plan { start, deadline: duration.map(|duration| start + shared.warm_up + duration) };
     let (ended, endings) = mpsc::channel();
     let measured = std::thread::scope(|scope| {
         for worker in &mut workers {
-            let (ended, plan, meter) = (ended.clone(), &plan, &meter);
+            let ended = ended.clone();
+            let plan = &plan;
+            let meter = &meter;
             scope.spawn(move || {
                 let taken = worker.run(plan, meter);
                 // The receiver outlives all workers.

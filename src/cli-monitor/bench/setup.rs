@@ -101,7 +101,8 @@ fn leaders_of(
         let partition_index = partition.partition_index;
         let address = brokers.get(&partition.leader_id);
         let address = address.with_context(|| format!("{name}-{partition_index} has no leader"))?;
-        let (topic, address) = (name.to_owned(), address.clone());
+        let topic = name.to_owned();
+        let address = address.clone();
         Ok(PartitionLeader { topic, partition: partition_index, address, security: security.clone() })
     };
     topic.partitions.iter().map(target).collect()

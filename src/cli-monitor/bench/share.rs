@@ -63,7 +63,8 @@ pub struct Args {
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let (starts, backlog) = starts(args, &targets)?;
-    let (name, origin) = (format!("klamm-bench-{}", random::id()), Instant::now());
+    let name = format!("klamm-bench-{}", random::id());
+    let origin = Instant::now();
     let senders = match args.rate {
         Some(rate) => stamping_senders(&args.shared, &targets, (rate, args.record_size), origin)?,
         None => Vec::new(),
@@ -97,7 +98,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
 
 /// The group's start offsets, and the total backlog after them.
 fn starts(args: &Args, targets: &[PartitionLeader]) -> anyhow::Result<(Vec<(TopicPartition, i64)>, u64)> {
-    let (mut starts, mut backlog) = (Vec::new(), 0);
+    let mut starts = Vec::new();
+    let mut backlog = 0;
     for target in targets {
         let mut wire = target.connect(args.shared.timeout)?;
         let end = offset_at(&mut wire, target, LATEST, UNCOMMITTED)?;
@@ -192,12 +194,14 @@ impl<'a> Member<'a> {
 
 impl Worker for &mut Member<'_> {
     fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
-        let (mut latency, mut end_to_end) = (histogram()?, histogram()?);
+        let mut latency = histogram()?;
+        let mut end_to_end = histogram()?;
         let is_stamped = self.args.rate.is_some();
         let deadline = plan.deadline.map(|at| if is_stamped { at + LAST_ARRIVAL } else { at });
         let mut requested_at = Instant::now();
         while let Some(all) = self.fetch(deadline)? {
-            let (now, mut records) = (Instant::now(), 0);
+            let now = Instant::now();
+            let mut records = 0;
             for acquired in all.iter().filter(|_| is_stamped && meter.is_counting()) {
                 let read = self.consumer.read(acquired, &mut |_, record, _, _| {
                     if let Some(stamp) = record.value.and_then(<[u8]>::first_chunk) {

@@ -118,7 +118,8 @@ mod tests {
         for (id, epoch, sequence) in
             [(0, 0, 0), (1, 2, 3), (i64::MAX, i16::MAX, 0x7fff_ffff), (77, 5, 0x1234_5678), (-1, -1, -1)]
         {
-            let (id, epoch) = (ProducerId(id), ProducerEpoch(epoch));
+            let id = ProducerId(id);
+            let epoch = ProducerEpoch(epoch);
             patch.set(
                 &mut batch,
                 ProducerState { id, epoch, base_sequence: sequence, is_transactional: false },

@@ -100,9 +100,10 @@ impl Transactor {
         let timeout = args.shared.timeout;
         let mut leader = target.connect(timeout)?;
         let address = coordinator_of(&id, &mut leader, timeout)?;
-        let mut coordinator = match address == target.address {
-            true => None,
-            false => Some(Wire::connect(&address, &target.security, timeout)?),
+        let mut coordinator = if address == target.address {
+            None
+        } else {
+            Some(Wire::connect(&address, &target.security, timeout)?)
         };
         let producer = producer_state(coordinator.as_mut().unwrap_or(&mut leader), Some(&id), timeout)?;
         let spec = BatchSpec {
@@ -174,8 +175,8 @@ impl Transactor {
         let response = wire.call_version(&request, version)?;
         BrokerError::check(response.error_code, || self.id.clone(), None)?;
         if response.producer_id >= 0 {
-            (producer.id, producer.epoch) =
-                (ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch));
+            producer.id = ProducerId(response.producer_id);
+            producer.epoch = ProducerEpoch(response.producer_epoch);
             producer.base_sequence = 0;
         }
         Ok(())

@@ -51,9 +51,11 @@ impl Survey {
 
     /// Fetches the groups of all brokers. Returns the brokers that did not respond.
     async fn query_coordinators(&mut self, cluster: &Cluster, chosen: &Chosen) -> BTreeSet<BrokerId> {
-        let (mut running, mut unresponsive) = (JoinSet::new(), BTreeSet::new());
+        let mut running = JoinSet::new();
+        let mut unresponsive = BTreeSet::new();
         for &broker in self.cluster.brokers.keys() {
-            let (cluster, chosen) = (cluster.clone(), chosen.clone());
+            let cluster = cluster.clone();
+            let chosen = chosen.clone();
             running.spawn(
                 async move { (broker, cluster.groups_of(broker, |name| chosen.has_group(name)).await) },
             );

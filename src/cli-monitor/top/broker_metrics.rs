@@ -123,7 +123,8 @@ fn sample(line: &str) -> Option<(&str, Labels<'_>, f64)> {
             rest = more;
             break;
         };
-        let (mut value, mut characters) = (String::new(), quoted.char_indices());
+        let mut value = String::new();
+        let mut characters = quoted.char_indices();
         rest = loop {
             match characters.next()? {
                 (at, '"') => break &quoted[at + 1..],
@@ -166,7 +167,8 @@ klamm_connections{broken=\"
 
     #[test]
     fn latencies_are_the_difference_between_two_scrapes() {
-        let (before, mut now) = (BrokerMetrics::read(PAGE), BrokerMetrics::read(PAGE));
+        let before = BrokerMetrics::read(PAGE);
+        let mut now = BrokerMetrics::read(PAGE);
         assert!(now.since(&before).requests.is_empty());
         now.add(&before);
         let since = now.since(&before);

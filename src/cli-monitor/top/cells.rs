@@ -107,7 +107,8 @@ pub fn bytes(bytes: f64) -> String {
 
 /// Uses the largest unit that keeps the number at or above 1, with one decimal below 100.
 fn scaled(number: f64, step: f64, units: &[&str]) -> String {
-    let (mut number, mut at) = (number, 0);
+    let mut number = number;
+    let mut at = 0;
     while number >= step - 0.5 && at + 1 < units.len() {
         number /= step;
         at += 1;

@@ -76,10 +76,8 @@ pub fn draw(model: &Model, view: &View, lists: &[List<'_>], buffer: &mut Buffer)
     }
     // The first two lists go on the left: in the overview, brokers above topics.
     let is_beside = lists.len() > 1 && screen.width >= WIDE;
-    let (left, right) = match is_beside {
-        true => lists.split_at(if lists.len() > 2 { 2 } else { 1 }),
-        false => (lists, &[][..]),
-    };
+    let (left, right) =
+        if is_beside { lists.split_at(if lists.len() > 2 { 2 } else { 1 }) } else { (lists, &[][..]) };
     let frame = Frame::around(&[left, right], screen.height, view.has_filter());
     let line = |y| Rect { y, height: 1, ..inner };
     match &model.silence {

@@ -25,7 +25,8 @@ pub enum Key {
 /// Decodes the bytes of one read. An escape byte that starts no sequence is the Escape key; invalid UTF-8 is `Other`.
 #[must_use]
 pub fn read(bytes: &[u8]) -> Vec<Key> {
-    let (mut keys, mut rest) = (Vec::new(), bytes);
+    let mut keys = Vec::new();
+    let mut rest = bytes;
     while let Some((&first, more)) = rest.split_first() {
         let (key, left) = match first {
             0x1b if matches!(more.first(), Some(b'[' | b'O')) => sequence(&more[1..]),

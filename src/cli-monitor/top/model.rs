@@ -388,13 +388,15 @@ impl Model {
             for topic in self.topics.values_mut() {
                 for (partition, figures) in topic.known.partitions.iter().zip(&mut topic.figures) {
                     if partition.leader == Some(id) {
-                        (figures.end.rate, figures.size.rate) = (None, None);
+                        figures.end.rate = None;
+                        figures.size.rate = None;
                     }
                 }
             }
             let groups = self.groups.values_mut().filter(|group| group.coordinator == Some(id));
             for place in groups.flat_map(|group| group.partitions.values_mut()) {
-                (place.committed.rate, place.behind) = (None, None);
+                place.committed.rate = None;
+                place.behind = None;
             }
         }
         if let Some(broker) = self.brokers.get_mut(&id) {
@@ -519,7 +521,8 @@ impl Model {
     /// Recomputes the totals and appends to the rate history.
     pub fn sum_up(&mut self) {
         for broker in self.brokers.values_mut() {
-            (broker.leads, broker.under_replicated) = (Sums::default(), 0);
+            broker.leads = Sums::default();
+            broker.under_replicated = 0;
         }
         self.sums = Sums::default();
         for topic in self.topics.values_mut() {

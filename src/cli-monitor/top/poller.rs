@@ -114,8 +114,10 @@ impl Poller {
     /// Polls until the future is dropped.
     pub async fn run(self) -> Infallible {
         let (mut idle, mut busy): (BTreeMap<BrokerId, BrokerPoll>, BTreeSet<BrokerId>) = Default::default();
-        let (mut running, mut first) = (JoinSet::new(), MetadataPoll::new(self.now_ms()));
-        let (mut every, mut ages) = (self.interval.min(FIRST_ROUND), Schedule::default());
+        let mut running = JoinSet::new();
+        let mut first = MetadataPoll::new(self.now_ms());
+        let mut every = self.interval.min(FIRST_ROUND);
+        let mut ages = Schedule::default();
         loop {
             let begun = self.clock.elapsed();
             let has_response = first.poll(&self).await;
@@ -144,7 +146,8 @@ impl Poller {
                     model.silence = None;
                     model.sum_up();
                 } else {
-                    let (since_ms, until_ms) = (first.last_response_ms, self.now_ms());
+                    let since_ms = first.last_response_ms;
+                    let until_ms = self.now_ms();
                     model.record_outage(Outage { since_ms, until_ms, why: first.why.clone() });
                 }
             }
@@ -196,7 +199,8 @@ impl Poller {
             unread = self.cluster.unread(&positions) => unread,
             () = self.clock.wait(FIRST_ROUND) => return,
         };
-        let (now_ms, mut model) = (self.clock.now_ms(), self.model.lock());
+        let now_ms = self.clock.now_ms();
+        let mut model = self.model.lock();
         for ((name, position), unread) in names.iter().zip(&positions).zip(unread) {
             let age = unread.age(now_ms).ok();
             model.update_time_lag(name, position, age.map(|age| age.as_secs_f64()));
@@ -231,7 +235,9 @@ struct MetadataPoll {
 impl MetadataPoll {
     /// `last_response_ms` is the time of the initial connection.
     fn new(last_response_ms: i64) -> Self {
-        let (begun, last_latency, why) = (Duration::ZERO, Duration::ZERO, "connection lost".to_owned());
+        let begun = Duration::ZERO;
+        let last_latency = Duration::ZERO;
+        let why = "connection lost".to_owned();
         Self { pending: JoinSet::new(), begun, last_latency, last_response_ms, why }
     }
 
@@ -241,7 +247,8 @@ impl MetadataPoll {
         let now = clock.elapsed();
         if self.pending.is_empty() {
             self.begun = now;
-            let (cluster, model) = (poller.cluster.clone(), Arc::clone(&poller.model));
+            let cluster = poller.cluster.clone();
+            let model = Arc::clone(&poller.model);
             self.pending.spawn(async move {
                 let metadata = cluster.metadata(Topics::All).await?;
                 model.lock().update_metadata(&metadata);
@@ -411,7 +418,8 @@ impl Poller {
             }
         }
         let committed = self.cluster.committed_in(id, &chosen).await?;
-        let (now, mut model) = (self.clock.elapsed(), self.model.lock());
+        let now = self.clock.elapsed();
+        let mut model = self.model.lock();
         for (name, found) in committed {
             // The offsets of an unauthorized group stay unknown.
             let Ok(found) = found else { continue };

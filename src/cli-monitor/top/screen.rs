@@ -30,7 +30,8 @@ use super::view::{Action, View};
 /// Runs the interactive display until the user quits.
 pub async fn show(poller: &Poller) -> anyhow::Result<Exit> {
     let mut signals = Signals::all()?;
-    let (mut resized, mut stopped) = (listen(Number::SIGWINCH)?, listen(Number::SIGTSTP)?);
+    let mut resized = listen(Number::SIGWINCH)?;
+    let mut stopped = listen(Number::SIGTSTP)?;
     let mut continued = listen(Number::SIGCONT)?;
     let mut rounds = poller.rounds();
     let mut typed = read_keys()?;
@@ -68,10 +69,8 @@ fn listen(number: Number) -> io::Result<Signal> {
 
 /// Reads keys on a dedicated thread. If stdin is not a terminal, they come from the controlling terminal.
 fn read_keys() -> io::Result<mpsc::UnboundedReceiver<Vec<Key>>> {
-    let mut terminal: Box<dyn io::Read + Send> = match io::stdin().is_terminal() {
-        true => Box::new(io::stdin()),
-        false => Box::new(File::open("/dev/tty")?),
-    };
+    let mut terminal: Box<dyn io::Read + Send> =
+        if io::stdin().is_terminal() { Box::new(io::stdin()) } else { Box::new(File::open("/dev/tty")?) };
     let (sender, receiver) = mpsc::unbounded_channel();
     thread::spawn(move || {
         let mut bytes = [0; 256];
@@ -182,7 +181,8 @@ fn changes(before: &Buffer, now: &Buffer) -> Result<String, fmt::Error> {
         Clear(ClearType::All).write_ansi(&mut out)?;
         &blank
     };
-    let (mut style, mut next) = (Cell::EMPTY.style(), None);
+    let mut style = Cell::EMPTY.style();
+    let mut next = None;
     for (x, y, cell) in before.diff(now) {
         if next != Some((x, y)) {
             MoveTo(x, y).write_ansi(&mut out)?;

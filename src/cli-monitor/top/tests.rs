@@ -125,7 +125,8 @@ fn screen(model: &Model, view: &View, width: u16, height: u16) -> Buffer {
 fn text(screen: &Buffer) -> String {
     let mut text = String::new();
     for line in screen.content().chunks(usize::from(screen.area.width.max(1))) {
-        let (mut shown, mut hidden) = (String::new(), 0);
+        let mut shown = String::new();
+        let mut hidden = 0;
         for cell in line {
             if hidden > 0 {
                 hidden -= 1;
@@ -217,7 +218,8 @@ fn a_wide_screen_has_more_lists_beside_each_other() {
 
 #[test]
 fn a_screen_of_any_size_is_drawn() {
-    let (model, mut view) = (cluster(), View::default());
+    let model = cluster();
+    let mut view = View::default();
     for page in [Page::Overview, Page::Topic("orders".to_owned()), Page::Group("billing".to_owned())] {
         while *view.page() != page {
             let keys: &[Key] = match page {
@@ -256,7 +258,8 @@ fn a_broker_that_is_gone_is_down_and_its_replicas_are_missing() {
 
 #[test]
 fn the_selection_follows_its_row_when_the_order_changes() {
-    let (mut model, mut view) = (cluster(), View::default());
+    let mut model = cluster();
+    let mut view = View::default();
     press(&model, &mut view, &[Key::Character('j')]);
     let chosen = |model: &Model, view: &View| {
         let mut lists = model.lists(view.page(), false);
@@ -276,7 +279,8 @@ fn the_selection_follows_its_row_when_the_order_changes() {
 
 #[test]
 fn members_are_shown_with_the_lag_of_their_partitions() {
-    let (mut model, mut view) = (cluster(), View::default());
+    let mut model = cluster();
+    let mut view = View::default();
     let member = MemberView {
         member: "app-1-5f".to_owned(),
         client: "app-1".to_owned(),
@@ -302,7 +306,8 @@ fn json_has_rates_and_lags() {
 
 #[test]
 fn a_small_screen_has_rows_before_anything_else() {
-    let (model, mut view) = (cluster(), View::default());
+    let model = cluster();
+    let mut view = View::default();
     let expected = [
         " klamm top  cluster 5L6g…  controller 2",
         " 10.0k records/s  in sync             █",

@@ -182,7 +182,8 @@ async fn count_members(
             let response =
                 cluster.send(broker, &$request { $field: names.to_vec(), ..Default::default() }).await?;
             let counts = response.groups.iter().map(|group| {
-                let (name, message) = (&group.group_id, group.error_message.as_deref());
+                let name = &group.group_id;
+                let message = group.error_message.as_deref();
                 let checked = BrokerError::check(group.error_code, || format!("group {name}"), message);
                 (name.to_string(), checked.map(|()| group.members.len()))
             });

@@ -90,7 +90,8 @@ pub(crate) struct Subscriber {
 fn in_order(members: &[Subscriber]) -> Vec<usize> {
     let mut order: Vec<usize> = (0..members.len()).collect();
     order.sort_by(|&a, &b| {
-        let (a, b) = (&members[a], &members[b]);
+        let a = &members[a];
+        let b = &members[b];
         match (&a.instance_id, &b.instance_id) {
             (Some(a), Some(b)) => a.cmp(b),
             (Some(_), None) => Ordering::Less,

@@ -244,7 +244,8 @@ mod tests {
                 check(&members, &layout, &even, alike, seed);
                 let is_settled = even == shares;
                 for (member, share) in members.iter_mut().zip(shares) {
-                    (member.owned, member.generation) = (share, rounds);
+                    member.owned = share;
+                    member.generation = rounds;
                 }
                 rounds += 1;
                 if is_settled {
@@ -279,7 +280,8 @@ mod tests {
         assert_eq!(seen.len(), wanted.map(|(_, count)| *count as usize).sum::<usize>(), "seed {seed}");
         if alike {
             let loads: Vec<usize> = shares.iter().map(Vec::len).collect();
-            let (least, most) = (loads.iter().min().unwrap(), loads.iter().max().unwrap());
+            let least = loads.iter().min().unwrap();
+            let most = loads.iter().max().unwrap();
             assert!(most - least <= 1, "seed {seed}: {loads:?}");
         }
     }

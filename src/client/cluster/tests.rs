@@ -27,7 +27,8 @@ async fn a_broker_that_hangs_up_fails_what_waits_and_is_called_anew() {
 #[tokio::test]
 async fn a_broker_that_is_stopped_leaves_time_for_the_next_one() {
     let directory = tempfile::tempdir().unwrap();
-    let (stopped, alive) = (directory.path().join("stopped"), directory.path().join("alive"));
+    let stopped = directory.path().join("stopped");
+    let alive = directory.path().join("alive");
     listen(&stopped, |_| MockResponse::Nothing);
     listen(&alive, |request| match request.key() {
         ApiKey::ApiVersions => request.respond_api_versions(),
@@ -42,14 +43,16 @@ async fn a_broker_that_is_stopped_leaves_time_for_the_next_one() {
 #[tokio::test]
 async fn a_broker_that_is_silent_and_fenced_is_waited_for_no_longer_than_it_takes_to_hear_so() {
     let directory = tempfile::tempdir().unwrap();
-    let (stopped, alive) = (directory.path().join("stopped"), directory.path().join("alive"));
+    let stopped = directory.path().join("stopped");
+    let alive = directory.path().join("alive");
     let broker = |id, path: &std::path::Path| MetadataResponseBroker {
         node_id: id,
         host: path.to_str().unwrap().into(),
         ..Default::default()
     };
     let brokers = [broker(1, &stopped), broker(2, &alive)];
-    let (first_requests, all) = (AtomicUsize::new(0), brokers.to_vec());
+    let first_requests = AtomicUsize::new(0);
+    let all = brokers.to_vec();
     listen(&stopped, move |request| match request.key() {
         ApiKey::ApiVersions => request.respond_api_versions(),
         ApiKey::Metadata if first_requests.fetch_add(1, Ordering::SeqCst) == 0 => {

@@ -89,9 +89,12 @@ pub(crate) const SASL_PROPERTIES: &[(&[&str], Property)] = &[
 ];
 
 fn mechanism(text: &str) -> Result<Mechanism, String> {
-    Mechanism::from_name(text).ok_or_else(|| match text.eq_ignore_ascii_case("GSSAPI") {
-        true => format!("{KERBEROS}; {MECHANISMS}"),
-        false => MECHANISMS.to_owned(),
+    Mechanism::from_name(text).ok_or_else(|| {
+        if text.eq_ignore_ascii_case("GSSAPI") {
+            format!("{KERBEROS}; {MECHANISMS}")
+        } else {
+            MECHANISMS.to_owned()
+        }
     })
 }
 

@@ -46,9 +46,10 @@ pub(super) async fn classify(
         return Ok(EmptyFetch::Gap(state.assignment.end.unwrap_or(state.position)));
     }
     let after: Duration = now.saturating_sub(state.empty_since);
-    Ok(match after >= options.api_timeout {
-        true => EmptyFetch::TimedOut(ConsumeError::Undelivered { offset: state.position, after }),
-        false => EmptyFetch::Inconclusive,
+    Ok(if after >= options.api_timeout {
+        EmptyFetch::TimedOut(ConsumeError::Undelivered { offset: state.position, after })
+    } else {
+        EmptyFetch::Inconclusive
     })
 }
 

@@ -108,7 +108,8 @@ mod tests {
     fn batch(offset: i64, producer: Option<i64>, values: &[&str]) -> Bytes {
         let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(0));
         if let Some(id) = producer {
-            let (id, epoch) = (ProducerId(id), ProducerEpoch(0));
+            let id = ProducerId(id);
+            let epoch = ProducerEpoch(0);
             builder = builder.by(ProducerState { id, epoch, base_sequence: 0, is_transactional: true });
         }
         for value in values {
@@ -167,7 +168,8 @@ mod tests {
     fn only_the_offsets_that_were_asked_for_are_read() {
         let parts = [batch(10, None, &["a", "b", "c"]), batch(13, None, &["d", "e"])];
         let mut some = fetched(&parts, &[]);
-        (some.from, some.end) = (11, 14);
+        some.from = 11;
+        some.end = 14;
         assert_eq!(values(&some), ["b", "c", "d"]);
     }
 

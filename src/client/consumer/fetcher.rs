@@ -165,7 +165,8 @@ async fn handle_response(
             by_partition.insert((key, partition.partition_index), partition);
         }
     }
-    let (mut waiting, mut served) = (Vec::with_capacity(states.len()), Vec::new());
+    let mut waiting = Vec::with_capacity(states.len());
+    let mut served = Vec::new();
     let mut is_stalled = is_empty;
     for state in states.drain(..) {
         let key = if has_names { state.topic.as_bytes() } else { &state.topic_id.0[..] };
@@ -204,7 +205,8 @@ async fn handle_partition(
         ErrorCode::None => {}
         code => return handle_error(context, state, code).await,
     }
-    (state.failures, state.is_delayed) = (0, false);
+    state.failures = 0;
+    state.is_delayed = false;
     let now = context.cluster.options().clock.elapsed();
     if data.preferred_read_replica >= 0 {
         // The response has no records, only a redirect to a replica in the same rack.
@@ -229,7 +231,8 @@ async fn handle_partition(
     let (fetched, damage) = take_batches(context, &mut state, data);
     let is_empty_fetch = fetched.is_none() && is_response_empty;
     if let Some(fetched) = fetched {
-        (state.empty_fetches, state.resets_to_earliest) = (0, false);
+        state.empty_fetches = 0;
+        state.resets_to_earliest = false;
         emit(context, ConsumerEvent::Data(fetched)).await?;
     }
     if let Some(damage) = damage {
@@ -346,7 +349,8 @@ async fn reset_offset(context: &FetchContext, mut state: PartitionState) -> Resu
     };
     match context.cluster.offset_at(&state.assignment.partition, timestamp).await {
         Ok(to) => {
-            (state.position, state.empty_fetches) = (to, 0);
+            state.position = to;
+            state.empty_fetches = 0;
             state.history.forget();
             let partition = state.assignment.partition.clone();
             emit(context, ConsumerEvent::PositionReset { partition, from: offset, to }).await?;

@@ -14,7 +14,9 @@ pub fn up_convert(bytes: &Bytes) -> Result<Bytes, BatchError> {
     if !has_older(bytes) {
         return Ok(bytes.clone());
     }
-    let (mut out, mut scratch, mut rest) = (Vec::with_capacity(bytes.len()), Scratch::new(), &**bytes);
+    let mut out = Vec::with_capacity(bytes.len());
+    let mut scratch = Scratch::new();
+    let mut rest = &**bytes;
     while !rest.is_empty() {
         match put_first(rest, &mut scratch, &mut out) {
             Ok(size) => rest = &rest[size..],
@@ -60,7 +62,8 @@ mod tests {
     type Seen = (i64, i64, Option<Vec<u8>>, Option<Vec<u8>>);
 
     fn read(bytes: &Bytes) -> Vec<Seen> {
-        let (mut seen, mut scratch) = (Vec::new(), Scratch::new());
+        let mut seen = Vec::new();
+        let mut scratch = Scratch::new();
         for batch in batches(&up_convert(bytes).unwrap()) {
             let batch = batch.unwrap();
             batch.check_crc().unwrap();

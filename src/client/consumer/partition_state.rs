@@ -112,7 +112,8 @@ impl PartitionState {
             self.topic_id = topic_id;
         }
         self.leader_epoch = self.leader_epoch.max(leader_epoch);
-        (self.was_found, self.missing_since) = (true, None);
+        self.was_found = true;
+        self.missing_since = None;
     }
 
     /// Switches to a recreated topic, at offset 0.
@@ -120,10 +121,15 @@ impl PartitionState {
         if !self.topic_id.is_zero() {
             self.previous_ids.push(self.topic_id);
         }
-        (self.topic_id, self.leader_epoch) = (Uuid::ZERO, -1);
-        (self.position, self.history) = (0, EpochHistory::default());
-        (self.preferred_replica, self.failures, self.last_failure) = (None, 0, None);
-        (self.empty_fetches, self.resets_to_earliest) = (0, true);
+        self.topic_id = Uuid::ZERO;
+        self.leader_epoch = -1;
+        self.position = 0;
+        self.history = EpochHistory::default();
+        self.preferred_replica = None;
+        self.failures = 0;
+        self.last_failure = None;
+        self.empty_fetches = 0;
+        self.resets_to_earliest = true;
     }
 }
 
@@ -164,7 +170,8 @@ mod tests {
         assert_eq!(state.match_topic(Uuid::ZERO, 2), TopicMatch::Same, "a broker that lags says so, too");
         state.failures = STALE_METADATA_MAX;
         assert_eq!(state.match_topic(Uuid::ZERO, 2), TopicMatch::Recreated);
-        (state.failures, state.missing_since) = (1, Some(Duration::ZERO));
+        state.failures = 1;
+        state.missing_since = Some(Duration::ZERO);
         assert_eq!(
             state.match_topic(Uuid::ZERO, 4),
             TopicMatch::Same,

@@ -44,11 +44,13 @@ pub(super) async fn run(
     let mut fetchers: HashMap<BrokerId, mpsc::UnboundedSender<Vec<PartitionState>>> = HashMap::new();
     loop {
         let mut by_leader: BTreeMap<BrokerId, Vec<PartitionState>> = BTreeMap::new();
-        let (mut later, mut unknown) = (Vec::new(), Unknown::new());
+        let mut later = Vec::new();
+        let mut unknown = Unknown::new();
         for mut state in states.drain(..) {
-            let last = match state.is_read() {
-                true => ConsumerEvent::Ended(state.assignment.partition),
-                false => match locate(&context, &mut state, &mut unknown).await {
+            let last = if state.is_read() {
+                ConsumerEvent::Ended(state.assignment.partition)
+            } else {
+                match locate(&context, &mut state, &mut unknown).await {
                     Located::At(broker) => {
                         by_leader.entry(broker).or_default().push(state);
                         continue;
@@ -58,7 +60,7 @@ pub(super) async fn run(
                         continue;
                     }
                     Located::Failed(error) => ConsumerEvent::Failed(state.assignment.partition, error),
-                },
+                }
             };
             if events.send(last).await.is_err() {
                 return;

@@ -49,13 +49,15 @@ async fn first_readable(
     damaged: &Assignment,
     mut distance: i64,
 ) -> i64 {
-    let (mut corrupt, mut readable) = (damaged.start, damaged.end.unwrap_or(i64::MAX));
+    let mut corrupt = damaged.start;
+    let mut readable = damaged.end.unwrap_or(i64::MAX);
     while readable - corrupt > 1 {
         let start = corrupt + distance.clamp(1, (readable - corrupt) / 2);
         let probe = Assignment { start, start_epoch: None, end: Some(start + 1), ..damaged.clone() };
         match Consumer::start(cluster, options, vec![probe]).next().await {
             Some(ConsumerEvent::Failed(_, ConsumeError::Corrupt { .. })) => {
-                (corrupt, distance) = (start, distance.saturating_mul(2));
+                corrupt = start;
+                distance = distance.saturating_mul(2);
             }
             _ => readable = start,
         }

@@ -115,7 +115,8 @@ async fn read_assigned(
         end,
     });
     let mut consumer = Consumer::start(&cluster, options, assignments.collect());
-    let (mut values, mut told) = (Vec::new(), Vec::new());
+    let mut values = Vec::new();
+    let mut told = Vec::new();
     while values.len() < count
         && let Some(pulled) = consumer.next().await
     {
@@ -254,7 +255,10 @@ async fn kip_320_records_that_were_taken_back_are_noticed_and_reading_goes_on_wh
                 match asked_for.len() {
                     1 => partition.records = Some(Records::Inline(batch(0, &["a", "b", "c"]))),
                     2 => partition.error_code = ErrorCode::FencedLeaderEpoch.code(),
-                    3 => (partition.diverging_epoch.epoch, partition.diverging_epoch.end_offset) = (0, 2),
+                    3 => {
+                        partition.diverging_epoch.epoch = 0;
+                        partition.diverging_epoch.end_offset = 2;
+                    }
                     _ => {
                         let mut records = batch(2, &["x", "y"]).to_vec();
                         klamm_record::assign_offsets(&mut records, Offset(2), LeaderEpoch(1));
@@ -357,7 +361,8 @@ async fn partitions_take_turns() {
 /// A broker whose topic is deleted after it is read, is missing for `missing` requests, and is recreated with other
 /// records.
 fn remade(ids: [Uuid; 2], missing: usize) -> Bootstrap {
-    let (fetches, looks) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let fetches = AtomicUsize::new(0);
+    let looks = AtomicUsize::new(0);
     Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
         let has_read = fetches.load(Ordering::SeqCst) > 0;
         match asked.key() {
@@ -376,7 +381,8 @@ fn remade(ids: [Uuid; 2], missing: usize) -> Bootstrap {
             }
             _ => {
                 let request: FetchRequest = asked.read();
-                let (id, of) = (request.topics[0].topic_id, &request.topics[0].partitions[0]);
+                let id = request.topics[0].topic_id;
+                let of = &request.topics[0].partitions[0];
                 let mut partition = PartitionData { high_watermark: 3, ..Default::default() };
                 let nth = fetches.fetch_add(1, Ordering::SeqCst);
                 match of.fetch_offset {

@@ -23,7 +23,8 @@ pub(super) fn valid_prefix(
     checks_crcs: bool,
 ) -> ValidPrefix {
     let mut valid = ValidPrefix { bytes: 0, damage: None };
-    let (mut all, mut previous_end) = (batches(bytes).peekable(), i64::MIN);
+    let mut all = batches(bytes).peekable();
+    let mut previous_end = i64::MIN;
     while let Some(batch) = all.next() {
         let offset = state.position;
         let batch = match batch {
@@ -36,7 +37,8 @@ pub(super) fn valid_prefix(
             }
         };
         let following = all.peek().and_then(|next| next.as_ref().ok()).map(|next| next.header.base_offset.0);
-        let (base, end) = (batch.header.base_offset.0, batch.header.next_offset().0);
+        let base = batch.header.base_offset.0;
+        let end = batch.header.next_offset().0;
         let is_too_high = base > offset
             && (following.is_some_and(|following| following < end && following > offset)
                 || (offset < high_watermark && high_watermark <= base));
@@ -52,7 +54,8 @@ pub(super) fn valid_prefix(
             valid.damage = Some(ConsumeError::Corrupt { offset, next, why });
             break;
         }
-        (valid.bytes, previous_end) = (valid.bytes + batch.bytes.len(), end);
+        valid.bytes = valid.bytes + batch.bytes.len();
+        previous_end = end;
         // A broker may include a batch before the position; it does not move the position.
         if end > offset {
             state.history.read(offset, batch.header.leader_epoch.0);

@@ -38,7 +38,8 @@ impl Log {
     fn batch(mut self, producer: Option<i64>, timestamps: &[i64], value_bytes: usize) -> Self {
         let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(self.end()), LeaderEpoch(0));
         if let Some(id) = producer {
-            let (id, epoch) = (ProducerId(id), ProducerEpoch(0));
+            let id = ProducerId(id);
+            let epoch = ProducerEpoch(0);
             builder = builder.by(ProducerState { id, epoch, base_sequence: 0, is_transactional: true });
         }
         for &timestamp in timestamps {
@@ -51,7 +52,8 @@ impl Log {
 
     fn marker(mut self, producer: i64, commits: bool) -> Self {
         let marker = BatchBuilder::end_marker(ProducerId(producer), ProducerEpoch(0), 1, commits, 0);
-        let (mut marker, at) = (marker.unwrap().to_vec(), self.end());
+        let mut marker = marker.unwrap().to_vec();
+        let at = self.end();
         klamm_record::assign_offsets(&mut marker, Offset(at), LeaderEpoch(0));
         self.batches.push((at + 1, marker.into()));
         self
@@ -65,7 +67,8 @@ impl Log {
     fn read(&self, asked: &FetchPartition, is_committed: bool, is_first: bool) -> PartitionData {
         let stable = self.stable.unwrap_or(self.end());
         let shown = if is_committed { stable } else { self.end() };
-        let (mut records, max) = (Vec::new(), usize::try_from(asked.partition_max_bytes).unwrap());
+        let mut records = Vec::new();
+        let max = usize::try_from(asked.partition_max_bytes).unwrap();
         let wanted = |end: i64| end > asked.fetch_offset && end <= shown && end > self.local_start;
         for (_, batch) in self.batches.iter().filter(|(end, _)| wanted(*end)) {
             if records.len() + batch.len() > max && !(is_first && records.is_empty()) {
@@ -111,7 +114,8 @@ async fn cluster(logs: Vec<Log>) -> Cluster {
             }
             _ => {
                 let request: FetchRequest = asked.read();
-                let (mut is_first, mut answers) = (true, Vec::new());
+                let mut is_first = true;
+                let mut answers = Vec::new();
                 for one in &request.topics[0].partitions {
                     let log = &logs[usize::try_from(one.partition).unwrap()];
                     let answer = log.read(one, request.isolation_level == 1, is_first);

@@ -191,9 +191,10 @@ impl Driver {
         until: Option<Duration>,
         commands: &mut mpsc::UnboundedReceiver<Command>,
     ) -> Wakeup {
-        let watch = match self.is_paused {
-            true => Some(clock.elapsed() + READER_CHECK_INTERVAL),
-            false => self.reader.deadline(),
+        let watch = if self.is_paused {
+            Some(clock.elapsed() + READER_CHECK_INTERVAL)
+        } else {
+            self.reader.deadline()
         };
         let until = [until, watch, Some(self.refresh_at)].into_iter().flatten().min();
         tokio::select! {
@@ -244,7 +245,8 @@ impl Driver {
         }
         let age = self.group.cluster().options().metadata_age_max;
         self.refresh_at = now + age.max(Duration::from_millis(100));
-        let (group, subscription) = (self.group.clone(), self.subscription.clone());
+        let group = self.group.clone();
+        let subscription = self.subscription.clone();
         let watched = self.protocol.watched();
         self.refresh = Some(Box::pin(async move { fetch_topics(&group, &subscription, watched).await }));
     }
@@ -389,9 +391,10 @@ async fn send_leave(group: &Group, leave_request: LeaveRequest) {
 }
 
 fn in_version(mut request: LeaveGroupRequest, version: i16) -> LeaveGroupRequest {
-    match version >= LEAVE_SEVERAL_FROM {
-        true => request.member_id = Str::empty(),
-        false => request.members.clear(),
+    if version >= LEAVE_SEVERAL_FROM {
+        request.member_id = Str::empty();
+    } else {
+        request.members.clear()
     }
     request
 }

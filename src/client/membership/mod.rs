@@ -125,7 +125,8 @@ impl Membership {
         let identity = Arc::new(Mutex::new(ConsumerGroupMetadata::default()));
         let rack = (!rack.is_empty()).then(|| rack.to_owned());
         let backoff = group.cluster().options().backoff;
-        let (id, options) = (group.id(), options.clone());
+        let id = group.id();
+        let options = options.clone();
         let poll_interval_max = options.poll_interval_max;
         let protocol: Box<dyn protocol::Protocol> = match options.protocol {
             GroupProtocol::Classic => Box::new(classic::Classic::new(id, options, rack, backoff)),

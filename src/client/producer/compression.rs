@@ -62,9 +62,10 @@ impl CompressionStage {
     /// Workers are blocking tasks of the current runtime.
     pub(super) fn new(rules: &Rules, pool: Pool, events: mpsc::UnboundedSender<Event>) -> Self {
         let Rules { compression, is_transactional, .. } = *rules;
-        let workers_max = match compression == Compression::NONE {
-            true => 0,
-            false => available_parallelism().map_or(1, usize::from).min(WORKERS_MAX),
+        let workers_max = if compression == Compression::NONE {
+            0
+        } else {
+            available_parallelism().map_or(1, usize::from).min(WORKERS_MAX)
         };
         let shared = Shared {
             compression,
@@ -99,7 +100,8 @@ impl CompressionStage {
                 self.shared.backlog.store(state.jobs.len(), Ordering::Relaxed);
                 if state.workers < self.workers_max {
                     state.workers += 1;
-                    let (shared, compressor) = (Arc::clone(&self.shared), state.idle.pop());
+                    let shared = Arc::clone(&self.shared);
+                    let compressor = state.idle.pop();
                     self.runtime.spawn_blocking(move || shared.work(compressor));
                 }
             }

@@ -54,7 +54,8 @@ impl Tags {
 
     /// The first `count` tags, and the rest.
     pub(super) fn split(&self, count: usize) -> (Self, Self) {
-        let (mut front, mut back) = (Self::default(), Self::default());
+        let mut front = Self::default();
+        let mut back = Self::default();
         for (index, tag) in self.iter().enumerate() {
             if index < count { front.push(tag) } else { back.push(tag) }
         }

@@ -118,7 +118,8 @@ impl Producer {
             backoff: cluster.options().backoff,
             compression: options.compression()?,
         };
-        let (pool, budget) = (Pool::default(), Arc::new(Budget::new(options.buffer_bytes)));
+        let pool = Pool::default();
+        let budget = Arc::new(Budget::new(options.buffer_bytes));
         let shared = (pool.clone(), Arc::clone(&budget));
         let sender = Sender::new(
             cluster.clone(),

@@ -43,7 +43,8 @@ impl Log {
         batch.check_crc().unwrap();
         let header = batch.header;
         assert_eq!(bytes.len(), header.size());
-        let (first, last) = (header.base_sequence, header.last_sequence());
+        let first = header.base_sequence;
+        let last = header.last_sequence();
         if header.has_producer() {
             let known = self.producers.entry(header.producer_id.0).or_default();
             if let Some((_, _, offset)) = known.iter().find(|(f, l, _)| (*f, *l) == (first, last)) {
@@ -374,7 +375,8 @@ async fn a_batch_that_is_split_after_a_lost_answer_is_never_doubled() {
 #[tokio::test]
 async fn closed_connections_are_retried_while_asking_for_metadata_and_a_producer_id() {
     let model = Model::new(1, 0, 2);
-    let (asked_of, requests) = (Arc::clone(&model), Mutex::new(HashMap::<ApiKey, u32>::new()));
+    let asked_of = Arc::clone(&model);
+    let requests = Mutex::new(HashMap::<ApiKey, u32>::new());
     let bootstrap = Fake::bootstrap(move |asked| {
         let count = *requests.lock().entry(asked.key()).and_modify(|count| *count += 1).or_default();
         if count % 3 == 0 { MockResponse::Close } else { asked_of.lock().answer(asked) }

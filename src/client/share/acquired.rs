@@ -63,7 +63,8 @@ impl Acquired {
         each: Each<'_>,
     ) -> Result<Vec<(OffsetRange, AcknowledgeType)>, (i64, BatchError)> {
         let (whole, end) = self.whole_batches()?;
-        let (mut unread, mut missing) = (self.spans.iter().copied().peekable(), Vec::new());
+        let mut unread = self.spans.iter().copied().peekable();
+        let mut missing = Vec::new();
         let _ = whole.read(reading, |batch, record| {
             let offset = record.offset.0;
             while let Some((span, _)) = unread.next_if(|(span, _)| span.last < offset) {
@@ -89,10 +90,14 @@ impl Acquired {
 
     /// The complete batches with verified CRCs, and the offset after them.
     fn whole_batches(&self) -> Result<(Fetched, i64), (i64, BatchError)> {
-        let (mut size, mut end) = (0, self.fetched.from);
+        let mut size = 0;
+        let mut end = self.fetched.from;
         for batch in batches(&self.fetched.batches) {
             match batch.and_then(|batch| batch.check_crc().map(|()| batch)) {
-                Ok(batch) => (size, end) = (size + batch.bytes.len(), batch.header.next_offset().0),
+                Ok(batch) => {
+                    size = size + batch.bytes.len();
+                    end = batch.header.next_offset().0;
+                }
                 Err(BatchError::Truncated { .. }) => break,
                 Err(error) => return Err((end, error)),
             }
@@ -132,8 +137,8 @@ mod tests {
             acquired_records: locked.into(),
             ..Default::default()
         };
-        let (acquired, mut read) =
-            (Acquired::new("t".into(), PartitionId::default(), &answer).unwrap(), Vec::new());
+        let acquired = Acquired::new("t".into(), PartitionId::default(), &answer).unwrap();
+        let mut read = Vec::new();
         let rest =
             acquired.read(&mut ReadState::default(), &mut |_, _, span, count| read.push((span.first, count)));
         assert_eq!(read, [(1, 2), (3, 1), (10, 1), (12, 3)]);

@@ -55,9 +55,11 @@ impl Exchange {
     /// Sends the request. An error applies to the whole session.
     pub(super) async fn send(&self, cluster: &Cluster) -> Result<Response, ClientError> {
         let connection = cluster.connection(self.leader, Channel::Fetch).await?;
-        let (to, timeout) = ((self.leader, &connection), cluster.options().request_timeout);
+        let to = (self.leader, &connection);
+        let timeout = cluster.options().request_timeout;
         let version = connection.version_of::<ShareFetchRequest>(i16::MAX)?;
-        let (mut partitions, mut is_uncounted) = (BTreeMap::new(), false);
+        let mut partitions = BTreeMap::new();
+        let mut is_uncounted = false;
         let (code, message, lock_ms) = if let Some(fetch) = &self.fetch {
             let pending = connection.start(&self.share_fetch(fetch), version, timeout + fetch.wait)?;
             let answer = cluster.await_response(to, pending.answer()).await?;

@@ -91,7 +91,9 @@ impl Locks {
     pub(super) fn decide(&mut self, span: OffsetRange, verdict: AcknowledgeType) -> bool {
         let mut is_locked = false;
         self.retain(span, &mut |lock| {
-            (lock.pending_ack, lock.due, is_locked) = (verdict, Duration::ZERO, true);
+            lock.pending_ack = verdict;
+            lock.due = Duration::ZERO;
+            is_locked = true;
             true
         });
         is_locked
@@ -100,7 +102,8 @@ impl Locks {
     /// Releases all unacknowledged records.
     pub(super) fn release_rest(&mut self) {
         for lock in self.0.values_mut().filter(|lock| lock.pending_ack == AcknowledgeType::Renew) {
-            (lock.pending_ack, lock.due) = (AcknowledgeType::Release, Duration::ZERO);
+            lock.pending_ack = AcknowledgeType::Release;
+            lock.due = Duration::ZERO;
         }
     }
 

@@ -305,7 +305,8 @@ impl ShareConsumer {
 
     fn look_up_leaders(&mut self) {
         self.metadata_at = Duration::MAX;
-        let (cluster, topics) = (self.member.group.cluster().clone(), self.member.topics.clone());
+        let cluster = self.member.group.cluster().clone();
+        let topics = self.member.topics.clone();
         self.running.spawn(async move {
             let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
             Done::Metadata(cluster.metadata(Topics::Named { names: &names, create: false }).await)
@@ -314,7 +315,8 @@ impl ShareConsumer {
 
     /// Adds each assigned partition to the session with its leader.
     fn route(&mut self, metadata: &ClusterMetadata) {
-        (self.is_stale, self.metadata_at) = (false, self.clock.elapsed() + TICK);
+        self.is_stale = false;
+        self.metadata_at = self.clock.elapsed() + TICK;
         self.names.extend(metadata.topics.values().map(|topic| (topic.id, topic.name.as_str().into())));
         self.sessions.values_mut().for_each(|session| session.led.clear());
         for &(id, number) in &self.member.assigned {

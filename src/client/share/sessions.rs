@@ -58,7 +58,8 @@ impl ShareConsumer {
                 true => wanted,
                 false => 0,
             };
-            (room, fetching) = (room.saturating_sub(records_max), fetching - usize::from(may_fetch));
+            room = room.saturating_sub(records_max);
+            fetching = fetching - usize::from(may_fetch);
             let fetch = (records_max > 0).then(|| Fetch {
                 partitions: session.led.clone(),
                 forgotten: session.known.difference(&session.led).copied().collect(),
@@ -104,7 +105,8 @@ impl ShareConsumer {
         acknowledgements: Vec<(OffsetRange, AcknowledgeType)>,
         fetch: Option<Fetch>,
     ) {
-        let (group, member) = (self.member.group.id().into(), self.member.id.clone());
+        let group = self.member.group.id().into();
+        let member = self.member.id.clone();
         let is_uncounted = epoch == CLOSE && self.leaves_uncounted;
         let exchange = Exchange { leader, group, member, epoch, acknowledgements, fetch, is_uncounted };
         let cluster = self.member.group.cluster().clone();
@@ -123,7 +125,8 @@ impl ShareConsumer {
         let renew_at = answer.lock.map_or(Duration::MAX, |lock| now + TICK.max(lock / RENEWALS));
         // Handle acknowledgements first, since a record released by this request may be in the response again.
         self.on_acknowledgements(exchange, answer, renew_at);
-        let (mut acquired, mut errors) = (Vec::new(), Vec::new());
+        let mut acquired = Vec::new();
+        let mut errors = Vec::new();
         for (&partition, data) in &answer.partitions {
             let about = || self.name_of(partition);
             errors.extend(BrokerError::check(data.error_code, about, data.error_message.as_deref()).err());
@@ -131,10 +134,12 @@ impl ShareConsumer {
             acquired.extend(Acquired::new(topic, partition, data));
         }
         let session = self.sessions.entry(exchange.leader).or_default();
-        (session.requested, session.epoch) = (None, exchange.epoch.checked_add(1).unwrap_or(1));
+        session.requested = None;
+        session.epoch = exchange.epoch.checked_add(1).unwrap_or(1);
         if let Some(fetch) = &exchange.fetch {
             session.known.clone_from(&fetch.partitions);
-            (session.fetched_at, session.has_records) = (now, !acquired.is_empty());
+            session.fetched_at = now;
+            session.has_records = !acquired.is_empty();
             session.failures =
                 if session.has_records || errors.is_empty() { 0 } else { session.failures + 1 };
         }

@@ -33,7 +33,8 @@ enum Ending {
 pub async fn run(stop: impl Future<Output = ()>) -> Result<bool, RegistryError> {
     let (control, listener) = inherit().await?;
     let (commands, control) = control.into_split();
-    let (mut commands, parent) = (BufReader::new(commands), Arc::new(Parent { control }));
+    let mut commands = BufReader::new(commands);
+    let parent = Arc::new(Parent { control });
     let mut settings: Settings = read_message(&mut commands).await?;
     let tls = settings.tls.take().map(Tls::new).transpose()?;
     let mut ending = std::pin::pin!(async {

@@ -112,7 +112,8 @@ impl InlineTls {
 
     pub(super) fn into_settings(self) -> ListenerTls {
         let source = |text: String| Source::Text(Password::new(text));
-        let (certificates, key) = (source(self.certificates), source(self.key));
+        let certificates = source(self.certificates);
+        let key = source(self.key);
         let versions = [(self.allows_tls_1_2, TlsVersion::V1_2), (self.allows_tls_1_3, TlsVersion::V1_3)];
         ListenerTls {
             settings: TlsSettings {
@@ -164,8 +165,8 @@ pub async fn read_message<T: DeserializeOwned>(stream: &mut (impl AsyncBufRead +
 
 pub async fn send_descriptor(stream: &UnixStream, descriptor: BorrowedFd<'_>) -> io::Result<()> {
     let send = || {
-        let (mut space, descriptors) =
-            ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [descriptor]);
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+        let descriptors = [descriptor];
         let mut control = SendAncillaryBuffer::new(&mut space);
         control.push(SendAncillaryMessage::ScmRights(&descriptors));
         Ok(sendmsg(stream, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?)

@@ -73,11 +73,10 @@ fn features(subject: &Subject<'_>) -> Vec<Finding> {
         let (min, max) = supported.map_or((0, 0), |&(_, min, max)| (min, max));
         if !(min..=max).contains(&level) {
             let found = format!("the cluster is at {name} {level}; klamm supports {min} to {max}");
-            let remedy = match level < min {
-                true => format!("raise it with 'klamm cluster set-feature {name}={min} --execute'"),
-                false => {
-                    format!("use a newer klamm, or try 'klamm cluster set-feature {name}={max} --downgrade'")
-                }
+            let remedy = if level < min {
+                format!("raise it with 'klamm cluster set-feature {name}={min} --execute'")
+            } else {
+                format!("use a newer klamm, or try 'klamm cluster set-feature {name}={max} --downgrade'")
             };
             findings.push(Finding::failed("features", found, Some(remedy)));
         }
@@ -141,13 +140,15 @@ fn dynamic_setting(
     is_set: impl Fn(&str) -> bool,
 ) -> Option<Finding> {
     const STEP: &str = "dynamic";
-    let (name, value) = (setting.name.as_str(), setting.value.as_deref());
+    let name = setting.name.as_str();
+    let value = setting.value.as_deref();
     let unset = format!("remove it with 'klamm configs unset broker {name}', or broker:ID for one broker");
     let Some(key) = broker_key(name) else {
         let successors = missing_successors(Scope::Broker, (name, value.unwrap_or("hidden")), is_set);
-        return Some(match successors.is_empty() {
-            true => Finding::warning(STEP, format!("klamm does not know {name}, and ignores it"), None),
-            false => Finding::renamed(STEP, name, &successors),
+        return Some(if successors.is_empty() {
+            Finding::warning(STEP, format!("klamm does not know {name}, and ignores it"), None)
+        } else {
+            Finding::renamed(STEP, name, &successors)
         });
     };
     if let Some(Err(error)) = value.map(|value| key.check_supported(value)) {

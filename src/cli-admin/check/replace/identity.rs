@@ -51,7 +51,8 @@ fn voters(config: &BrokerConfig, survey: &Survey, id: i32) -> Option<Finding> {
     }
     let listed: BTreeSet<i32> = quorum.voters.iter().map(|(id, _)| *id).collect();
     (!listed.is_empty() && listed != running).then(|| {
-        let (listed, running) = (some_of(listed), some_of(running));
+        let listed = some_of(listed);
+        let running = some_of(running);
         let found = format!("controller.quorum.voters lists {listed}, but the voters are {running}");
         Finding::warning(STEP, found, Some("bring the list up to date".to_owned()))
     })

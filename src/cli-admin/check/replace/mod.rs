@@ -190,13 +190,16 @@ impl Replacement<'_> {
         if interruptions.is_empty() && is_at_rest {
             findings.push(Finding::ok("stop", "every partition and the quorum stay available"));
         }
-        findings.extend(interruptions.iter().map(|it| match self.allows_downtime {
-            true => Finding::warning(&it.subject, &it.found, Some(it.remedy.clone())),
-            false => Finding::failed(
-                &it.subject,
-                &it.found,
-                Some(format!("{}; or give --allow-downtime", it.remedy)),
-            ),
+        findings.extend(interruptions.iter().map(|it| {
+            if self.allows_downtime {
+                Finding::warning(&it.subject, &it.found, Some(it.remedy.clone()))
+            } else {
+                Finding::failed(
+                    &it.subject,
+                    &it.found,
+                    Some(format!("{}; or give --allow-downtime", it.remedy)),
+                )
+            }
         }));
     }
 }

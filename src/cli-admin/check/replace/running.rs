@@ -89,7 +89,8 @@ pub(super) fn log_dirs(config: &BrokerConfig, running: &[LogDir]) -> Vec<Finding
 pub(super) fn differences(review: &NodeReview, config: &BrokerConfig, settings: &Settings) -> Vec<Finding> {
     let mut findings = Vec::new();
     for setting in settings.values().filter(|it| !COMPARED_ELSEWHERE.contains(&it.name.as_str())) {
-        let (name, running) = (setting.name.as_str(), setting.value.as_deref());
+        let name = setting.name.as_str();
+        let running = setting.value.as_deref();
         let found = match setting.config_source {
             source if source == ConfigSource::StaticBrokerConfig.id() => {
                 change(review, config, name, running)
@@ -99,9 +100,10 @@ pub(super) fn differences(review: &NodeReview, config: &BrokerConfig, settings: 
         };
         let Some(found) = found.filter(|_| !has_same_effect(config, settings, name)) else { continue };
         let is_obstacle = DATA.contains(&name) || affects_security(config, name, running.unwrap_or_default());
-        findings.push(match is_obstacle {
-            true => Finding::failed(STEP, found, Some(REMEDY.to_owned())),
-            false => Finding::warning(STEP, found, Some(REMEDY.to_owned())),
+        findings.push(if is_obstacle {
+            Finding::failed(STEP, found, Some(REMEDY.to_owned()))
+        } else {
+            Finding::warning(STEP, found, Some(REMEDY.to_owned()))
         });
     }
     // A broker lists the keys of authorizers and of single listeners only if it has them.
@@ -138,7 +140,8 @@ fn change(review: &NodeReview, config: &BrokerConfig, name: &str, running: Optio
 
 /// The value is not shown, because it may be a password.
 fn addition(review: &NodeReview, config: &BrokerConfig, name: &str, default: Option<&str>) -> Option<String> {
-    let (key, written) = (broker_key(name)?, review.settings.get(name)?);
+    let key = broker_key(name)?;
+    let written = review.settings.get(name)?;
     let default = default.or(if let Fallback::Value(value) = key.default { Some(value) } else { None });
     let effective = config.text(name).unwrap_or_else(|| written.clone());
     let is_default = [written, &effective].iter().any(|it| is_same(key, default.unwrap_or_default(), it));

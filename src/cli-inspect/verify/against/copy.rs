@@ -52,7 +52,8 @@ impl Copies {
     /// Whether the side is a cluster that topics were copied into, and so may have topics of its own. A source is not, even if
     /// its backup was restored into it or it was a mirror before a fail-back.
     pub(super) fn is_target(&self, side: usize) -> bool {
-        let (own, other) = (&self.topics[side], &self.topics[1 - side]);
+        let own = &self.topics[side];
+        let other = &self.topics[1 - side];
         self.backup.is_none()
             && (own.values().any(|state| state.is_copying()) || (!own.is_empty() && other.is_empty()))
     }

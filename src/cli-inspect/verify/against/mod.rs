@@ -49,7 +49,8 @@ pub(super) fn run(options: &Options<'_>, output: &mut Output) -> anyhow::Result<
         let mut report = Report::new(&sides, options.json, options.quiet);
         let pairs = survey::survey(&sides, &named, options, &mut report, output).await?;
         let bar = output.progress(pairs.iter().map(partition::Pair::span).sum(), "comparing");
-        let (mut waiting, mut running) = (pairs.into_iter(), tokio::task::JoinSet::new());
+        let mut waiting = pairs.into_iter();
+        let mut running = tokio::task::JoinSet::new();
         loop {
             while running.len() < options.concurrency.unwrap_or(DEFAULT_CONCURRENCY)
                 && let Some(pair) = waiting.next()

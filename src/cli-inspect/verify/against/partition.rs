@@ -70,7 +70,8 @@ impl Pair {
         let comparison = Comparison::new(self.is_compacted);
         let mut run = Run { pair: &self, sides: &sides, comparison, surplus: Vec::new() };
         let verdict = run.all(&bar).await;
-        let ((batches, bytes), surplus) = (run.comparison.compared(), run.surplus);
+        let (batches, bytes) = run.comparison.compared();
+        let surplus = run.surplus;
         let partition = self.partitions[0].partition.clone();
         Outcome { partition, common: self.common(), batches, bytes, surplus, verdict }
     }
@@ -78,7 +79,8 @@ impl Pair {
 
 impl Run<'_> {
     async fn all(&mut self, bar: &ProgressBar) -> Result<(), Stop> {
-        let (pair, common) = (self.pair, self.pair.common());
+        let pair = self.pair;
+        let common = self.pair.common();
         for (side, range) in pair.ranges.iter().enumerate() {
             // A copy may outlive the original's records, but must not have lost what the original still has.
             let is_difference = !pair.overlap && pair.copy != Some(side);
@@ -106,9 +108,12 @@ impl Run<'_> {
     async fn common(&mut self, bar: &ProgressBar) -> Result<(), Stop> {
         let common = self.pair.common();
         let mut readers = [self.open(0, common.start)?, self.open(1, common.start)?];
-        let (mut reads, mut found, mut drawn) = (IDS.map(Read::new), Vec::new(), common.start);
+        let mut reads = IDS.map(Read::new);
+        let mut found = Vec::new();
+        let mut drawn = common.start;
         while found.is_empty() && !reads.iter().all(|read| read.is_at_end) {
-            let ([one, other], [first, second]) = (&mut readers, &mut reads);
+            let [one, other] = &mut readers;
+            let [first, second] = &mut reads;
             let filled = tokio::join!(fill(one, first, common.end), fill(other, second, common.end));
             for (side, filled) in [filled.0, filled.1].into_iter().enumerate() {
                 filled.map_err(|unread| self.stop(side, readers[side].position, unread))?;
@@ -146,7 +151,9 @@ impl Run<'_> {
             let ranges =
                 self.sides[side].ranges(std::slice::from_ref(&self.pair.partitions[side].partition)).await;
             let end = ranges.into_values().flatten().next().map_or(0, |range| range.end);
-            (reads[1 - side].is_lost, reads[side].is_lost, reads[side].is_at_end) = (true, false, false);
+            reads[1 - side].is_lost = true;
+            reads[side].is_lost = false;
+            reads[side].is_at_end = false;
             while self.comparison.has_pending() && !reads[side].is_at_end {
                 let filled = fill(&mut readers[side], &mut reads[side], end).await;
                 filled.map_err(|unread| self.stop(side, readers[side].position, unread))?;

@@ -79,9 +79,10 @@ impl Report {
     fn topic_difference(&mut self, topic: &TopicName, what: &str, output: &mut Output) -> anyhow::Result<()> {
         self.row(topic).differences += 1;
         self.is_one_sided = true;
-        match self.json {
-            true => output.json(&json!({"severity": "difference", "topic": topic.as_str(), "what": what}))?,
-            false => output.line(format_args!("difference: topic {topic}: {what}"))?,
+        if self.json {
+            output.json(&json!({"severity": "difference", "topic": topic.as_str(), "what": what}))?
+        } else {
+            output.line(format_args!("difference: topic {topic}: {what}"))?
         }
         Ok(())
     }
@@ -93,14 +94,15 @@ impl Report {
         output: &mut Output,
     ) -> anyhow::Result<()> {
         self.row(&partition.topic).not_compared += 1;
-        match self.json {
-            true => output.json(&json!({
+        if self.json {
+            output.json(&json!({
                 "severity": "not compared",
                 "topic": partition.topic.as_str(),
                 "partition": partition.partition,
                 "what": why,
-            }))?,
-            false => output.line(format_args!("not compared: {partition}: {why}"))?,
+            }))?
+        } else {
+            output.line(format_args!("not compared: {partition}: {why}"))?
         }
         Ok(())
     }
@@ -151,9 +153,10 @@ impl Report {
         self.row(&partition.topic).differences += 1;
         let names =
             |ids: &[i32]| ids.iter().map(|id| &*self.names[usize::from(*id != 0)]).collect::<Vec<_>>();
-        match self.json {
-            true => output.json(&finding.to_json(partition, "sides", |ids| json!(names(ids))))?,
-            false => output.line(finding.describe(partition, |ids| names(ids).join(" and ")))?,
+        if self.json {
+            output.json(&finding.to_json(partition, "sides", |ids| json!(names(ids))))?
+        } else {
+            output.line(finding.describe(partition, |ids| names(ids).join(" and ")))?
         }
         Ok(())
     }

@@ -60,7 +60,8 @@ impl Side {
     pub(super) fn is_same(&self, other: &Self) -> bool {
         match (&self.store, &other.store) {
             (Store::Cluster(one), Store::Cluster(other)) => {
-                let (one, other) = (one.latest(), other.latest());
+                let one = one.latest();
+                let other = other.latest();
                 let addresses = |of: &ClusterMetadata| -> Vec<(String, i32)> {
                     of.brokers.values().map(|broker| (broker.host.clone(), broker.port)).collect()
                 };
@@ -130,8 +131,8 @@ async fn topics_of_cluster(
     let compacted = compacted(cluster, &existing, output).await?;
     let mut topics = BTreeMap::new();
     for topic in existing {
-        let (partitions, is_compacted) =
-            (topic.partitions.len().try_into()?, compacted.contains(&*topic.name));
+        let partitions = topic.partitions.len().try_into()?;
+        let is_compacted = compacted.contains(&*topic.name);
         topics.insert(TopicName::new(&topic.name)?, Topic { id: topic.id, partitions, is_compacted });
     }
     Ok(topics)

@@ -169,7 +169,9 @@ mod tests {
     }
 
     fn findings(copies: &[&[Batch]]) -> Vec<Finding> {
-        let (mut found, mut reads, mut batches) = (Vec::new(), reads(copies), Batches::default());
+        let mut found = Vec::new();
+        let mut reads = reads(copies);
+        let mut batches = Batches::default();
         batches.compare(&mut reads, &mut found);
         batches.finish(&reads, &mut found);
         assert!(reads.iter().all(|read| read.batches.is_empty()));
@@ -221,7 +223,8 @@ mod tests {
         let all = [batch(0, &["a"]), batch(1, &["b"])];
         let mut reads = reads(&[&all, &all[..1]]);
         reads[1].is_at_end = false;
-        let (mut found, mut batches) = (Vec::new(), Batches::default());
+        let mut found = Vec::new();
+        let mut batches = Batches::default();
         batches.compare(&mut reads, &mut found);
         assert_eq!((found.len(), batches.same.0, reads[0].batches.len()), (0, 1, 1));
         reads[1].is_lost = true;

@@ -102,9 +102,10 @@ impl Finding {
     pub(crate) fn describe(&self, partition: &TopicPartition, name: impl Fn(&[i32]) -> String) -> String {
         let held: Vec<String> =
             self.held.iter().map(|(ids, what)| format!("{}: {what}", name(ids))).collect();
-        let place = match self.last_offset == self.offset {
-            true => format!("offset {}", self.offset),
-            false => format!("offsets {}-{}", self.offset, self.last_offset),
+        let place = if self.last_offset == self.offset {
+            format!("offset {}", self.offset)
+        } else {
+            format!("offsets {}-{}", self.offset, self.last_offset)
         };
         format!("{}: {partition}: {place}: {} ({})", self.kind.name(), self.what, held.join(" | "))
     }

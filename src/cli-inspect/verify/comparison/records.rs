@@ -237,7 +237,8 @@ fn describe(record: &Record) -> String {
         Some(bytes) => format!("{} bytes ({:08x})", bytes.len(), klamm_record::crc32c(bytes)),
         None => "null".to_owned(),
     };
-    let (key, value) = (part(&record.key), part(&record.value));
+    let key = part(&record.key);
+    let value = part(&record.value);
     format!("key {key}, value {value}, {} headers, timestamp {}", record.headers.len(), record.timestamp_ms)
 }
 
@@ -259,7 +260,8 @@ mod tests {
         let batch = |&(offset, key, value): &Pair<'_>| {
             let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(0));
             if let Some(id) = producer {
-                let (id, epoch) = (ProducerId(id), ProducerEpoch(0));
+                let id = ProducerId(id);
+                let epoch = ProducerEpoch(0);
                 builder = builder.by(ProducerState { id, epoch, base_sequence: 0, is_transactional: true });
             }
             builder.append(offset, Some(key.as_bytes()), value.map(str::as_bytes), []);
@@ -283,7 +285,8 @@ mod tests {
             read
         };
         let mut reads: Vec<Read> = copies.iter().enumerate().map(read).collect();
-        let (mut found, mut records) = (Vec::new(), Records::default());
+        let mut found = Vec::new();
+        let mut records = Records::default();
         records.compare(&mut reads, &mut found);
         records.finish(&mut found);
         found.into_iter().map(|finding| (finding.offset, finding.what)).collect()

@@ -156,9 +156,11 @@ impl Partition {
             if read.is_lost || read.is_at_end || !read.batches.is_empty() {
                 continue;
             }
-            let (cluster, partition_ref, broker) =
-                (self.cluster.clone(), self.partition_ref.clone(), replica.broker);
-            let (position, bytes_max) = (replica.position, replica.bytes_max);
+            let cluster = self.cluster.clone();
+            let partition_ref = self.partition_ref.clone();
+            let broker = replica.broker;
+            let position = replica.position;
+            let bytes_max = replica.bytes_max;
             if position >= self.end {
                 self.reads[index].is_at_end = true;
                 continue;
@@ -207,8 +209,10 @@ impl Partition {
     }
 
     fn take_batches(&mut self, index: usize, bytes: &bytes::Bytes) {
-        let (replica, read) = (&mut self.copies[index], &mut self.reads[index]);
-        (replica.still_since, replica.was_empty) = (None, false);
+        let replica = &mut self.copies[index];
+        let read = &mut self.reads[index];
+        replica.still_since = None;
+        replica.was_empty = false;
         let mut rest = match up_convert(bytes) {
             Ok(bytes) => bytes,
             Err(BatchError::Truncated { .. }) if replica.bytes_max < FETCH_BYTES_MAX => {
@@ -255,7 +259,8 @@ impl Partition {
         let since = *replica.still_since.get_or_insert(now);
         let timeout = if replica.is_in_sync { CATCH_UP_TIMEOUT } else { OUT_OF_SYNC_TIMEOUT };
         if now.saturating_sub(since) >= timeout {
-            let (at, end) = (replica.position, self.end);
+            let at = replica.position;
+            let end = self.end;
             let sync = if replica.is_in_sync { "" } else { ", is not in sync" };
             self.lose(index, format!("it is behind{sync}: it was compared up to offset {at} of {end}"));
         }
@@ -299,11 +304,13 @@ impl Partition {
 
     /// Reports damage that makes a replica unreadable from its position on.
     fn break_off(&mut self, index: usize, why: String) {
-        let (offset, broker) = (self.copies[index].position, self.copies[index].broker.0);
+        let offset = self.copies[index].position;
+        let broker = self.copies[index].broker.0;
         self.reads[index].is_lost = true;
         self.compared.not_compared.push((broker, format!("it cannot be read from offset {offset} on")));
         let what = "no batch can be read from here on".to_owned();
-        let (last_offset, held) = (offset, vec![(vec![broker], why)]);
+        let last_offset = offset;
+        let held = vec![(vec![broker], why)];
         self.keep(vec![Finding { kind: Kind::Damage, offset, last_offset, what, held }]);
     }
 
@@ -339,7 +346,9 @@ impl Partition {
         batches.begin_again();
         for (replica, read) in self.copies.iter_mut().zip(&mut self.reads) {
             replica.position = offset;
-            (read.is_at_end, replica.was_empty, replica.still_since) = (false, false, None);
+            read.is_at_end = false;
+            replica.was_empty = false;
+            replica.still_since = None;
             read.batches.clear();
         }
         true

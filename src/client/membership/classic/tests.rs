@@ -225,7 +225,8 @@ fn partitions_that_come_make_the_leader_share_out_again() {
     let Call::Join(join) = asked(&mut leader, at(0)) else { panic!() };
     let metadata = join.protocols[0].metadata.clone();
     let mut answer = JoinGroupResponse { leader: "a".into(), member_id: "a".into(), ..Default::default() };
-    (answer.protocol_name, answer.generation_id) = (Some("range".into()), 1);
+    answer.protocol_name = Some("range".into());
+    answer.generation_id = 1;
     answer.members.push(JoinGroupResponseMember { member_id: "a".into(), metadata, ..Default::default() });
     leader.on_response(at(0), Ok(Response::Join(answer)));
     asked(&mut leader, at(0));

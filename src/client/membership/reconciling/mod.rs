@@ -121,9 +121,10 @@ impl Reconciling {
             member_epoch: self.epoch,
             instance_id: self.instance_id(),
             rack_id: self.rack.clone().filter(|_| all),
-            rebalance_timeout_ms: match all {
-                true => i32::try_from(self.options.poll_interval_max.as_millis()).unwrap_or(i32::MAX),
-                false => -1,
+            rebalance_timeout_ms: if all {
+                i32::try_from(self.options.poll_interval_max.as_millis()).unwrap_or(i32::MAX)
+            } else {
+                -1
             },
             subscribed_topic_names: sends_topics
                 .then(|| self.topics.iter().map(|topic| (&**topic).into()).collect()),
@@ -182,7 +183,8 @@ impl Reconciling {
         if !lost.is_empty() {
             self.common.notifications.push_back(Notification::Lost(lost));
         }
-        (self.target, self.releasing) = (None, None);
+        self.target = None;
+        self.releasing = None;
         self.epoch = JOINING;
         self.sends_all = true;
         self.has_assignment = false;

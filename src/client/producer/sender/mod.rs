@@ -344,7 +344,8 @@ impl Sender {
         }
         let Some(connection) = broker_state.connection.clone().filter(|c| c.broken().is_none()) else {
             // The next connection may reach a different process with a different limit.
-            (broker_state.connection, broker_state.limit) = (None, RequestLimit::NotRequested);
+            broker_state.connection = None;
+            broker_state.limit = RequestLimit::NotRequested;
             if !std::mem::replace(&mut broker_state.is_connecting, true) {
                 let cluster = self.cluster.clone();
                 self.spawn_task(async move {
@@ -369,7 +370,8 @@ impl Sender {
 
     /// Takes one batch from each queue, as many as fit in a request.
     fn take_batches(&mut self, queues: &mut [usize], limit: RequestLimit) -> Vec<(usize, u64, bytes::Bytes)> {
-        let (mut taken, mut size) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut size = 0;
         // Rotate for fairness.
         queues.rotate_left(usize::from(queues.len() > 1));
         for &queue in queues.iter() {
@@ -432,7 +434,8 @@ impl Sender {
         let (resumes_at, handled) = watch::channel(None);
         let before = broker_state.newest.replace(handled);
         let Some(events) = self.events.upgrade() else { return };
-        let (cluster, connection) = (self.cluster.clone(), connection.clone());
+        let cluster = self.cluster.clone();
+        let connection = connection.clone();
         task::spawn(async move {
             let answer = match waiting {
                 Started::Response(pending) => {
@@ -481,7 +484,8 @@ impl Sender {
     }
 
     fn expire(&mut self) {
-        let (now, timeout) = (self.now(), self.options.delivery_timeout);
+        let now = self.now();
+        let timeout = self.options.delivery_timeout;
         let active: Vec<usize> = self.active.iter().copied().collect();
         for queue in active {
             while let Some(batch) = self.routes[queue].queue.expire(now, timeout) {

@@ -26,7 +26,8 @@ impl Sender {
             return;
         }
         state.is_refreshing = true;
-        let (cluster, name) = (self.cluster.clone(), Arc::clone(&state.name));
+        let cluster = self.cluster.clone();
+        let name = Arc::clone(&state.name);
         let create = self.recreates(topic);
         self.spawn_task(async move {
             cluster.forget_topic(&name);

@@ -110,7 +110,8 @@ impl Sender {
         else {
             return;
         };
-        (transaction.is_adding, transaction.is_known) = (true, true);
+        transaction.is_adding = true;
+        transaction.is_known = true;
         let identity = transaction.identity;
         let name = |queue: &usize| {
             let route = &self.routes[*queue];

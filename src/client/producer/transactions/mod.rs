@@ -142,7 +142,8 @@ impl Transactions {
             Some(identity) if !self.is_stale => Ok(identity),
             known => {
                 let identity = self.init_producer_id(known).await?;
-                (self.identity, self.is_stale) = (Some(identity), false);
+                self.identity = Some(identity);
+                self.is_stale = false;
                 Ok(identity)
             }
         }
@@ -223,7 +224,8 @@ impl Transactions {
             return if is_over { Ok(()) } else { Err(error) };
         }
         if self.is_implicit && response.producer_id >= 0 {
-            let (id, epoch) = (ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch));
+            let id = ProducerId(response.producer_id);
+            let epoch = ProducerEpoch(response.producer_epoch);
             self.identity = Some(ProducerIdAndEpoch { id, epoch });
         }
         Ok(())
