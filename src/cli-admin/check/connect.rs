@@ -124,13 +124,13 @@ mod tests {
         let address: Address = "kafka2:9092".parse().unwrap();
         let broker =
             BrokerMetadata { host: "kafka2".to_owned(), port: 9092, address: Some(address), rack: None };
-        let obstacles =
+        let blockers =
             [Step::Name, Step::Port, Step::Tls].map(|step| FailedStep { step, why: "no".to_owned() });
         let judged = |end| evaluate(BrokerId(2), &broker, end, Some("c"));
         assert_eq!(judged(Some(Ok(Some("c")))), Finding::ok("broker 2", "kafka2:9092"));
         let elsewhere = judged(Some(Ok(Some("d"))));
         assert_eq!(elsewhere.found, "kafka2:9092 leads to another cluster, d");
-        let [unknown, shut, untrusted] = obstacles.each_ref().map(|obstacle| judged(Some(Err(obstacle))));
+        let [unknown, shut, untrusted] = blockers.each_ref().map(|blocker| judged(Some(Err(blocker))));
         for finding in [&elsewhere, &unknown, &shut, &judged(None)] {
             assert!(
                 !finding.is_ok

@@ -5,7 +5,7 @@ mod features;
 mod nodes;
 mod quorum;
 mod share_coordinator;
-pub(crate) mod survey;
+pub(crate) mod snapshot;
 mod wait;
 
 use clap::Subcommand;

@@ -11,7 +11,7 @@ use klamm_observe::printable;
 use klamm_types::print_duration;
 use serde_json::json;
 
-use super::survey::{Obstacle, Survey, may_pass};
+use super::snapshot::{Blocker, Snapshot, may_pass};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The bounds of the timeout for one request, so that a node that does not answer cannot use up the whole wait.
@@ -57,9 +57,9 @@ struct Poller {
 /// The result of one poll.
 #[derive(Default)]
 struct State {
-    obstacles: Vec<Obstacle>,
-    /// What waiting does not cure; known only once there are no obstacles.
-    interruptions: Vec<Obstacle>,
+    blockers: Vec<Blocker>,
+    /// What waiting does not cure; known only once there are no blockers.
+    interruptions: Vec<Blocker>,
 }
 
 impl Poller {
@@ -68,19 +68,19 @@ impl Poller {
             Some(cluster) => cluster,
             none => none.insert(Cluster::connect(self.bootstrap.clone(), self.options.clone()).await?),
         };
-        let survey = Survey::take(cluster).await?;
-        if !survey.obstacles.is_empty() {
-            return Ok(State { obstacles: survey.obstacles, ..State::default() });
+        let snapshot = Snapshot::take(cluster).await?;
+        if !snapshot.blockers.is_empty() {
+            return Ok(State { blockers: snapshot.blockers, ..State::default() });
         }
-        survey.check_complete(cluster).await?;
-        let interruptions = match survey.min_in_sync(cluster).await {
-            Ok(required) => survey.interruptions(None, &required),
+        snapshot.check_complete(cluster).await?;
+        let interruptions = match snapshot.min_in_sync(cluster).await {
+            Ok(required) => snapshot.interruptions(None, &required),
             Err(error) if may_pass(&error) => return Err(error),
             Err(error) => {
                 let found = format!("min.insync.replicas was not checked: {error}");
                 let remedy = "allow this user to describe the topics' configurations";
-                let mut known = survey.interruptions(None, &BTreeMap::new());
-                known.push(Obstacle::new("partitions", found, remedy));
+                let mut known = snapshot.interruptions(None, &BTreeMap::new());
+                known.push(Blocker::new("partitions", found, remedy));
                 known
             }
         };
@@ -105,33 +105,33 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let start = clock.elapsed();
         let bar = output.progress_lines().add(Output::bar_of("{spinner} {elapsed} {wide_msg}", ""));
         bar.enable_steady_tick(POLL_INTERVAL);
-        let mut subjects_told = Vec::new();
+        let mut reported_subjects = Vec::new();
         let state = loop {
             let polled = poller.poll().await;
             let is_over = clock.elapsed() - start >= timeout;
             let state = match polled {
                 Ok(state) => state,
                 Err(error) if may_pass(&error) && !(is_over && poller.cluster.is_none()) => {
-                    let obstacle = Obstacle::new("cluster", error, "start the brokers");
-                    State { obstacles: vec![obstacle], ..State::default() }
+                    let blocker = Blocker::new("cluster", error, "start the brokers");
+                    State { blockers: vec![blocker], ..State::default() }
                 }
                 Err(error) => {
                     bar.finish_and_clear();
                     return Err(error.into());
                 }
             };
-            if state.obstacles.is_empty() || is_over {
+            if state.blockers.is_empty() || is_over {
                 break state;
             }
             let reasons: Vec<String> =
-                state.obstacles.iter().map(|it| format!("{} ({})", it.subject, it.found)).collect();
+                state.blockers.iter().map(|it| format!("{} ({})", it.subject, it.found)).collect();
             let message = format!("waiting for {}", reasons.join(", "));
-            let subjects: Vec<String> = state.obstacles.into_iter().map(|it| it.subject).collect();
+            let subjects: Vec<String> = state.blockers.into_iter().map(|it| it.subject).collect();
             if !bar.is_hidden() {
                 bar.set_message(printable(&message).into_owned());
-            } else if subjects != subjects_told {
+            } else if subjects != reported_subjects {
                 output.info(message);
-                subjects_told = subjects;
+                reported_subjects = subjects;
             }
             clock.wait(POLL_INTERVAL).await;
         };
@@ -143,23 +143,23 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 fn report(state: &State, waited: Duration, args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let (lasting, warnings) =
         state.interruptions.split_at(if args.allow_downtime { 0 } else { state.interruptions.len() });
-    let is_safe = state.obstacles.is_empty() && lasting.is_empty();
+    let is_safe = state.blockers.is_empty() && lasting.is_empty();
     let waited_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
     if args.json {
-        let objects = |obstacles: &[Obstacle]| -> Vec<_> {
+        let objects = |blockers: &[Blocker]| -> Vec<_> {
             let object =
-                |it: &Obstacle| json!({ "subject": it.subject, "found": it.found, "remedy": it.remedy });
-            obstacles.iter().map(object).collect()
+                |it: &Blocker| json!({ "subject": it.subject, "found": it.found, "remedy": it.remedy });
+            blockers.iter().map(object).collect()
         };
         output.json(&json!({
             "safe": is_safe,
             "waited_ms": waited_ms,
-            "waiting_for": objects(&state.obstacles),
+            "waiting_for": objects(&state.blockers),
             "obstacles": objects(lasting),
             "warnings": objects(warnings),
         }))?;
     } else {
-        for Obstacle { subject, found, remedy } in state.obstacles.iter().chain(&state.interruptions) {
+        for Blocker { subject, found, remedy } in state.blockers.iter().chain(&state.interruptions) {
             output.warn(format_args!("{subject}: {found}; {remedy}"));
         }
         let waited = print_duration(Duration::from_millis(waited_ms));

@@ -49,8 +49,8 @@ impl Sizes {
             });
         }
         let mut sizes = Self::default();
-        while let Some(answered) = pending.join_next().await {
-            match answered {
+        while let Some(joined) = pending.join_next().await {
+            match joined {
                 Ok((broker, Ok(dirs))) => sizes.add(broker, dirs),
                 Ok((broker, Err(why))) => drop(sizes.errors.insert(broker, why)),
                 Err(_) => {}

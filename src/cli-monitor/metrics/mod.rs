@@ -2,7 +2,7 @@
 
 mod page;
 mod scrapes;
-mod survey;
+mod snapshot;
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use klamm_cli_base::output::Output;
 use klamm_client::{Bootstrap, ClientOptions, Cluster};
 use regex::Regex;
 use scrapes::Scrapes;
-use survey::Survey;
+use snapshot::Snapshot;
 
 /// Print or serve Prometheus metrics for any Kafka cluster, compatible with kafka_exporter.
 #[derive(Debug, clap::Args)]
@@ -93,13 +93,13 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         None => block_on(0, async {
             let cluster = Cluster::connect(bootstrap, options).await?;
-            let survey = Survey::of(&cluster, &args.chosen).await?;
-            survey.troubles.iter().for_each(|trouble| output.error(trouble));
-            let page = page::text(&survey).into_bytes();
+            let snapshot = Snapshot::of(&cluster, &args.chosen).await?;
+            snapshot.troubles.iter().for_each(|trouble| output.error(trouble));
+            let page = page::text(&snapshot).into_bytes();
             // The exposition format has no escapes for control characters, so a parser needs them unchanged.
             let page = if output.is_terminal() { escape_text(&page) } else { page.as_slice().into() };
             std::io::Write::write_all(output, &page)?;
-            Ok(Exit::failed_if(!survey.troubles.is_empty()))
+            Ok(Exit::failed_if(!snapshot.troubles.is_empty()))
         }),
     }
 }

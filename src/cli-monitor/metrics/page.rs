@@ -1,4 +1,4 @@
-//! Formats a [`Survey`] as Prometheus metrics.
+//! Formats a [`Snapshot`] as Prometheus metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -9,7 +9,7 @@ use klamm_observe::exporter;
 use klamm_observe::exposition::{Exposition, Kind, Metric};
 use klamm_types::{TopicName, TopicPartition};
 
-use super::survey::Survey;
+use super::snapshot::Snapshot;
 
 /// The offset and lag of a partition without a committed offset, in a topic for which the group has other commits.
 /// Alerts written for kafka_exporter rely on this value.
@@ -30,29 +30,29 @@ const TOPIC_CONFIG_INFO: Metric = Metric {
 };
 
 /// Unknown values are omitted.
-pub(super) fn text(survey: &Survey) -> String {
+pub(super) fn text(snapshot: &Snapshot) -> String {
     let mut page = Exposition::default();
-    page.metric(&exporter::BROKERS).add([], survey.cluster.brokers.len());
+    page.metric(&exporter::BROKERS).add([], snapshot.cluster.brokers.len());
     let mut brokers = page.metric(&exporter::BROKER_INFO);
-    for (id, broker) in &survey.cluster.brokers {
+    for (id, broker) in &snapshot.cluster.brokers {
         brokers.add([&id.to_string(), &format!("{}:{}", broker.host, broker.port)], 1);
     }
-    put_topics(&mut page, survey);
-    put_configs(&mut page, survey);
-    put_groups(&mut page, survey);
+    put_topics(&mut page, snapshot);
+    put_configs(&mut page, snapshot);
+    put_groups(&mut page, snapshot);
     page.into_text()
 }
 
-fn put_topics(page: &mut Exposition, survey: &Survey) {
+fn put_topics(page: &mut Exposition, snapshot: &Snapshot) {
     let mut counts = page.metric(&exporter::TOPIC_PARTITIONS);
-    survey.topics.iter().for_each(|topic| counts.add([&topic.name], topic.partitions.len()));
+    snapshot.topics.iter().for_each(|topic| counts.add([&topic.name], topic.partitions.len()));
     let bounds = |topic: &str, partition: &PartitionMetadata| {
         let partition = TopicPartition::new(TopicName::new(topic).ok()?, partition.partition);
-        survey.bounds.get(&partition).copied()
+        snapshot.bounds.get(&partition).copied()
     };
     let mut put = |metric: &Metric, value: &dyn Fn(&str, &PartitionMetadata) -> Option<i64>| {
         let mut samples = page.metric(metric);
-        for topic in &survey.topics {
+        for topic in &snapshot.topics {
             for partition in &topic.partitions {
                 if let Some(value) = value(&topic.name, partition) {
                     samples.add([&topic.name, &partition.partition.to_string()], value);
@@ -75,9 +75,9 @@ fn put_topics(page: &mut Exposition, survey: &Survey) {
 }
 
 /// Numeric configurations are sample values; others become a label.
-fn put_configs(page: &mut Exposition, survey: &Survey) {
+fn put_configs(page: &mut Exposition, snapshot: &Snapshot) {
     let (numbers, words): (Vec<_>, Vec<_>) =
-        survey.configs.iter().partition(|(_, _, value)| value.parse::<f64>().is_ok());
+        snapshot.configs.iter().partition(|(_, _, value)| value.parse::<f64>().is_ok());
     if !numbers.is_empty() {
         let mut samples = page.metric(&TOPIC_CONFIG);
         numbers.iter().for_each(|(topic, key, value)| samples.add([topic, key], value));
@@ -109,8 +109,8 @@ impl Progress<'_> {
     }
 }
 
-fn put_groups(page: &mut Exposition, survey: &Survey) {
-    let all = progress(survey);
+fn put_groups(page: &mut Exposition, snapshot: &Snapshot) {
+    let all = progress(snapshot);
     put(page, &exporter::GROUP_CURRENT_OFFSET, &all, |one| Some(one.committed.unwrap_or(NOTHING_COMMITTED)));
     put_sums(page, &exporter::GROUP_CURRENT_OFFSET_SUM, &all, |one| one.committed);
     put(page, &exporter::GROUP_LAG, &all, |one| match one.committed {
@@ -120,7 +120,7 @@ fn put_groups(page: &mut Exposition, survey: &Survey) {
     put_sums(page, &exporter::GROUP_LAG_SUM, &all, |one| one.lag());
     put(page, &exporter::GROUP_LAG_SECONDS, &all, |one| one.age.map(|age| age.as_secs_f64()));
     let mut members = page.metric(&exporter::GROUP_MEMBERS);
-    for group in &survey.groups {
+    for group in &snapshot.groups {
         if let Some(count) = group.members {
             members.add([&group.name], count);
         }
@@ -161,11 +161,11 @@ fn put_sums(
 }
 
 /// Every group's position in all partitions of the topics for which it has committed offsets.
-fn progress(survey: &Survey) -> Vec<Progress<'_>> {
+fn progress(snapshot: &Snapshot) -> Vec<Progress<'_>> {
     let topics: BTreeMap<&str, &TopicMetadata> =
-        survey.topics.iter().map(|topic| (topic.name.as_str(), &**topic)).collect();
+        snapshot.topics.iter().map(|topic| (topic.name.as_str(), &**topic)).collect();
     let mut all = Vec::new();
-    for group in &survey.groups {
+    for group in &snapshot.groups {
         let names: BTreeSet<&TopicName> = group.committed.keys().map(|partition| &partition.topic).collect();
         for (name, topic) in names.into_iter().filter_map(|name| Some((name, topics.get(name.as_str())?))) {
             all.extend(topic.partitions.iter().map(|one| {
@@ -177,11 +177,11 @@ fn progress(survey: &Survey) -> Vec<Progress<'_>> {
                     topic: &topic.name,
                     partition: one.partition.to_string(),
                     committed,
-                    end: survey.bounds.get(&partition).map(|(_, end)| *end),
+                    end: snapshot.bounds.get(&partition).map(|(_, end)| *end),
                     unfinished,
                     age: match unfinished {
                         Some(0) => Some(Duration::ZERO),
-                        _ => committed.and_then(|at| survey.ages.get(&(partition, at)).copied()),
+                        _ => committed.and_then(|at| snapshot.ages.get(&(partition, at)).copied()),
                     },
                 }
             }));
@@ -238,7 +238,7 @@ mod tests {
             committed: [(place(0), 7), (place(2), 3)].into(),
             lags: BTreeMap::new(),
         };
-        let survey = Survey {
+        let snapshot = Snapshot {
             topics: vec![Arc::new(topic)],
             bounds: [(place(0), (5, 10)), (place(1), (0, 0))].into(),
             configs: [("retention.ms", "1000"), ("cleanup.policy", "compact")]
@@ -248,7 +248,7 @@ mod tests {
             ages: [((place(0), 7), Duration::from_millis(1_500))].into(),
             ..Default::default()
         };
-        let text = text(&survey);
+        let text = text(&snapshot);
         let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         let expected = "\
 kafka_brokers 0

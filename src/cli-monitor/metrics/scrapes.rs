@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::OnceCell;
 
-use super::survey::Survey;
+use super::snapshot::Snapshot;
 use super::{Chosen, page};
 
 const METRICS: &str = "/metrics";
@@ -43,10 +43,10 @@ impl Scrapes {
     }
 
     async fn scrape(&self) -> Page {
-        match self.survey().await {
-            Ok(survey) => {
-                self.log(&survey.troubles);
-                Page { status: 200, content_type: CONTENT_TYPE, text: page::text(&survey) }
+        match self.snapshot().await {
+            Ok(snapshot) => {
+                self.log(&snapshot.troubles);
+                Page { status: 200, content_type: CONTENT_TYPE, text: page::text(&snapshot) }
             }
             Err(error) => {
                 self.log(&BTreeSet::from([error.to_string()]));
@@ -55,9 +55,9 @@ impl Scrapes {
         }
     }
 
-    async fn survey(&self) -> Result<Survey, ClientError> {
+    async fn snapshot(&self) -> Result<Snapshot, ClientError> {
         let connect = || Cluster::connect(self.bootstrap.clone(), self.options.clone());
-        Survey::of(self.cluster.get_or_try_init(connect).await?, &self.chosen).await
+        Snapshot::of(self.cluster.get_or_try_init(connect).await?, &self.chosen).await
     }
 
     fn log(&self, troubles: &BTreeSet<String>) {
@@ -97,7 +97,7 @@ pub(super) fn serve(address: &str, scrapes: Scrapes, output: &mut Output) -> any
         loop {
             tokio::select! {
                 () = &mut serving => return Ok(Exit::Failed),
-                asked = signals.next_of_service() => if let Some(exit) = asked { return Ok(exit) },
+                pending = signals.next_of_service() => if let Some(exit) = pending { return Ok(exit) },
             }
         }
     })
@@ -130,13 +130,13 @@ mod tests {
     async fn scrapes_at_the_same_time_share_one_round_and_later_ones_ask_anew() {
         let rounds = Arc::<AtomicUsize>::default();
         let count = Arc::clone(&rounds);
-        let script = move |asked: MockRequest| -> MockResponse {
-            match asked.key() {
+        let script = move |pending: MockRequest| -> MockResponse {
+            match pending.key() {
                 ApiKey::ListGroups => {
                     count.fetch_add(1, Ordering::SeqCst);
-                    asked.answer(&ListGroupsResponse::default())
+                    pending.answer(&ListGroupsResponse::default())
                 }
-                _ => asked.answer(&ListOffsetsResponse::default()),
+                _ => pending.answer(&ListOffsetsResponse::default()),
             }
         };
         let bootstrap = Bootstrap::Dial(kafka_2_4(script));

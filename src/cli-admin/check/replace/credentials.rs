@@ -9,14 +9,14 @@ use tokio::task::JoinSet;
 use super::NodeReview;
 use super::running::port_of;
 use crate::check::report::Finding;
-use crate::cluster::survey::Survey;
+use crate::cluster::snapshot::Snapshot;
 
 const STEP: &str = "credentials";
 
 pub(super) async fn check(
     review: &NodeReview,
     config: &BrokerConfig,
-    survey: &Survey,
+    snapshot: &Snapshot,
     id: i32,
 ) -> Vec<Finding> {
     let is_secured = |client: &&ClientOptions| client.tls.is_some() || client.login.is_some();
@@ -29,7 +29,7 @@ pub(super) async fn check(
         findings.extend(connect_to_all("controller", addresses.collect(), client).await);
     }
     if let Some(client) = review.broker_client.as_ref().filter(is_secured)
-        && let Some(own) = inter_broker_address(config, survey, id)
+        && let Some(own) = inter_broker_address(config, snapshot, id)
     {
         match brokers_behind(&own, client).await {
             Ok(addresses) => findings.extend(connect_to_all("broker", addresses, client).await),
@@ -39,8 +39,8 @@ pub(super) async fn check(
     findings
 }
 
-fn inter_broker_address(config: &BrokerConfig, survey: &Survey, id: i32) -> Option<Address> {
-    let broker = survey.metadata.brokers.get(&BrokerId(id))?;
+fn inter_broker_address(config: &BrokerConfig, snapshot: &Snapshot, id: i32) -> Option<Address> {
+    let broker = snapshot.metadata.brokers.get(&BrokerId(id))?;
     let name = config.replication.inter_broker_listener.as_ref()?;
     let address = &config.advertised_listeners.iter().find(|listener| listener.name == *name)?.address;
     let ListenAddress::Tcp { host, .. } = address else { return None };
@@ -70,7 +70,7 @@ async fn connect_to_all(role: &str, addresses: Vec<Address>, client: &ClientOpti
     findings
 }
 
-/// An unreachable node is only a warning: if it is stopped, it is an obstacle of its own.
+/// An unreachable node is only a warning: if it is stopped, it is a blocker of its own.
 fn failure(role: &str, error: &ConnectionError) -> Finding {
     if error.is_retriable() {
         let remedy =

@@ -10,7 +10,7 @@ use klamm_protocol::ApiKey;
 use super::for_klamm::METADATA_VERSION;
 use super::{NodeReview, Subject};
 use crate::check::report::Finding;
-use crate::cluster::survey::some_of;
+use crate::cluster::snapshot::some_of;
 
 /// The keys that Kafka requires and klamm does not; one of each row must be set.
 const REQUIRED: &[&[&str]] = &[

@@ -7,7 +7,7 @@ use klamm_protocol::messages::describe_configs_response::DescribeConfigsResource
 
 use super::{NodeReview, Subject};
 use crate::check::report::Finding;
-use crate::cluster::survey::some_of;
+use crate::cluster::snapshot::some_of;
 
 pub(super) const METADATA_VERSION: &str = "metadata.version";
 /// The sources of a value in DescribeConfigs.

@@ -7,7 +7,7 @@ use klamm_types::BrokerId;
 
 use super::NodeReview;
 use crate::check::report::Finding;
-use crate::cluster::survey::{Survey, some_of};
+use crate::cluster::snapshot::{Snapshot, some_of};
 
 const STEP: &str = "node";
 const OWN_FILE: &str = "give the file that the node runs with, and a broker of its cluster with -b";
@@ -18,21 +18,21 @@ pub(super) struct Identity {
     pub findings: Vec<Finding>,
 }
 
-pub(super) fn check(review: &NodeReview, survey: &Survey) -> Identity {
+pub(super) fn check(review: &NodeReview, snapshot: &Snapshot) -> Identity {
     let stranger = |found: String| Identity { is_member: false, findings: vec![mismatch(found)] };
-    if let (Some(own), Some(running)) = (&review.cluster_id, &survey.metadata.cluster_id)
+    if let (Some(own), Some(running)) = (&review.cluster_id, &snapshot.metadata.cluster_id)
         && own != running
     {
         return stranger(format!("the directories belong to cluster {own}, but -b is cluster {running}"));
     }
     let Some(id) = review.id() else { return stranger("the file has no node.id".to_owned()) };
-    let members = survey.quorum.iter().flat_map(|quorum| &quorum.nodes).map(|member| member.id);
-    let nodes: BTreeSet<i32> = survey.brokers.iter().copied().chain(members).collect();
+    let members = snapshot.quorum.iter().flat_map(|quorum| &quorum.nodes).map(|member| member.id);
+    let nodes: BTreeSet<i32> = snapshot.brokers.iter().copied().chain(members).collect();
     // Without the quorum, the controllers are unknown.
-    if !nodes.contains(&id) && survey.quorum.is_some() {
+    if !nodes.contains(&id) && snapshot.quorum.is_some() {
         return stranger(format!("the cluster has no node {id}; its nodes are {}", some_of(nodes)));
     }
-    let of_config = |config| [voters(config, survey, id), address(config, survey, id)];
+    let of_config = |config| [voters(config, snapshot, id), address(config, snapshot, id)];
     Identity { is_member: true, findings: review.config.iter().flat_map(of_config).flatten().collect() }
 }
 
@@ -40,13 +40,13 @@ fn mismatch(found: String) -> Finding {
     Finding::failed(STEP, found, Some(OWN_FILE.to_owned()))
 }
 
-fn voters(config: &BrokerConfig, survey: &Survey, id: i32) -> Option<Finding> {
-    let running: BTreeSet<i32> = survey.quorum.as_ref()?.voters().map(|voter| voter.id).collect();
+fn voters(config: &BrokerConfig, snapshot: &Snapshot, id: i32) -> Option<Finding> {
+    let running: BTreeSet<i32> = snapshot.quorum.as_ref()?.voters().map(|voter| voter.id).collect();
     let quorum = config.quorum.as_ref()?;
     if running.contains(&id) && !quorum.is_controller {
         return Some(mismatch(format!("node {id} is a voter, but process.roles lacks controller")));
     }
-    if survey.brokers.contains(&id) && !quorum.is_broker {
+    if snapshot.brokers.contains(&id) && !quorum.is_broker {
         return Some(mismatch(format!("node {id} is a broker, but process.roles lacks broker")));
     }
     let listed: BTreeSet<i32> = quorum.voters.iter().map(|(id, _)| *id).collect();
@@ -58,8 +58,8 @@ fn voters(config: &BrokerConfig, survey: &Survey, id: i32) -> Option<Finding> {
     })
 }
 
-fn address(config: &BrokerConfig, survey: &Survey, id: i32) -> Option<Finding> {
-    let broker = survey.metadata.brokers.get(&BrokerId(id))?;
+fn address(config: &BrokerConfig, snapshot: &Snapshot, id: i32) -> Option<Finding> {
+    let broker = snapshot.metadata.brokers.get(&BrokerId(id))?;
     let is_kept = config.advertised_listeners.iter().any(|listener| match &listener.address {
         ListenAddress::Tcp { host, port } => {
             (host.is_empty() || *host == broker.host) && (*port == 0 || i32::from(*port) == broker.port)

@@ -20,7 +20,7 @@ use klamm_types::{BrokerId, TopicPartition, plural};
 
 use self::running::Settings;
 use super::report::{Finding, Report};
-use crate::cluster::survey::{Obstacle, Survey, TopicConfigs, topic_configs};
+use crate::cluster::snapshot::{Blocker, Snapshot, TopicConfigs, topic_configs};
 
 /// So that a node that does not answer is reported soon.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -139,28 +139,28 @@ impl Replacement<'_> {
             ));
             return Ok(());
         }
-        let survey = Survey::take(cluster).await?;
-        let identity = identity::check(review, &survey);
+        let snapshot = Snapshot::take(cluster).await?;
+        let identity = identity::check(review, &snapshot);
         let node = review.id().filter(|_| identity.is_member);
-        let broker = node.map(BrokerId).filter(|id| survey.is_answering(*id));
+        let broker = node.map(BrokerId).filter(|id| snapshot.is_responding(*id));
         let program = match node {
-            Some(id) => program_of(cluster, &survey, id).await,
+            Some(id) => program_of(cluster, &snapshot, id).await,
             None => None,
         };
         if let Some(id) = node {
             let program =
                 program.as_ref().map_or_else(|| "an unknown program".to_owned(), ToString::to_string);
-            let cluster_id = survey.metadata.cluster_id.as_deref().unwrap_or_default();
+            let cluster_id = snapshot.metadata.cluster_id.as_deref().unwrap_or_default();
             findings.push(Finding::ok("node", format!("node {id} of cluster {cluster_id} runs {program}")));
         }
         findings.extend(identity.findings);
-        findings.extend(survey.obstacles.iter().map(failed));
-        let mut directories = survey.check_complete(cluster).await?;
-        let topics = topic_configs(cluster, broker, &survey.metadata, None).await?;
+        findings.extend(snapshot.blockers.iter().map(failed));
+        let mut directories = snapshot.check_complete(cluster).await?;
+        let topics = topic_configs(cluster, broker, &snapshot.metadata, None).await?;
         if node.is_some() {
             self.add_interruptions(
-                &survey.interruptions(node, &survey.min_in_sync(cluster).await?),
-                survey.obstacles.is_empty(),
+                &snapshot.interruptions(node, &snapshot.min_in_sync(cluster).await?),
+                snapshot.blockers.is_empty(),
                 findings,
             );
         }
@@ -168,9 +168,9 @@ impl Replacement<'_> {
         if let (Some(id), Some(config)) = (node, &review.config) {
             findings.extend(running::log_dirs(config, &directories.remove(&id).unwrap_or_default()));
             findings.extend(running::differences(review, config, &settings));
-            if survey.has_other_node_than(id) {
-                findings.extend(running::controller_ports(config, &settings, &survey, id));
-                findings.extend(credentials::check(review, config, &survey, id).await);
+            if snapshot.has_other_node_than(id) {
+                findings.extend(running::controller_ports(config, &settings, &snapshot, id));
+                findings.extend(credentials::check(review, config, &snapshot, id).await);
             }
         }
         let subject = Subject { cluster, review, broker, levels, topics, settings };
@@ -186,7 +186,7 @@ impl Replacement<'_> {
         Ok(())
     }
 
-    fn add_interruptions(&self, interruptions: &[Obstacle], is_at_rest: bool, findings: &mut Vec<Finding>) {
+    fn add_interruptions(&self, interruptions: &[Blocker], is_at_rest: bool, findings: &mut Vec<Finding>) {
         if interruptions.is_empty() && is_at_rest {
             findings.push(Finding::ok("stop", "every partition and the quorum stay available"));
         }
@@ -204,9 +204,9 @@ impl Replacement<'_> {
     }
 }
 
-async fn program_of(cluster: &Cluster, survey: &Survey, id: i32) -> Option<Program> {
-    let mut nodes: BTreeMap<i32, Option<String>> = survey.brokers.iter().map(|&id| (id, None)).collect();
-    let voter = survey.quorum.iter().flat_map(|quorum| quorum.voters()).find(|voter| voter.id == id);
+async fn program_of(cluster: &Cluster, snapshot: &Snapshot, id: i32) -> Option<Program> {
+    let mut nodes: BTreeMap<i32, Option<String>> = snapshot.brokers.iter().map(|&id| (id, None)).collect();
+    let voter = snapshot.quorum.iter().flat_map(|quorum| quorum.voters()).find(|voter| voter.id == id);
     nodes.extend(voter.map(|voter| (id, voter.address.clone())));
     programs::of_nodes(cluster, &nodes).await.remove(&id)
 }
@@ -223,6 +223,6 @@ fn remedy_for(error: &ClientError) -> &'static str {
     }
 }
 
-fn failed(obstacle: &Obstacle) -> Finding {
-    Finding::failed(&obstacle.subject, &obstacle.found, Some(obstacle.remedy.clone()))
+fn failed(blocker: &Blocker) -> Finding {
+    Finding::failed(&blocker.subject, &blocker.found, Some(blocker.remedy.clone()))
 }

@@ -14,7 +14,7 @@ use klamm_types::{BrokerId, plural};
 
 use super::NodeReview;
 use crate::check::report::Finding;
-use crate::cluster::survey::Survey;
+use crate::cluster::snapshot::Snapshot;
 
 const STEP: &str = "running";
 const REMEDY: &str = "correct the file, or give the node's overrides as --set KEY=VALUE; if the change is intended, \
@@ -99,8 +99,8 @@ pub(super) fn differences(review: &NodeReview, config: &BrokerConfig, settings: 
             _ => None,
         };
         let Some(found) = found.filter(|_| !has_same_effect(config, settings, name)) else { continue };
-        let is_obstacle = DATA.contains(&name) || affects_security(config, name, running.unwrap_or_default());
-        findings.push(if is_obstacle {
+        let is_blocker = DATA.contains(&name) || affects_security(config, name, running.unwrap_or_default());
+        findings.push(if is_blocker {
             Finding::failed(STEP, found, Some(REMEDY.to_owned()))
         } else {
             Finding::warning(STEP, found, Some(REMEDY.to_owned()))
@@ -210,10 +210,10 @@ pub(super) fn port_of(address: &ListenAddress) -> Option<u16> {
 pub(super) fn controller_ports(
     config: &BrokerConfig,
     settings: &Settings,
-    survey: &Survey,
+    snapshot: &Snapshot,
     id: i32,
 ) -> Vec<Finding> {
-    let voters = survey.quorum.iter().flat_map(|quorum| quorum.voters());
+    let voters = snapshot.quorum.iter().flat_map(|quorum| quorum.voters());
     let ports: BTreeMap<i32, u16> = voters
         .filter_map(|voter| Some((voter.id, voter.address.as_deref()?.rsplit(':').next()?.parse().ok()?)))
         .collect();

@@ -1,15 +1,15 @@
 //! `klamm verify --against`: compares the topics of two clusters or log directories, such as a cluster and its backup
 //! or mirror.
 //!
-//! `side.rs` describes each of the two, `copy.rs` tells the copy from the original, `survey.rs` pairs their
+//! `side.rs` describes each of the two, `copy.rs` tells the copy from the original, `snapshot.rs` pairs their
 //! partitions, `partition.rs` compares a pair as `reader.rs` reads it, and `report.rs` prints the result.
 
 mod copy;
+mod pairing;
 mod partition;
 mod reader;
 mod report;
 mod side;
-mod survey;
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ pub(super) fn run(options: &Options<'_>, output: &mut Output) -> anyhow::Result<
             return Err(usage(format!("'--against': {} and {} are the same", sides[0].name, sides[1].name)));
         }
         let mut report = Report::new(&sides, options.json, options.quiet);
-        let pairs = survey::survey(&sides, &named, options, &mut report, output).await?;
+        let pairs = pairing::pairs(&sides, &named, options, &mut report, output).await?;
         let bar = output.progress(pairs.iter().map(partition::Pair::span).sum(), "comparing");
         let mut waiting = pairs.into_iter();
         let mut running = tokio::task::JoinSet::new();

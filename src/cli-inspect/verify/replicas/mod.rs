@@ -1,12 +1,12 @@
 //! `klamm verify -b`: compares the replicas of each partition on a running cluster, as their brokers serve them. It
 //! works with any broker that supports Fetch version 11 or later.
 //!
-//! `survey.rs` finds the replicas, `partition.rs` reads those of one partition in parallel and compares them, and
+//! `snapshot.rs` finds the replicas, `partition.rs` reads those of one partition in parallel and compares them, and
 //! `report.rs` prints the result.
 
 mod partition;
 mod report;
-mod survey;
+mod snapshot;
 
 use klamm_cli_base::args::{ClientProperties, Connection};
 use klamm_cli_base::exit::{Exit, block_on};
@@ -43,17 +43,17 @@ async fn compare(
     options: CompareOptions<'_>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let survey = survey::survey(cluster, options.topics, output).await?;
+    let snapshot = snapshot::take(cluster, options.topics, output).await?;
     let span = |task: &Task| {
         let from = task.copies.iter().map(|copy| copy.1).max().unwrap_or(0);
         u64::try_from(task.end.unwrap_or(from) - from).unwrap_or(0)
     };
-    let bar = output.progress(survey.tasks.iter().map(span).sum(), "comparing");
+    let bar = output.progress(snapshot.tasks.iter().map(span).sum(), "comparing");
     let mut report = Report::new(options.json, options.quiet);
-    for (partition, broker, why) in survey.unread {
+    for (partition, broker, why) in snapshot.unread {
         report.not_compared(&partition, broker, why, output)?;
     }
-    let mut waiting = survey.tasks.into_iter();
+    let mut waiting = snapshot.tasks.into_iter();
     let mut running = tokio::task::JoinSet::new();
     let concurrency = options.concurrency.unwrap_or(DEFAULT_CONCURRENCY).max(1);
     loop {
@@ -74,5 +74,5 @@ async fn compare(
     }
     bar.finish_and_clear();
     let exit = report.conclude(output)?;
-    Ok(if exit == Exit::Done { Exit::failed_if(survey.is_incomplete) } else { exit })
+    Ok(if exit == Exit::Done { Exit::failed_if(snapshot.is_incomplete) } else { exit })
 }

@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 type Topics = [BTreeMap<TopicName, Topic>; 2];
 
 /// Reports the topics and partitions that one side lacks, and returns the others.
-pub(super) async fn survey(
+pub(super) async fn pairs(
     sides: &[Side; 2],
     named: &[[TopicName; 2]],
     options: &Options<'_>,

@@ -19,7 +19,7 @@ use crate::verify::replicas::partition::Task;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
-pub(super) struct Survey {
+pub(super) struct Snapshot {
     pub(super) tasks: Vec<Task>,
     /// The replicas that cannot be read, with the reason.
     pub(super) unread: Vec<(TopicPartition, i32, String)>,
@@ -27,27 +27,27 @@ pub(super) struct Survey {
     pub(super) is_incomplete: bool,
 }
 
-/// Surveys the named topics, or all topics if `names` is empty.
-pub(super) async fn survey(
+/// Describes the named topics, or all topics if `names` is empty.
+pub(super) async fn take(
     cluster: &Cluster,
     names: &[String],
     output: &mut Output,
-) -> anyhow::Result<Survey> {
+) -> anyhow::Result<Snapshot> {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let wanted = if names.is_empty() { Topics::All } else { Topics::Named { names: &names, create: false } };
     let metadata = cluster.metadata(wanted).await?;
-    let mut survey = Survey::default();
+    let mut snapshot = Snapshot::default();
     let mut topics = Vec::new();
     for topic in metadata.topics.values() {
         match topic.error {
             ErrorCode::None => topics.push(topic.as_ref()),
             ErrorCode::UnknownTopicOrPartition => {
                 output.error(no_such_topic(&topic.name));
-                survey.is_incomplete = true;
+                snapshot.is_incomplete = true;
             }
             code => {
                 output.error(format_args!("topic {}: {} ({})", topic.name, code.message(), code.name()));
-                survey.is_incomplete = true;
+                snapshot.is_incomplete = true;
             }
         }
     }
@@ -71,12 +71,12 @@ pub(super) async fn survey(
         for broker in &one.replicas {
             match starts.of(partition, *broker) {
                 Ok(start) => copies.push((*broker, start, one.in_sync.contains(broker))),
-                Err(why) => survey.unread.push((partition.clone(), broker.0, why)),
+                Err(why) => snapshot.unread.push((partition.clone(), broker.0, why)),
             }
         }
         let end = ends.get(partition).copied();
         if !copies.is_empty() {
-            survey.tasks.push(Task {
+            snapshot.tasks.push(Task {
                 partition_ref: PartitionRef { partition: partition.clone(), topic_id: topic.id },
                 copies,
                 end,
@@ -84,7 +84,7 @@ pub(super) async fn survey(
             });
         }
     }
-    Ok(survey)
+    Ok(snapshot)
 }
 
 type Partitions<'a> = Vec<(TopicPartition, &'a TopicMetadata, &'a PartitionMetadata)>;
@@ -136,14 +136,14 @@ impl Starts {
         }
         let live: BTreeSet<BrokerId> = cluster.latest().brokers.keys().copied().collect();
         let mut found = BTreeMap::new();
-        let mut asked = tokio::task::JoinSet::new();
+        let mut pending = tokio::task::JoinSet::new();
         for (broker, partitions) in by_broker {
             if !live.contains(&broker) {
                 found.insert(broker, Err("the broker is down".to_owned()));
                 continue;
             }
             let cluster = cluster.clone();
-            asked.spawn(async move {
+            pending.spawn(async move {
                 let clock = Arc::clone(&cluster.options().clock);
                 let starts = tokio::select! {
                     starts = cluster.local_start_offsets(broker, &partitions) => {
@@ -154,8 +154,8 @@ impl Starts {
                 (broker, starts)
             });
         }
-        while let Some(answered) = asked.join_next().await {
-            if let Ok((broker, starts)) = answered {
+        while let Some(joined) = pending.join_next().await {
+            if let Ok((broker, starts)) = joined {
                 found.insert(broker, starts);
             }
         }

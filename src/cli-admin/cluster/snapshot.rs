@@ -27,14 +27,14 @@ const MIN_IN_SYNC: &str = "min.insync.replicas";
 
 /// Something that makes it unsafe to stop a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Obstacle {
+pub(crate) struct Blocker {
     /// `broker 2`, `quorum`, `partitions` …
     pub subject: String,
     pub found: String,
     pub remedy: String,
 }
 
-impl Obstacle {
+impl Blocker {
     pub(super) fn new(subject: impl Display, found: impl Display, remedy: impl Display) -> Self {
         Self { subject: subject.to_string(), found: found.to_string(), remedy: remedy.to_string() }
     }
@@ -51,51 +51,51 @@ pub(crate) fn some_of(names: impl IntoIterator<Item = impl Display>) -> String {
 }
 
 #[derive(Debug)]
-pub(crate) struct Survey {
+pub(crate) struct Snapshot {
     pub metadata: Arc<ClusterMetadata>,
     /// The registered brokers.
     pub brokers: BTreeSet<i32>,
     /// `None` if the quorum could not be described.
     pub quorum: Option<Quorum>,
     /// The brokers that answered, with their coordinators loaded.
-    answering: BTreeSet<i32>,
+    responding: BTreeSet<i32>,
     /// The voters that are not following the leader.
     lagging_voters: BTreeSet<i32>,
     /// What passes once every node runs and has caught up.
-    pub obstacles: Vec<Obstacle>,
+    pub blockers: Vec<Blocker>,
 }
 
-impl Survey {
+impl Snapshot {
     /// Fails if no broker answers, or on an error that waiting does not cure, such as a missing permission.
     pub(crate) async fn take(cluster: &Cluster) -> Result<Self, ClientError> {
         let metadata = cluster.metadata(Topics::All).await?;
         let (_, registered) = cluster.registered_brokers().await?;
-        let mut survey = Self {
+        let mut snapshot = Self {
             metadata,
             brokers: registered.keys().copied().collect(),
             quorum: None,
-            answering: BTreeSet::new(),
+            responding: BTreeSet::new(),
             lagging_voters: BTreeSet::new(),
-            obstacles: Vec::new(),
+            blockers: Vec::new(),
         };
-        survey.watch_voters(cluster).await?;
-        survey.ask_brokers(cluster).await?;
+        snapshot.watch_voters(cluster).await?;
+        snapshot.query_brokers(cluster).await?;
         match cluster.list_reassignments().await {
             Ok(ongoing) if ongoing.is_empty() => {}
-            Ok(ongoing) => survey.obstacles.push(Obstacle::new(
+            Ok(ongoing) => snapshot.blockers.push(Blocker::new(
                 "reassignment",
                 format_args!("being reassigned: {}", some_of(ongoing.keys())),
                 "let it finish, or end it with 'klamm reassign cancel'",
             )),
-            // The quorum's obstacle says why the controller does not answer.
-            Err(_) if survey.quorum.is_none() => {}
-            Err(error) => survey.note("reassignment", error, "check that the controllers are running")?,
+            // The quorum's blocker says why the controller does not answer.
+            Err(_) if snapshot.quorum.is_none() => {}
+            Err(error) => snapshot.note("reassignment", error, "check that the controllers are running")?,
         }
-        Ok(survey)
+        Ok(snapshot)
     }
 
-    pub(crate) fn is_answering(&self, broker: BrokerId) -> bool {
-        self.answering.contains(&broker.0)
+    pub(crate) fn is_responding(&self, broker: BrokerId) -> bool {
+        self.responding.contains(&broker.0)
     }
 
     pub(crate) fn has_other_node_than(&self, id: i32) -> bool {
@@ -103,12 +103,12 @@ impl Survey {
         self.brokers.iter().copied().chain(voters).any(|other| other != id)
     }
 
-    /// Records a retriable error as an obstacle, and returns any other.
+    /// Records a retriable error as a blocker, and returns any other.
     fn note(&mut self, subject: &str, error: ClientError, remedy: &str) -> Result<(), ClientError> {
         if !may_pass(&error) {
             return Err(error);
         }
-        self.obstacles.push(Obstacle::new(subject, error, remedy));
+        self.blockers.push(Blocker::new(subject, error, remedy));
         Ok(())
     }
 
@@ -119,36 +119,36 @@ impl Survey {
         };
         for id in &lagging {
             let found = "it has not caught up with the quorum's leader";
-            self.obstacles.push(Obstacle::new(format_args!("voter {id}"), found, start_it(*id)));
+            self.blockers.push(Blocker::new(format_args!("voter {id}"), found, start_it(*id)));
         }
         self.quorum = Some(quorum);
         self.lagging_voters = lagging;
         Ok(())
     }
 
-    async fn ask_brokers(&mut self, cluster: &Cluster) -> Result<(), ClientError> {
+    async fn query_brokers(&mut self, cluster: &Cluster) -> Result<(), ClientError> {
         let metadata = Arc::clone(&self.metadata);
         // Clusters before Kafka 4.0 name a fenced broker only as a replica.
         let replicas = partitions(&metadata).flat_map(|(_, partition)| &partition.replicas);
         self.brokers.extend(replicas.map(|id| id.0));
-        let mut asked = JoinSet::new();
+        let mut pending = JoinSet::new();
         for &id in &self.brokers {
             if metadata.brokers.contains_key(&BrokerId(id)) {
                 let cluster = cluster.clone();
-                asked.spawn(async move { (id, view_of(&cluster, BrokerId(id)).await) });
+                pending.spawn(async move { (id, view_of(&cluster, BrokerId(id)).await) });
             } else {
                 let remedy = format!(
                     "{}; if it is gone for good, move its replicas away and run 'klamm cluster unregister {id}'",
                     start_it(id)
                 );
-                self.obstacles.push(Obstacle::new(format_args!("broker {id}"), "it is fenced", remedy));
+                self.blockers.push(Blocker::new(format_args!("broker {id}"), "it is fenced", remedy));
             }
         }
         let mut unsettled = Unsettled::of(&metadata);
-        for (id, view) in asked.join_all().await.into_iter().collect::<BTreeMap<_, _>>() {
+        for (id, view) in pending.join_all().await.into_iter().collect::<BTreeMap<_, _>>() {
             match view {
                 Ok(mut view) => {
-                    self.answering.insert(id);
+                    self.responding.insert(id);
                     unsettled.leaderless.append(&mut view.leaderless);
                     unsettled.under_replicated.append(&mut view.under_replicated);
                 }
@@ -161,7 +161,7 @@ impl Survey {
             if !names.is_empty() {
                 let remedy = "start the brokers of their replicas, and let them catch up";
                 let found = format!("{state}: {}", some_of(names));
-                self.obstacles.push(Obstacle::new("partitions", found, remedy));
+                self.blockers.push(Blocker::new("partitions", found, remedy));
             }
         }
         Ok(())
@@ -173,7 +173,7 @@ impl Survey {
         cluster: &Cluster,
     ) -> Result<BTreeMap<String, usize>, ClientError> {
         let mut highest = BTreeMap::new();
-        for &broker in &self.answering {
+        for &broker in &self.responding {
             let seen =
                 topic_configs(cluster, Some(BrokerId(broker)), &self.metadata, Some(MIN_IN_SYNC)).await?;
             for (topic, configs) in seen {
@@ -190,7 +190,7 @@ impl Survey {
         &self,
         node: Option<i32>,
         min_in_sync: &BTreeMap<String, usize>,
-    ) -> Vec<Obstacle> {
+    ) -> Vec<Blocker> {
         let is_stopped = |id: i32| node.is_none_or(|node| node == id);
         let mut offline = Vec::new();
         let mut read_only = Vec::new();
@@ -208,7 +208,7 @@ impl Survey {
         let mut found = Vec::new();
         if !offline.is_empty() {
             let why = format!("offline during the stop, with no other replica in sync: {}", some_of(offline));
-            found.push(Obstacle::new("partitions", why, "add replicas with 'klamm reassign'"));
+            found.push(Blocker::new("partitions", why, "add replicas with 'klamm reassign'"));
         }
         if !read_only.is_empty() {
             let why = format!(
@@ -216,7 +216,7 @@ impl Survey {
                 some_of(read_only)
             );
             let remedy = "add replicas with 'klamm reassign', or lower min.insync.replicas";
-            found.push(Obstacle::new("partitions", why, remedy));
+            found.push(Blocker::new("partitions", why, remedy));
         }
         let voters: Vec<i32> = self.quorum.iter().flat_map(Quorum::voters).map(|voter| voter.id).collect();
         let following: Vec<&i32> = voters.iter().filter(|id| !self.lagging_voters.contains(id)).collect();
@@ -227,7 +227,7 @@ impl Survey {
                 voters.len()
             );
             let remedy = "have at least three voters, all of them running: see 'klamm cluster add-voter'";
-            found.push(Obstacle::new("quorum", why, remedy));
+            found.push(Blocker::new("quorum", why, remedy));
         }
         found
     }
@@ -240,7 +240,7 @@ impl Survey {
     ) -> Result<BTreeMap<i32, Vec<LogDir>>, ClientError> {
         let mut unlisted = BTreeSet::new();
         let mut by_broker = BTreeMap::new();
-        for &broker in &self.answering {
+        for &broker in &self.responding {
             let directories = cluster.log_dirs(BrokerId(broker), None).await?;
             let replicas = directories.iter().flat_map(|directory| &directory.replicas);
             let topics = replicas.map(|replica| replica.partition.topic.as_str());

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use super::Chosen;
 
 #[derive(Debug, Default)]
-pub(super) struct Survey {
+pub(super) struct Snapshot {
     pub(super) cluster: Arc<ClusterMetadata>,
     /// The selected topics.
     pub(super) topics: Vec<Arc<TopicMetadata>>,
@@ -34,19 +34,19 @@ pub(super) struct Survey {
     pub(super) troubles: BTreeSet<String>,
 }
 
-impl Survey {
+impl Snapshot {
     pub(super) async fn of(cluster: &Cluster, chosen: &Chosen) -> Result<Self, ClientError> {
         let metadata = cluster.metadata(Topics::All).await?;
         let topics = metadata.topics.values().filter(|topic| chosen.has_topic(&topic.name));
         let topics = topics.filter(|topic| topic.error == ErrorCode::None).cloned().collect();
-        let mut survey = Self { cluster: Arc::clone(&metadata), topics, ..Default::default() };
-        let unresponsive = survey.query_coordinators(cluster, chosen).await;
-        survey.query_leaders(cluster, &unresponsive).await;
+        let mut snapshot = Self { cluster: Arc::clone(&metadata), topics, ..Default::default() };
+        let unresponsive = snapshot.query_coordinators(cluster, chosen).await;
+        snapshot.query_leaders(cluster, &unresponsive).await;
         if !chosen.topic_config.is_empty() {
-            survey.query_configs(cluster, &chosen.topic_config).await;
+            snapshot.query_configs(cluster, &chosen.topic_config).await;
         }
-        survey.query_ages(cluster).await;
-        Ok(survey)
+        snapshot.query_ages(cluster).await;
+        Ok(snapshot)
     }
 
     /// Fetches the groups of all brokers. Returns the brokers that did not respond.
