@@ -9,17 +9,16 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, Command};
 use klamm_client::{Backoff, Bootstrap, ClientConfig, ClientOptions, Cluster};
-use klamm_config::properties;
-use klamm_observe::printable;
 use klamm_types::parse_duration;
 
+use crate::client_settings::{Properties, variable};
 use crate::directory::require_log_directory;
 use crate::embedded::Embedded;
 use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::java_options::JavaOptions;
 use crate::named_clusters::NamedCluster;
 use crate::output::Output;
-use crate::{providers, text_file};
+use crate::providers;
 
 /// Used if neither a flag nor the environment selects a target.
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
@@ -92,26 +91,6 @@ pub struct ClientProperties {
     /// Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file
     #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = parse_property, help_heading = CONNECTION_HEADING)]
     pub x: Vec<(String, String)>,
-}
-
-/// A client properties file, in Java's syntax.
-#[derive(Debug, Clone, Default)]
-pub struct Properties {
-    /// Its `bootstrap.servers`, used if no flag selects a target.
-    pub(crate) bootstrap: Option<String>,
-    pub(crate) pairs: Vec<(String, String)>,
-}
-
-impl Properties {
-    pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        let text = text_file::read(path).map_err(|error| printable(&format!("{error:#}")).into_owned())?;
-        let (bootstraps, pairs) = properties::parse(&text)
-            .map_err(|error| format!("{}: {error}", path.display()))?
-            .into_iter()
-            .partition::<Vec<_>, _>(|(key, _)| key == "bootstrap.servers");
-        let bootstrap = bootstraps.into_iter().next_back().map(|pair| providers::resolve_one(pair, &pairs));
-        Ok(Self { bootstrap: bootstrap.transpose()?, pairs })
-    }
 }
 
 impl ClientProperties {
@@ -193,11 +172,6 @@ impl ClientProperties {
 
 fn parse_bootstrap(list: &str) -> anyhow::Result<Bootstrap> {
     Bootstrap::parse(list).map_err(|error| usage(format!("'--bootstrap': {error}")))
-}
-
-/// An environment variable; an empty one is treated as unset.
-pub(crate) fn variable(name: &str) -> Option<OsString> {
-    std::env::var_os(name).filter(|value| !value.is_empty())
 }
 
 /// What [`Connection`] points at.
@@ -329,7 +303,7 @@ impl Connection {
             }
             Target::Dir(dir) => dir,
         };
-        let embedded = Embedded::start(&dir, self.timeout).await?;
+        let embedded = Embedded::start(&dir, self.timeout.time, self.timeout.is_given).await?;
         options.clock = embedded.clock.clone();
         if options.backoff == Backoff::default() {
             // Another process takes over a released directory within milliseconds.

@@ -1,6 +1,6 @@
-//! Messages for authorization failures: which principal lacks which permission, and the command that grants it.
+//! Turns an authorization failure into an error that names the missing permission.
 
-pub use klamm_client::denial::{grant, is_denial, not_authorized_message};
+use klamm_client::denial::{is_denial, not_authorized_message};
 use klamm_client::{ClientError, ClientOptions};
 
 /// Replaces an authorization failure with a message that names the missing permission; passes other errors through.

@@ -11,7 +11,6 @@ use anyhow::Context as _;
 use klamm_client::Bootstrap;
 use klamm_types::{Boxed, Clock};
 
-use crate::args::Timeout;
 use crate::exit;
 
 /// Starts the broker of a directory, or connects to the process that already runs it.
@@ -46,10 +45,9 @@ pub struct Embedded {
 
 impl Embedded {
     /// Formats the directory if it is new.
-    pub async fn start(dir: &Path, timeout: Timeout) -> anyhow::Result<Self> {
-        let keeps_waiting: fn() -> bool = if timeout.is_given { || false } else { || !exit::is_signalled() };
-        Self::with(StartOptions { dir: dir.to_owned(), timeout: timeout.time, keeps_waiting, listen: false })
-            .await
+    pub async fn start(dir: &Path, timeout: Duration, is_timeout_given: bool) -> anyhow::Result<Self> {
+        let keeps_waiting: fn() -> bool = if is_timeout_given { || false } else { || !exit::is_signalled() };
+        Self::with(StartOptions { dir: dir.to_owned(), timeout, keeps_waiting, listen: false }).await
     }
 
     /// Starts the broker in this process on a free port, and returns its address.

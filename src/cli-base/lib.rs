@@ -2,7 +2,7 @@
 //! log directory.
 
 pub mod args;
-pub mod brokers;
+mod client_settings;
 pub mod conditions;
 pub mod configs;
 pub mod denial;
@@ -19,8 +19,6 @@ pub mod output;
 pub mod partitions;
 pub mod programs;
 pub mod providers;
-pub mod queries;
-pub mod quotas;
 pub mod runtime;
 pub mod schemas;
 mod suggestions;

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use crate::args::Properties;
+use crate::client_settings::{Properties, variable};
 use crate::exit::{bad_file, usage};
 
 const EXTENSION: &str = "properties";
@@ -84,7 +84,7 @@ impl NamedCluster {
 /// The names of all clusters, sorted.
 #[must_use]
 pub fn names() -> Vec<String> {
-    folder(&crate::args::variable).map(|folder| names_in(&folder)).unwrap_or_default()
+    folder(&variable).map(|folder| names_in(&folder)).unwrap_or_default()
 }
 
 fn names_in(folder: &Path) -> Vec<String> {

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+use klamm_client::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition};
 
-use crate::denial::not_authorized_message;
 use crate::output::Output;
 
 /// `orders` (all of its partitions), `orders:0`, `orders:0,2-4`.

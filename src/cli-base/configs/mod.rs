@@ -7,7 +7,6 @@ pub use entity::{ConfigApi, Entity};
 use klamm_client::Cluster;
 use klamm_client::admin::{ConfigChange, ConfigEntry, ConfigOperation, ConfigResource, Quotas};
 use klamm_config::without_unit;
-use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use serde::Serialize;
 
 use crate::denial::explain;
@@ -67,10 +66,6 @@ pub fn views_of_quotas(quotas: Quotas) -> Vec<ConfigView> {
         documentation: None,
     });
     views.collect()
-}
-
-pub fn views_of(result: &DescribeConfigsResult) -> impl Iterator<Item = ConfigView> + '_ {
-    result.configs.iter().map(ConfigView::from)
 }
 
 impl From<&ConfigEntry> for ConfigView {

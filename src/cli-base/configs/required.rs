@@ -1,44 +1,11 @@
-//! Topic and group configurations that other commands require: looking them up, and setting them on new topics and
-//! groups.
+//! Topic and group configurations that other commands require: setting them on new topics and groups.
 
-use klamm_client::admin::{ConfigChange, ConfigResource, Configs, NewTopic};
+use klamm_client::admin::{ConfigChange, ConfigResource, NewTopic};
 use klamm_client::{ClientError, Cluster};
 use klamm_metadata::ConfigResourceType;
 use klamm_protocol::ErrorCode;
-use klamm_types::BrokerId;
 
 use super::{Entity, alter};
-
-/// The configuration of a topic, a group or a broker.
-#[derive(Default)]
-pub struct ResourceConfigs(Configs);
-
-impl ResourceConfigs {
-    /// Queries `broker`, or any broker if it is `None`.
-    pub async fn of(
-        cluster: &Cluster,
-        (kind, name): (ConfigResourceType, &str),
-        broker: Option<BrokerId>,
-    ) -> Result<Self, ClientError> {
-        cluster.configs_of(broker, ConfigResource::new(kind.id(), name)).await.map(Self)
-    }
-
-    pub async fn of_brokers(cluster: &Cluster) -> Self {
-        Self(cluster.broker_configs().await)
-    }
-
-    pub fn value(&self, key: &str) -> Option<&str> {
-        self.0.value(key)
-    }
-
-    pub fn is(&self, key: &str, value: &str) -> bool {
-        self.0.is(key, value)
-    }
-
-    pub fn is_set(&self, key: &str) -> bool {
-        self.0.is_set(key)
-    }
-}
 
 /// Sets group configurations and waits until the brokers have applied them.
 pub async fn set_for_group(cluster: &Cluster, group: &str, pairs: &[(&str, &str)]) -> anyhow::Result<()> {

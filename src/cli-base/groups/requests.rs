@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-pub use klamm_client::admin::concurrently;
+use klamm_client::admin::concurrently;
 use klamm_client::{ClientError, Cluster, ConnectionError, Group, read_assignment, read_subscribed_topics};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::consumer_group_describe_response as consumer;

@@ -3,7 +3,8 @@
 use klamm_client::ClientConfig;
 
 use super::{Registry, RegistryArgs};
-use crate::args::{CONNECTION_HEADING, ClientProperties, Connection, variable};
+use crate::args::{CONNECTION_HEADING, ClientProperties, Connection};
+use crate::client_settings::variable;
 use crate::exit::usage;
 use crate::output::Output;
 use crate::runtime::Runtime;

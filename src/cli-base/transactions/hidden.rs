@@ -7,6 +7,8 @@ use klamm_client::admin::LATEST;
 use klamm_client::{Cluster, IsolationLevel};
 use klamm_types::TopicPartition;
 
+use crate::suggestions::open_transaction;
+
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The end offsets that include the records of open transactions.
@@ -61,13 +63,5 @@ async fn end_offsets(
 /// `target` is the command's [`crate::args::Connection::target_flag`].
 #[must_use]
 pub fn warning(partition: &TopicPartition, offset: i64, target: &str) -> String {
-    format!("{partition}: {}", description(offset, target))
-}
-
-pub(crate) fn description(offset: i64, target: &str) -> String {
-    format!(
-        "an open transaction hides the records from offset {offset} on, unless they are read with --uncommitted; \
-         'klamm transactions list{target}' shows its id, and 'klamm transactions terminate ID --execute{target}' \
-         aborts it"
-    )
+    format!("{partition}: {}", open_transaction(offset, target))
 }

@@ -5,10 +5,10 @@ use std::collections::HashSet;
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
-use klamm_cli_base::denial::not_authorized_message;
 use klamm_cli_base::format::json::write_string;
 use klamm_cli_base::format::output::write_decimal;
 use klamm_cli_base::output::Output;
+use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientOptions, Delivery, DeliveryCause, DeliveryError};
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchRef, DecompressionLimits, Scratch};

@@ -1,8 +1,9 @@
 //! Opens the destination topics, creating those that are missing.
 
 use klamm_cli_base::configs::required::has_topic;
-use klamm_cli_base::denial::{explain, is_denial};
+use klamm_cli_base::denial::explain;
 use klamm_cli_base::topics::single_replica_warning;
+use klamm_client::denial::is_denial;
 use klamm_client::{ClientError, TopicHandle};
 
 use super::delay::prepare_topic;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use klamm_cli_base::denial::not_authorized_message;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
+use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, ClientOptions, ConsumeError, ConsumerEvent, Fetched};
 use klamm_protocol::ErrorCode;
 use klamm_record::batches;

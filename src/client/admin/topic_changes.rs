@@ -14,7 +14,7 @@ use crate::controller::ControllerResponse;
 use crate::error::ClientError;
 
 /// A request that changes topics and has a separate result for each.
-pub trait TopicChange: Request<Response: ControllerResponse> {
+pub(super) trait TopicChange: Request<Response: ControllerResponse> {
     /// Restricts the request to these topics.
     fn retain_topics(&mut self, names: &[Str]);
 
@@ -71,7 +71,7 @@ topic_changes! {
 impl Cluster {
     /// Sends the request to the controller and retries throttled topics. Topics that cannot be retried within
     /// [`crate::ClientOptions::api_timeout`] keep their error in the response.
-    pub async fn change_topics<R: TopicChange>(
+    pub(super) async fn change_topics<R: TopicChange>(
         &self,
         request: impl Fn(i16) -> R,
     ) -> Result<R::Response, ClientError> {

@@ -7,12 +7,9 @@
 
 use std::time::Duration;
 
-use klamm_types::TopicPartition;
-
 use super::ConsumeError;
 use super::fetcher::FetchContext;
 use super::partition_state::PartitionState;
-use crate::cluster::Cluster;
 use crate::error::ClientError;
 
 /// The number of consecutive empty responses needed. All but the first waited for
@@ -51,14 +48,4 @@ pub(super) async fn classify(
     } else {
         EmptyFetch::Inconclusive
     })
-}
-
-/// Whether an offset is below the leader's local log start offset. A leader too old to report that has no tiered
-/// storage.
-pub async fn is_remote(
-    cluster: &Cluster,
-    partition: &TopicPartition,
-    offset: i64,
-) -> Result<bool, ClientError> {
-    cluster.is_remote(partition, offset).await
 }

@@ -23,7 +23,6 @@ mod validation;
 
 use std::time::Duration;
 
-pub use empty_fetch::is_remote;
 pub use fetched::{Fetched, ReadState};
 use klamm_protocol::ErrorCode;
 use klamm_record::BatchError;
