@@ -180,10 +180,6 @@ impl Repair {
         if !again.is_whole {
             return Ok(());
         }
-        // The recovery point may be what shows that a segment is from another partition.
-        if before.findings.iter().any(|finding| finding.remedy == Remedy::ForeignSegment) {
-            return Ok(());
-        }
         let was_clean = self.state == State::Clean;
         let known = pass.known(&self.directory);
         let done = repair_checkpoints(

@@ -15,6 +15,7 @@
 //! several replicas, and gaps in the metadata log that no snapshot covers. A corrupt snapshot, `meta.properties` or
 //! `quorum-state` is repaired if another file has the same information; otherwise the finding advises the operator.
 
+mod checkpoints;
 mod edits;
 mod transactions;
 
@@ -24,22 +25,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_storage::backup::MARKER_FILE;
-use klamm_storage::checkpoint::{
-    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE, render_offsets,
-    render_partition_metadata,
-};
-use klamm_storage::disk::{Disk, read_small, replace_file};
-use klamm_storage::kept::{KEPT_SUFFIX, rename_to_kept, suffixed};
+use klamm_storage::checkpoint::render_partition_metadata;
+use klamm_storage::disk::{Disk, replace_file};
+use klamm_storage::kept::rename_to_kept;
 use klamm_storage::source::PartitionFiles;
-use klamm_storage::{
-    DirKind, Log, LogDirContext, LogOptions, METADATA_TOPIC, OpenHints, PartitionDir, StorageError,
-};
-use klamm_types::{Offset, TopicPartition};
+use klamm_storage::{Log, LogDirContext, LogOptions, OpenHints, PartitionDir, StorageError};
+use klamm_types::Offset;
 
+pub use self::checkpoints::repair_checkpoints;
 use self::edits::Hole;
 use self::transactions::{Holes, Replacements};
 use super::finding::{Finding, Remedy};
-use super::info::{DirectoryInfo, KnownMetadata};
+use super::info::DirectoryInfo;
 use super::log::LogOutcome;
 use crate::State;
 
@@ -213,89 +210,4 @@ fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec
         }
     }
     Ok(done)
-}
-
-/// Rewrites the checkpoints that `findings` name, or that disagree with the repaired logs. Repaired logs, and all logs
-/// of a clean directory, are flushed up to their end offsets.
-pub fn repair_checkpoints(
-    disk: &dyn Disk,
-    info: &DirectoryInfo,
-    was_clean: bool,
-    findings: &[Finding],
-    logs: &[LogOutcome],
-    repaired: &BTreeSet<PathBuf>,
-    known: Option<&KnownMetadata>,
-) -> Result<Vec<RepairAction>, StorageError> {
-    let current: Vec<(&TopicPartition, &LogOutcome)> = logs
-        .iter()
-        .filter(|log| log.kind == DirKind::Current)
-        .filter_map(|log| Some((log.partition.as_ref()?, log)))
-        .filter(|(partition, _)| partition.topic.as_str() != METADATA_TOPIC)
-        .collect();
-    type Entry<'a> = &'a dyn Fn(&TopicPartition, &LogOutcome, Option<Offset>) -> Option<Offset>;
-    let is_flushed = |log: &LogOutcome| was_clean || repaired.contains(&log.dir);
-    let recovery_point = |_: &TopicPartition, log: &LogOutcome, old: Option<Offset>| {
-        if is_flushed(log) { Some(log.end) } else { old.map(|old| old.min(log.end)) }
-    };
-    let high_watermark = |partition: &TopicPartition, log: &LogOutcome, old: Option<Offset>| {
-        let is_alone =
-            known.and_then(|known| known.partition(partition)).is_some_and(|known| known.assigned.len() == 1);
-        let fallback = was_clean.then_some(log.start);
-        if was_clean && is_alone {
-            Some(log.end)
-        } else {
-            old.or(fallback).map(|old| old.max(log.start).min(log.end))
-        }
-    };
-    let log_start = |_: &TopicPartition, log: &LogOutcome, old: Option<Offset>| {
-        if log.is_tiered {
-            return old;
-        }
-        let first_base = log.first_base.unwrap_or(Offset::ZERO);
-        let by_epochs = log.first_epoch_start.filter(|_| was_clean && old.is_some());
-        // A start before the first segment shows that segments are lost.
-        let is_lost = |start: &Offset| *start < first_base && old == Some(*start);
-        by_epochs.or(old).filter(|start| is_lost(start) || (*start > first_base && *start <= log.end))
-    };
-    let cleaned =
-        |_: &TopicPartition, log: &LogOutcome, old: Option<Offset>| old.filter(|old| *old <= log.end);
-    let files: [(&str, &super::info::Offsets, Entry<'_>); 4] = [
-        (RECOVERY_POINT_FILE, &info.recovery_points, &recovery_point),
-        (HIGH_WATERMARK_FILE, &info.high_watermarks, &high_watermark),
-        (LOG_START_OFFSET_FILE, &info.log_starts, &log_start),
-        (CLEANER_OFFSET_FILE, &info.cleaned, &cleaned),
-    ];
-    let mut done = Vec::new();
-    for (name, old, entry) in files {
-        let path = info.path().join(name);
-        let old = old.clone().unwrap_or_default();
-        let mut fresh: BTreeMap<&TopicPartition, Offset> = current
-            .iter()
-            .filter_map(|(partition, log)| {
-                Some((*partition, entry(partition, log, old.get(partition).copied())?))
-            })
-            .collect();
-        // Retain the entries of missing partitions, as evidence that they existed.
-        let lost = known.iter().flat_map(|known| &known.missing).filter_map(|lost| old.get_key_value(lost));
-        fresh.extend(lost.map(|(partition, offset)| (partition, *offset)));
-        let is_same = fresh.len() == old.len()
-            && fresh.iter().all(|(partition, offset)| old.get(partition) == Some(offset));
-        let is_named = findings.iter().any(|one| one.file == path && one.remedy == Remedy::WriteCheckpoint);
-        if is_named || (!is_same && !repaired.is_empty()) {
-            done.push(rewrite_checkpoint(disk, &path, &render_offsets(fresh.into_iter()))?);
-        }
-    }
-    Ok(done)
-}
-
-/// Replaces a checkpoint, and saves the old one as a `.kept` file.
-fn rewrite_checkpoint(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<RepairAction, StorageError> {
-    let mut what = "rewritten".to_owned();
-    if let Some(old) = read_small(disk, path).map_err(StorageError::io("read", path))? {
-        let kept = suffixed(path, KEPT_SUFFIX);
-        replace_file(disk, &kept, &old).map_err(StorageError::io("replace", &kept))?;
-        what = format!("rewritten; the old one is {}", kept.display());
-    }
-    replace_file(disk, path, bytes).map_err(StorageError::io("replace", path))?;
-    Ok(RepairAction::new(path, what))
 }

@@ -1,0 +1,128 @@
+//! Brings the offset checkpoints of a log directory into agreement with its repaired logs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use klamm_storage::checkpoint::{
+    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE, render_offsets,
+};
+use klamm_storage::disk::{Disk, read_small, replace_file};
+use klamm_storage::kept::{KEPT_SUFFIX, suffixed};
+use klamm_storage::{DirKind, METADATA_TOPIC, StorageError};
+use klamm_types::{Offset, TopicPartition};
+
+use super::RepairAction;
+use crate::verify::finding::{Finding, Remedy};
+use crate::verify::info::{DirectoryInfo, KnownMetadata, Offsets};
+use crate::verify::log::LogOutcome;
+
+/// A log after the repair. Each method takes its old entry in one checkpoint, and returns the new one.
+struct CheckedLog<'a> {
+    partition: &'a TopicPartition,
+    log: &'a LogOutcome,
+    was_clean: bool,
+    was_repaired: bool,
+    is_only_replica: bool,
+    /// An old entry may be what shows that the segment is from another partition, so all of them stay.
+    has_foreign_segment: bool,
+}
+
+type NewEntry<'a> = fn(&CheckedLog<'a>, Option<Offset>) -> Option<Offset>;
+
+impl CheckedLog<'_> {
+    /// Repaired logs, and all logs of a clean directory, are flushed up to their end offsets.
+    fn recovery_point(&self, old: Option<Offset>) -> Option<Offset> {
+        let end = self.log.end;
+        if self.was_clean || self.was_repaired { Some(end) } else { old.map(|old| old.min(end)) }
+    }
+
+    fn high_watermark(&self, old: Option<Offset>) -> Option<Offset> {
+        let LogOutcome { start, end, .. } = *self.log;
+        if self.was_clean && self.is_only_replica {
+            return Some(end);
+        }
+        old.or(self.was_clean.then_some(start)).map(|old| old.max(start).min(end))
+    }
+
+    fn log_start_offset(&self, old: Option<Offset>) -> Option<Offset> {
+        let log = self.log;
+        if log.is_tiered {
+            return old;
+        }
+        let first_base = log.first_base.unwrap_or(Offset::ZERO);
+        let by_epochs = log.first_epoch_start.filter(|_| self.was_clean && old.is_some());
+        // A start before the first segment shows that segments are lost.
+        let is_lost = |start: &Offset| *start < first_base && old == Some(*start);
+        by_epochs.or(old).filter(|start| is_lost(start) || (*start > first_base && *start <= log.end))
+    }
+
+    fn cleaner_point(&self, old: Option<Offset>) -> Option<Offset> {
+        old.filter(|old| *old <= self.log.end)
+    }
+}
+
+/// Rewrites the checkpoints that `findings` name, or that disagree with the repaired logs.
+pub fn repair_checkpoints(
+    disk: &dyn Disk,
+    info: &DirectoryInfo,
+    was_clean: bool,
+    findings: &[Finding],
+    logs: &[LogOutcome],
+    repaired: &BTreeSet<PathBuf>,
+    known: Option<&KnownMetadata>,
+) -> Result<Vec<RepairAction>, StorageError> {
+    let foreign = findings.iter().filter(|finding| finding.remedy == Remedy::ForeignSegment);
+    let foreign: BTreeSet<&Path> = foreign.filter_map(|finding| finding.file.parent()).collect();
+    let mut current = Vec::new();
+    for log in logs.iter().filter(|log| log.kind == DirKind::Current) {
+        let partition = log.partition.as_ref().filter(|partition| partition.topic.as_str() != METADATA_TOPIC);
+        let Some(partition) = partition else { continue };
+        let registered = known.and_then(|known| known.partition(partition));
+        current.push(CheckedLog {
+            partition,
+            log,
+            was_clean,
+            was_repaired: repaired.contains(&log.dir),
+            is_only_replica: registered.is_some_and(|registered| registered.assigned.len() == 1),
+            has_foreign_segment: foreign.contains(&*log.dir),
+        });
+    }
+    let files: [(&str, &Offsets, NewEntry<'_>); 4] = [
+        (RECOVERY_POINT_FILE, &info.recovery_points, CheckedLog::recovery_point),
+        (HIGH_WATERMARK_FILE, &info.high_watermarks, CheckedLog::high_watermark),
+        (LOG_START_OFFSET_FILE, &info.log_starts, CheckedLog::log_start_offset),
+        (CLEANER_OFFSET_FILE, &info.cleaned, CheckedLog::cleaner_point),
+    ];
+    let mut done = Vec::new();
+    for (name, old, new_entry) in files {
+        let path = info.path().join(name);
+        let old = old.clone().unwrap_or_default();
+        let mut fresh = BTreeMap::new();
+        for log in &current {
+            let entry = old.get(log.partition).copied();
+            let entry = if log.has_foreign_segment { entry } else { new_entry(log, entry) };
+            fresh.extend(entry.map(|offset| (log.partition, offset)));
+        }
+        // Retain the entries of missing partitions, as evidence that they existed.
+        let lost = known.iter().flat_map(|known| &known.missing).filter_map(|lost| old.get_key_value(lost));
+        fresh.extend(lost.map(|(partition, offset)| (partition, *offset)));
+        let is_same = fresh.iter().map(|(partition, offset)| (*partition, offset)).eq(&old);
+        let is_named = findings.iter().any(|one| one.file == path && one.remedy == Remedy::WriteCheckpoint);
+        if is_named || (!is_same && !repaired.is_empty()) {
+            done.push(rewrite_checkpoint(disk, &path, &render_offsets(fresh.into_iter()))?);
+        }
+    }
+    Ok(done)
+}
+
+/// Replaces a checkpoint, and saves the old one as a `.kept` file.
+fn rewrite_checkpoint(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<RepairAction, StorageError> {
+    let mut what = "rewritten".to_owned();
+    if let Some(old) = read_small(disk, path).map_err(StorageError::io("read", path))? {
+        let kept = suffixed(path, KEPT_SUFFIX);
+        replace_file(disk, &kept, &old).map_err(StorageError::io("replace", &kept))?;
+        what = format!("rewritten; the old one is {}", kept.display());
+    }
+    replace_file(disk, path, bytes).map_err(StorageError::io("replace", path))?;
+    Ok(RepairAction::new(path, what))
+}
