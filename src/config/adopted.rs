@@ -2,8 +2,9 @@
 //! records may not have applied there, so they are disabled until the operator sets them: in a file, with a flag,
 //! dynamically, or per topic. The same holds for a directory that commands created, which apply no such default.
 
-use super::authorizer::{CLASS, STANDARD_AUTHORIZER};
+use super::authorizer::CLASS;
 use super::broker::BrokerConfig;
+use super::classes::STANDARD_AUTHORIZER;
 use super::layers::BrokerLayers;
 
 pub(super) const OFFSETS_RETENTION: &str = "offsets.retention.minutes";

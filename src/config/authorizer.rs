@@ -3,9 +3,6 @@
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 
-/// The only supported authorizer, by its Kafka class name.
-pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-
 pub(super) const CLASS: &str = "authorizer.class.name";
 pub(super) const SUPER_USERS: &str = "super.users";
 pub(super) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
@@ -39,6 +36,7 @@ impl AuthorizerConfig {
 mod tests {
     use super::super::{BrokerConfig, Layers};
     use super::*;
+    use crate::STANDARD_AUTHORIZER;
 
     fn load(settings: &[(&str, &str)]) -> Result<Option<AuthorizerConfig>, String> {
         let file = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();

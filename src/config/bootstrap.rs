@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::authorizer::{CLASS, STANDARD_AUTHORIZER, SUPER_USERS};
-use super::broker::{BrokerConfig, default_text};
+use super::authorizer::{CLASS, SUPER_USERS};
+use super::broker::BrokerConfig;
+use super::classes::STANDARD_AUTHORIZER;
 use super::error::ConfigError;
-use super::layers::of_listener;
+use super::layers::{default_text, of_listener};
 use super::listeners::{SecurityProtocol, parse_protocol_map};
 use super::sasl::INTER_BROKER_MECHANISM;
 

@@ -10,7 +10,7 @@ use super::cluster::ClusterConfig;
 use super::connections::ConnectionLimits;
 use super::error::ConfigError;
 use super::groups::GroupSettings;
-use super::key::{Scope, Value};
+use super::key::Value;
 use super::layers::{BrokerLayers, ConfigSource, key};
 use super::listeners::{
     AdvertisedListener, ListenAddress, Listener, ListenerSettings, Resolved, SecurityProtocol,
@@ -22,7 +22,6 @@ use super::quorum::QuorumConfig;
 use super::quotas::QuotaWindows;
 use super::replication::ReplicationConfig;
 use super::sasl::{self, ListenerSasl, SaslMechanism};
-use super::table;
 use super::tls::ListenerTls;
 use super::tokens::TokenConfig;
 use super::topic::{TopicConfig, broker_keys};
@@ -179,6 +178,26 @@ impl BrokerConfig {
             self.layers.fixed.insert(key.to_owned(), node_id.to_string());
         }
         Self { node_id: Some(node_id), ..self }
+    }
+
+    /// Records the bound address, which clients discover through DescribeConfigs.
+    #[must_use]
+    pub fn with_metrics_listener(mut self, bound: ListenAddress) -> Self {
+        self.layers_mut().fixed.insert(metrics::METRICS_LISTENER.to_owned(), bound.to_string());
+        self.metrics_listener = Some(bound);
+        self
+    }
+
+    /// The configuration with which a standalone node opens its controller listener, so that other nodes can join it.
+    /// Fails if it lacks a setting that it needs to connect to them.
+    pub fn accepting_nodes(&self) -> Result<Self, ConfigError> {
+        self.try_rebuilt(BrokerLayers { accepts_nodes: true, ..self.layers().clone() })
+    }
+
+    /// Whether the configuration names no other node, so that only the metadata can show if there are any.
+    #[must_use]
+    pub fn may_run_alone(&self) -> bool {
+        self.quorum.is_none() || self.layers().accepts_nodes
     }
 
     pub(super) fn layers(&self) -> &BrokerLayers {
@@ -364,14 +383,6 @@ fn inter_broker_listener(
     }
 }
 
-/// The default of a key in klamm.
-pub(super) fn default_text(name: &str) -> String {
-    match table::find(Scope::Broker, name).map(|key| key.fallback()) {
-        Some(super::Fallback::Value(text)) => text.to_owned(),
-        _ => String::new(),
-    }
-}
-
 fn log_dirs(layers: &BrokerLayers) -> Result<Vec<PathBuf>, ConfigError> {
     let dirs = match layers.list("log.dirs")? {
         dirs if dirs.is_empty() => layers.list("log.dir")?,
@@ -478,6 +489,18 @@ fn topic_defaults(layers: &BrokerLayers) -> Result<TopicConfig, ConfigError> {
         }
     }
     Ok(TopicConfig::resolve_layers(layers, &BTreeMap::new()))
+}
+
+impl Default for GroupSettings {
+    fn default() -> Self {
+        BrokerConfig::default().groups
+    }
+}
+
+impl Default for TransactionSettings {
+    fn default() -> Self {
+        BrokerConfig::default().transactions
+    }
 }
 
 #[cfg(test)]

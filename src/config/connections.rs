@@ -9,9 +9,6 @@ use super::listeners::Listener;
 const MAX: &str = "max.connections";
 const RATE: &str = "max.connection.creation.rate";
 
-/// Keys that a listener may override while the broker-wide limit also applies.
-pub(super) const ALSO_PER_LISTENER: &[&str] = &[MAX, RATE];
-
 /// The limits of one listener, or of the whole broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ConnectionLimit {

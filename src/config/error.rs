@@ -1,10 +1,10 @@
 //! Configuration errors and warnings, each with the key, the value and a remedy.
 
+use std::borrow::Cow;
+
 use thiserror::Error;
 
-use super::authorizer::STANDARD_AUTHORIZER;
-use super::layers::broker_key;
-use super::properties::shortened;
+use super::classes::STANDARD_AUTHORIZER;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ConfigError {
@@ -65,21 +65,38 @@ impl ConfigError {
     }
 }
 
-/// What to do about an unsupported value. Where the key protects something, its default would silently not.
+/// Unsupported keys that protect something, which their defaults would silently not, and what does it in klamm.
+const REPLACEMENTS: &[(&str, &str)] = &[
+    ("alter.config.policy.class.name", "ACLs for the operation AlterConfigs"),
+    ("create.topic.policy.class.name", "ACLs for the operation Create"),
+    ("client.quota.callback.class", "quotas ('klamm quotas set')"),
+    ("principal.builder.class", "ssl.principal.mapping.rules"),
+    (
+        "sasl.oauthbearer.jwt.validator.class",
+        "sasl.oauthbearer.jwks.endpoint.url and the sasl.oauthbearer.expected.* keys",
+    ),
+    ("ssl.engine.factory.class", "ssl.keystore.location and ssl.truststore.location"),
+];
+
+/// What to do about an unsupported value. The name may have a listener's prefix.
 fn instead(name: &str) -> String {
-    let replacement = match broker_key(name).map_or(name, |key| key.name) {
-        "authorizer.class.name" => return format!("for ACLs, set {name}={STANDARD_AUTHORIZER}"),
-        "alter.config.policy.class.name" => "ACLs for the operation AlterConfigs",
-        "create.topic.policy.class.name" => "ACLs for the operation Create",
-        "client.quota.callback.class" => "quotas ('klamm quotas set')",
-        "principal.builder.class" => "ssl.principal.mapping.rules",
-        "sasl.oauthbearer.jwt.validator.class" => {
-            "sasl.oauthbearer.jwks.endpoint.url and the sasl.oauthbearer.expected.* keys"
-        }
-        "ssl.engine.factory.class" => "ssl.keystore.location and ssl.truststore.location",
-        _ => return format!("leave {name} at its default"),
-    };
-    format!("replace it with {replacement}")
+    if name.ends_with("authorizer.class.name") {
+        return format!("for ACLs, set {name}={STANDARD_AUTHORIZER}");
+    }
+    match REPLACEMENTS.iter().find(|(key, _)| name.ends_with(key)) {
+        Some((_, replacement)) => format!("replace it with {replacement}"),
+        None => format!("leave {name} at its default"),
+    }
+}
+
+/// Truncates a name or value for a message: a file passed by accident may be one line of megabytes.
+#[must_use]
+pub fn shortened(text: &str) -> Cow<'_, str> {
+    const CHARACTERS_MAX: usize = 120;
+    match text.char_indices().nth(CHARACTERS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]).into(),
+        None => text.into(),
+    }
 }
 
 fn lines(errors: &[ConfigError]) -> String {

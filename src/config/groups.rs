@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::bounded::{Bounded, BoundedTimeouts, MemberTimeouts};
-use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 use super::share::ShareSettings;
@@ -106,12 +105,6 @@ fn migration(policy: &str) -> MigrationPolicy {
     MigrationPolicy {
         upgrade: is("UPGRADE") || is("BIDIRECTIONAL"),
         downgrade: is("DOWNGRADE") || is("BIDIRECTIONAL"),
-    }
-}
-
-impl Default for GroupSettings {
-    fn default() -> Self {
-        BrokerConfig::default().groups
     }
 }
 

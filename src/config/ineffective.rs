@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::authorizer::{ALLOW_EVERYONE, CLASS, STANDARD_AUTHORIZER, SUPER_USERS};
+use super::authorizer::{ALLOW_EVERYONE, CLASS, SUPER_USERS};
 use super::broker::BrokerConfig;
+use super::classes::STANDARD_AUTHORIZER;
 use super::error::Warning;
 use super::layers::{listener_key, of_listener};
 use super::listeners::SecurityProtocol;

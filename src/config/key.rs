@@ -6,9 +6,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::connections::ALSO_PER_LISTENER;
 use super::error::ConfigError;
 use super::java_text;
+use super::offset_reset::ShareOffsetReset;
+
+/// Keys that a listener may override while the broker-wide limit also applies.
+const ALSO_PER_LISTENER: &[&str] = &["max.connections", "max.connection.creation.rate"];
 
 /// The resource type that a key configures.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -344,7 +347,7 @@ fn check_throttled(items: &[String]) -> Result<(), String> {
 }
 
 fn check_offset_reset(text: &str) -> Result<(), String> {
-    if super::ShareOffsetReset::parse(text).is_some() {
+    if ShareOffsetReset::parse(text).is_some() {
         return Ok(());
     }
     Err("must be one of latest, earliest, by_duration:PnDTnHnMn.nS".to_owned())

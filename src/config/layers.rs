@@ -209,3 +209,11 @@ pub fn broker_key(name: &str) -> Option<&'static ConfigKey> {
 pub(super) fn key(name: &str) -> Result<&'static ConfigKey, ConfigError> {
     broker_key(name).ok_or_else(|| ConfigError::UnknownKey { name: name.to_owned(), nearest: None })
 }
+
+/// The default of a key in klamm.
+pub(super) fn default_text(name: &str) -> String {
+    match table::find(Scope::Broker, name).map(|key| key.fallback()) {
+        Some(Fallback::Value(text)) => text.to_owned(),
+        _ => String::new(),
+    }
+}

@@ -9,6 +9,7 @@ mod authorizer;
 mod bootstrap;
 mod bounded;
 mod broker;
+mod classes;
 mod cleaner;
 mod cluster;
 mod connections;
@@ -27,6 +28,7 @@ mod log_tasks;
 mod metadata_log;
 mod metrics;
 mod nearest;
+mod offset_reset;
 mod password;
 pub mod properties;
 mod quorum;
@@ -41,14 +43,16 @@ mod throttled;
 mod tls;
 mod tokens;
 mod topic;
+mod topic_overrides;
 mod transactions;
 mod units;
 mod verification;
 
-pub use authorizer::{AuthorizerConfig, STANDARD_AUTHORIZER};
+pub use authorizer::AuthorizerConfig;
 pub use bootstrap::{CertificateFiles, NODE_PASSWORD_HINT, NODE_USER};
 pub use bounded::MemberTimeouts;
 pub use broker::BrokerConfig;
+pub use classes::STANDARD_AUTHORIZER;
 pub use cleaner::CleanerConfig;
 pub use cluster::ClusterConfig;
 pub use connections::{ConnectionLimit, ConnectionLimits};
@@ -65,6 +69,7 @@ pub use log_tasks::LogTaskIntervals;
 pub use metadata_log::MetadataLogConfig;
 pub use metrics::METRICS_LISTENER;
 pub use nearest::{edit_distance, nearest, suggest};
+pub use offset_reset::ShareOffsetReset;
 pub use password::Password;
 pub use quorum::{ControllerAddress, QuorumConfig};
 pub use quotas::QuotaWindows;
@@ -75,7 +80,7 @@ pub use sasl::{
 };
 pub use share::{
     DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE, DELAY_ENABLE, DeliverySettings, ShareCoordinatorSettings,
-    ShareOffsetReset, ShareSettings,
+    ShareSettings,
 };
 pub use streams::{STREAMS_ASSIGNOR, StreamsGroupSettings, StreamsSettings};
 pub use throttled::ThrottledReplicas;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use super::broker::default_text;
 use super::error::ConfigError;
+use super::layers::default_text;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SecurityProtocol {

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::bootstrap::{self, CertificateFiles};
-use super::broker::{BrokerConfig, default_text};
+use super::broker::BrokerConfig;
 use super::differences::missing_successors;
 use super::error::{ConfigError, Warning};
 use super::ineffective;
 use super::key::{ConfigKey, Effect, Scope};
-use super::layers::{self, BrokerLayers, listener_key};
+use super::layers::{self, BrokerLayers, default_text, listener_key};
 use super::listeners::{SecurityProtocol, from_flags};
 use super::nearest::{nearest, suggest};
 use super::quorum;
@@ -93,7 +93,7 @@ impl BrokerConfig {
         config.cluster_id = layers.cluster_id;
         config.check_cordoned_log_dirs()?;
         let given: BTreeMap<String, String> = layers.file.into_iter().chain(layers.flags).collect();
-        warnings.extend(quorum::overridden_roles(&config, given.get("process.roles")));
+        warnings.extend(overridden_roles(&config, given.get("process.roles")));
         ineffective::report(&config, &given, has_users, &mut warnings);
         Ok((config, warnings))
     }
@@ -289,6 +289,17 @@ fn classify(name: &str, value: &str) -> Result<SettingEffect, ConfigError> {
             row.check_supported(value).map_err(|error| error.of_key(name)).map(|()| SettingEffect::Applies)
         }
     }
+}
+
+/// A warning if `--quorum` has given the node other roles than `process.roles` does.
+fn overridden_roles(config: &BrokerConfig, given: Option<&String>) -> Option<Warning> {
+    let (given, effective) = (given?, config.text("process.roles")?);
+    let differs = |role: &&str| given.contains(*role) != effective.contains(*role);
+    ["broker", "controller"].iter().any(differs).then(|| Warning::NoEffect {
+        name: "process.roles".to_owned(),
+        value: given.clone(),
+        why: format!("--quorum and the listeners give this node the roles {effective}"),
+    })
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! The metrics listener, a key that Kafka does not have.
 
-use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 use super::listeners::ListenAddress;
@@ -18,22 +17,13 @@ pub(super) fn metrics_listener(layers: &BrokerLayers) -> Result<Option<ListenAdd
     Err(ConfigError::InvalidValue { name: METRICS_LISTENER.to_owned(), value: text, why })
 }
 
-impl BrokerConfig {
-    /// Records the bound address, which clients discover through DescribeConfigs.
-    #[must_use]
-    pub fn with_metrics_listener(mut self, bound: ListenAddress) -> Self {
-        self.layers_mut().fixed.insert(METRICS_LISTENER.to_owned(), bound.to_string());
-        self.metrics_listener = Some(bound);
-        self
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
 
     use super::super::load::Layers;
     use super::*;
+    use crate::BrokerConfig;
 
     #[test]
     fn the_metrics_listener_is_read_from_the_configuration() {

@@ -4,10 +4,10 @@
 //! and otherwise escapes the next character; `\uXXXX`, `\t`, `\n`, `\r` and `\f` are supported. Lines end with `\n`,
 //! `\r` or both.
 
-use std::borrow::Cow;
 use std::iter::Peekable;
 use std::str::Chars;
 
+pub use super::error::shortened;
 use super::error::{ConfigError, Warning};
 
 /// Keys and values in file order. If a key repeats, the last value applies.
@@ -63,16 +63,6 @@ pub fn escape(value: &str) -> String {
         }
     }
     written
-}
-
-/// Truncates a name or value for a message: a file passed by accident may be one line of megabytes.
-#[must_use]
-pub fn shortened(text: &str) -> Cow<'_, str> {
-    const CHARACTERS_MAX: usize = 120;
-    match text.char_indices().nth(CHARACTERS_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]).into(),
-        None => text.into(),
-    }
 }
 
 /// Lines with their continuations joined, without comments and blank ones.

@@ -1,7 +1,6 @@
 //! The controller quorum's settings: voters, bootstrap servers and timeouts.
 
-use super::broker::BrokerConfig;
-use super::error::{ConfigError, Warning};
+use super::error::ConfigError;
 use super::layers::BrokerLayers;
 use super::listeners::{ListenAddress, Listener};
 
@@ -40,20 +39,6 @@ pub struct QuorumConfig {
     pub fetch_bytes_max: usize,
     /// `controller.quorum.fetch.snapshot.max.bytes`
     pub fetch_snapshot_bytes_max: usize,
-}
-
-impl BrokerConfig {
-    /// The configuration with which a standalone node opens its controller listener, so that other nodes can join it.
-    /// Fails if it lacks a setting that it needs to connect to them.
-    pub fn accepting_nodes(&self) -> Result<Self, ConfigError> {
-        self.try_rebuilt(BrokerLayers { accepts_nodes: true, ..self.layers().clone() })
-    }
-
-    /// Whether the configuration names no other node, so that only the metadata can show if there are any.
-    #[must_use]
-    pub fn may_run_alone(&self) -> bool {
-        self.quorum.is_none() || self.layers().accepts_nodes
-    }
 }
 
 impl QuorumConfig {
@@ -123,17 +108,6 @@ impl QuorumConfig {
             fetch_snapshot_bytes_max: layers.size("controller.quorum.fetch.snapshot.max.bytes")?,
         }))
     }
-}
-
-/// A warning if `--quorum` has given the node other roles than `process.roles` does.
-pub(super) fn overridden_roles(config: &BrokerConfig, given: Option<&String>) -> Option<Warning> {
-    let (given, effective) = (given?, config.text("process.roles")?);
-    let differs = |role: &&str| given.contains(*role) != effective.contains(*role);
-    ["broker", "controller"].iter().any(differs).then(|| Warning::NoEffect {
-        name: "process.roles".to_owned(),
-        value: given.clone(),
-        why: format!("--quorum and the listeners give this node the roles {effective}"),
-    })
 }
 
 fn parse_voter(text: &str) -> Result<(i32, ControllerAddress), ConfigError> {
@@ -208,6 +182,7 @@ pub(super) fn from_flag(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::BrokerConfig;
 
     #[test]
     fn the_flag_keeps_a_dedicated_controller_and_warns_when_it_changes_the_roles() {

@@ -5,7 +5,7 @@
 //! A test compares name, type, default, range, importance and update mode with Kafka's (`testdata/configs-4.4.tsv`).
 //! The descriptions and effects are klamm's own.
 
-use super::authorizer::STANDARD_AUTHORIZER;
+use super::classes::STANDARD_AUTHORIZER;
 use super::key::ConfigKey;
 use super::key::Effect::{
     self, Applies, AppliesFor, AppliesToListeners, MultiNodeOnly, NoEffect, NoEffectUntil, RejectedUntil,

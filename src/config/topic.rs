@@ -1,14 +1,12 @@
 //! A topic's effective configuration as typed values: its overrides, then the broker's settings, then the defaults.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use thiserror::Error;
 
-use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::key::{Scope, Value};
 use super::layers::BrokerLayers;
-use super::nearest::suggest;
 use super::share::{DEAD_LETTERS_ENABLE, DELAY_ENABLE};
 use super::table;
 use super::throttled::ThrottledReplicas;
@@ -62,10 +60,10 @@ const DELETING: &[&str] = &[
 const COMPACTING: &[&str] =
     &["delete.retention.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms"];
 
-const CLEANUP_POLICY: &str = "cleanup.policy";
+pub(super) const CLEANUP_POLICY: &str = "cleanup.policy";
 
 /// Keys that determine which records a compaction keeps. The others only determine when it runs.
-const KEEPING_IN_COMPACTION: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
+pub(super) const KEEPING_IN_COMPACTION: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
 
 /// The message suffix that says what klamm suspends while this broker setting is invalid.
 #[must_use]
@@ -135,13 +133,6 @@ pub struct TopicConfig {
 }
 
 impl TopicConfig {
-    /// Resolves a topic's overrides. Unknown keys are ignored, because the directory may come from another version. An
-    /// invalid value falls back to the next layer, but if it may have been meant to retain records, none are deleted.
-    #[must_use]
-    pub fn resolve(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Self {
-        Self::resolve_layers(broker.layers(), overrides)
-    }
-
     pub(super) fn resolve_layers(layers: &BrokerLayers, overrides: &BTreeMap<String, String>) -> Self {
         let view = View { layers, overrides };
         let policy = view.list(CLEANUP_POLICY);
@@ -196,55 +187,9 @@ impl TopicConfig {
         }
     }
 
-    /// The keys whose unknown defaults keep `broker` from applying the topic's retention or compaction.
-    #[must_use]
-    pub fn unknown_defaults(
-        broker: &BrokerConfig,
-        overrides: &BTreeMap<String, String>,
-    ) -> Vec<&'static str> {
-        let view = View { layers: broker.layers(), overrides };
-        let mut needed = Vec::new();
-        if view.retention_ms().is_some() || view.integer("retention.bytes") >= 0 {
-            needed.push(CLEANUP_POLICY);
-        }
-        if view.list(CLEANUP_POLICY).iter().any(|policy| policy == "compact") {
-            needed.extend(KEEPING_IN_COMPACTION);
-        }
-        needed.retain(|name| view.is_unknown(name));
-        needed
-    }
-
     /// Disables retention and compaction.
     fn deleting_nothing(self) -> Self {
         Self { retention_ms: None, retention_bytes: None, min_compaction_lag_ms: i64::MAX, ..self }
-    }
-
-    /// Validates a topic's overrides: every key is known and supported, every value is valid, and they are consistent.
-    /// Returns the first error, for INVALID_CONFIG.
-    pub fn check(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
-        Self::check_change(broker, overrides, &overrides.keys().map(String::as_str).collect())
-    }
-
-    /// As `check`, for the `changed` keys only: existing overrides may come from another version and must not block
-    /// other changes.
-    pub fn check_change(
-        broker: &BrokerConfig,
-        overrides: &BTreeMap<String, String>,
-        changed: &BTreeSet<&str>,
-    ) -> Result<(), ConfigError> {
-        for (name, text) in overrides.iter().filter(|(name, _)| changed.contains(name.as_str())) {
-            let key = table::find(Scope::Topic, name).ok_or_else(|| unknown(name))?;
-            key.check_supported(text)?;
-        }
-        let view = View { layers: broker.layers(), overrides };
-        let lags = ["min.compaction.lag.ms", "max.compaction.lag.ms"];
-        let [min, max] = lags.map(|name| view.integer(name));
-        if min > max && lags.iter().any(|name| changed.contains(name)) {
-            return Err(ConfigError::Conflict(format!(
-                "min.compaction.lag.ms ({min}) is larger than max.compaction.lag.ms ({max})"
-            )));
-        }
-        Ok(())
     }
 
     /// The invalid overrides, with their consequences.
@@ -266,11 +211,6 @@ impl Default for TopicConfig {
     fn default() -> Self {
         Self::resolve_layers(&BrokerLayers::default(), &BTreeMap::new())
     }
-}
-
-fn unknown(name: &str) -> ConfigError {
-    let nearest = suggest(name, table::keys(Scope::Topic).map(|key| key.name)).map(str::to_owned);
-    ConfigError::UnknownKey { name: name.to_owned(), nearest }
 }
 
 /// The broker keys that supply a topic key's default, each with the factor to the topic key's unit. The first that is
@@ -330,11 +270,11 @@ impl View<'_> {
     }
 
     /// Whether the value may come from a `server.properties` that this broker has not seen.
-    fn is_unknown(&self, name: &str) -> bool {
+    pub(super) fn is_unknown(&self, name: &str) -> bool {
         self.layers.lacks_defaults && !self.is_set(name)
     }
 
-    fn retention_ms(&self) -> Option<i64> {
+    pub(super) fn retention_ms(&self) -> Option<i64> {
         let applies = !self.layers.is_command || self.is_set("retention.ms");
         Some(self.integer("retention.ms")).filter(|ms| applies && *ms >= 0)
     }
@@ -350,7 +290,7 @@ impl View<'_> {
         synonyms.find(|(is_invalid, is_set)| *is_invalid || *is_set).is_some_and(|(is_invalid, _)| is_invalid)
     }
 
-    fn integer(&self, name: &str) -> i64 {
+    pub(super) fn integer(&self, name: &str) -> i64 {
         match self.value(name) {
             Value::Integer(number) => number,
             _ => 0,
@@ -361,7 +301,7 @@ impl View<'_> {
         u32::try_from(self.integer(name).max(0)).unwrap_or(u32::MAX)
     }
 
-    fn list(&self, name: &str) -> Vec<String> {
+    pub(super) fn list(&self, name: &str) -> Vec<String> {
         match self.value(name) {
             Value::List(items) => items,
             _ => Vec::new(),
@@ -393,6 +333,7 @@ impl View<'_> {
 mod tests {
     use super::super::load::Layers;
     use super::*;
+    use crate::BrokerConfig;
 
     fn broker(settings: &[(&str, &str)]) -> BrokerConfig {
         let flags = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();

@@ -1,6 +1,5 @@
 //! The transaction coordinator's settings.
 
-use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 
@@ -44,11 +43,5 @@ impl TransactionSettings {
             topic_min_isr: min_isr.and_then(|min_isr| i32::try_from(min_isr).ok()),
             topic_segment_bytes: layers.int("transaction.state.log.segment.bytes")?,
         })
-    }
-}
-
-impl Default for TransactionSettings {
-    fn default() -> Self {
-        BrokerConfig::default().transactions
     }
 }

@@ -11,8 +11,8 @@ use klamm_protocol::messages::alter_partition_response::{
     AlterPartitionResponse, PartitionData as PartitionResponse, TopicData as TopicResponse,
 };
 
+use super::brokers::check_epoch;
 use super::decision::{Context, Decision, DecisionResponse, Rejection};
-use super::heartbeats::check_epoch;
 use super::partition_change::PartitionChange;
 
 const RECOVERING: i8 = 1;

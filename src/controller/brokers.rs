@@ -1,8 +1,7 @@
 //! Supported features, registration and fencing records, and the leader elections after a standalone node restarts.
 
 use klamm_config::BrokerConfig;
-use klamm_metadata::{BrokerEndpoint, Image, MetadataRecord, PartitionRegistration};
-use klamm_protocol::Str;
+use klamm_metadata::{BrokerEndpoint, Image, KLAMM_FEATURE, MetadataRecord, PartitionRegistration};
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
@@ -13,10 +12,12 @@ use klamm_protocol::messages::register_broker_record::{
 use klamm_protocol::messages::register_controller_record::{
     ControllerEndpoint, ControllerFeature, RegisterControllerRecord,
 };
+use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
-use super::log_dirs::{is_online, stop_leading};
-use super::programs::registered_features;
+use super::decision::{Context, Rejection};
+use super::elections::stop_leading;
+use super::placement::is_online;
 
 /// The features of Kafka 4.4, in the order in which Kafka writes them: name, minimum and maximum supported level, and
 /// the level of a new cluster.
@@ -69,6 +70,11 @@ pub fn supported() -> impl Iterator<Item = (&'static str, i16, i16)> {
     FEATURES.iter().map(|&(name, min, max, _)| (name, min, max)).chain([KRAFT_FEATURE])
 }
 
+/// The features in this node's registrations: those that it supports, and the one that marks klamm.
+pub fn registered_features() -> impl Iterator<Item = (&'static str, i16, i16)> {
+    supported().chain([KLAMM_FEATURE])
+}
+
 pub(super) fn register_controller(node: &NodeIdentity) -> MetadataRecord {
     let endpoint = &node.controller_endpoint;
     let feature = |(name, min, max): (&'static str, i16, i16)| ControllerFeature {
@@ -118,6 +124,18 @@ pub(super) fn register_broker(node: &NodeIdentity, broker_epoch: i64) -> Metadat
         log_dirs: node.log_dirs.clone(),
         ..RegisterBrokerRecord::default()
     })
+}
+
+/// Checks that a request carries the broker's current epoch.
+pub(super) fn check_epoch(context: &Context<'_>, broker: i32, epoch: i64) -> Result<(), Rejection> {
+    let reject = |message| Err(Rejection::new(ErrorCode::StaleBrokerEpoch, message));
+    match context.image().broker(broker) {
+        None => reject(format!("Broker {broker} is not registered.")),
+        Some(found) if found.epoch != epoch => {
+            reject(format!("Stale broker epoch {epoch} for broker {broker}, expected {}.", found.epoch))
+        }
+        Some(_) => Ok(()),
+    }
 }
 
 pub(super) fn unfence(broker_id: i32, broker_epoch: i64) -> MetadataRecord {

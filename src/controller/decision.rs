@@ -10,11 +10,11 @@ use klamm_metadata::authorization::{AuthorizationError, authorizer_of};
 use klamm_metadata::{ApplyError, Authorization, Image, ImageBuilder, MetadataRecord};
 use klamm_protocol::{ErrorCode, Request, Str};
 use klamm_security::authorization::Operation;
+use klamm_security::quotas::Quota;
 use klamm_types::Uuid;
 
 use super::envelope::Client;
-use super::features::QuorumFeatures;
-use super::mutations::MutationQuotas;
+use super::mutations::{MutationQuotas, is_strict};
 use super::sessions::BrokerSessions;
 
 /// The error for a request, or for one item of it.
@@ -86,6 +86,16 @@ pub(super) fn on_behalf_of<R: Request<Response: DecisionResponse>>(
     }
 }
 
+/// What UpdateFeatures needs to know about the quorum.
+#[derive(Clone, Debug, Default)]
+pub(super) struct QuorumFeatures {
+    pub voters: Vec<i32>,
+    /// A decision raises it to have the quorum upgraded.
+    pub kraft_version: i16,
+    /// A static voter that has not told the leader that it supports `kraft.version` 1.
+    pub unready_voter: Option<i32>,
+}
+
 /// The state that a handler reads and updates.
 pub(super) struct Context<'a> {
     /// The metadata image, including uncommitted decisions.
@@ -125,6 +135,23 @@ impl Context<'_> {
     /// Applies records to the image, so that later decisions see them.
     pub(super) fn apply(&mut self, records: &[MetadataRecord]) -> Result<(), Rejection> {
         records.iter().try_for_each(|record| self.builder.apply(record.clone())).map_err(Rejection::from)
+    }
+
+    /// Charges the client for partitions to be created or deleted. Call it after all other validation.
+    pub(super) fn charge(&mut self, partitions: usize) -> Result<(), Rejection> {
+        let Some(client) = &self.client else { return Ok(()) };
+        self.mutations.follow(self.builder.image());
+        let window = self.static_config.quota_windows.controller;
+        let excess_ms = self.mutations.charge(client, partitions, window, self.elapsed_ms);
+        self.throttle_time_ms = self.throttle_time_ms.max(i32::try_from(excess_ms).unwrap_or(i32::MAX));
+        if excess_ms == 0 || !is_strict(client) {
+            return Ok(());
+        }
+        let message = format!(
+            "The quota {} is exceeded: try again in {excess_ms} ms.",
+            Quota::ControllerMutationRate.name()
+        );
+        Err(Rejection::new(ErrorCode::ThrottlingQuotaExceeded, message))
     }
 }
 

@@ -3,8 +3,10 @@
 
 use klamm_config::BrokerConfig;
 use klamm_metadata::{Image, MetadataRecord, PartitionRegistration, Topic};
+use klamm_types::Uuid;
 
 use super::partition_change::{Election, NO_LEADER, PartitionChange, may_elect_uncleanly};
+use super::placement::is_online;
 
 /// The most leaders that one automatic rebalance moves.
 const BALANCED_MAX: usize = 1_000;
@@ -25,6 +27,18 @@ pub(super) fn leave_where(
     changes(image, config, concerns, |change| {
         change.leaving = Some(broker);
         change.isr.retain(|replica| *replica != broker);
+    })
+}
+
+/// Removes `broker` as the leader of partitions whose replica is not in an `online` directory.
+pub(super) fn stop_leading(
+    image: &Image,
+    config: &BrokerConfig,
+    broker: i32,
+    online: &[Uuid],
+) -> Vec<MetadataRecord> {
+    leave_where(image, config, broker, |_, _, partition| {
+        partition.leader == broker && !is_online(partition.directory_of(broker), online)
     })
 }
 

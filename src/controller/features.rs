@@ -26,16 +26,6 @@ const MIN_ISR: &str = "min.insync.replicas";
 /// The levels of `metadata.version` whose records differ from those of the level below.
 const LEVELS_WITH_OTHER_RECORDS: &[i16] = &[8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
 
-/// What UpdateFeatures needs to know about the quorum.
-#[derive(Clone, Debug, Default)]
-pub(super) struct QuorumFeatures {
-    pub voters: Vec<i32>,
-    /// A decision raises it to have the quorum upgraded.
-    pub kraft_version: i16,
-    /// A static voter that has not told the leader that it supports `kraft.version` 1.
-    pub unready_voter: Option<i32>,
-}
-
 /// The request is atomic.
 pub(super) fn update(
     context: &mut Context<'_>,

@@ -14,15 +14,15 @@ use klamm_security::Principal;
 use klamm_types::{Boxed, Clock};
 use tokio::sync::oneshot;
 
+use super::Controller;
 use super::any_request::{AnyRequest, AnyResponse};
 use super::decision::{Context, Decision, DecisionResponse, RequiredAcl, on_behalf_of};
 use super::envelope::{Client, decode_response, wrap_in_envelope};
 use super::job::Pending;
 use super::own_keys::{KeyCheck, SetsTopicKeys};
 use super::quorum::Endpoint;
-use super::thread::Command;
+use super::thread::{Command, Leader};
 use super::tokens::Requester;
-use super::{Controller, Leader};
 
 /// Shorter than the clients' default request timeout of 30 seconds, so that they still receive the error.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(25);

@@ -4,18 +4,16 @@
 //! up its leaderships, and may stop once all active brokers have seen that. A broker is fenced if it sends no heartbeat
 //! for `broker.session.timeout.ms`, or if its connection is lost and its port refuses connections.
 
-use klamm_metadata::record::LEVEL_DIRECTORIES;
-use klamm_metadata::{BrokerRegistration, METADATA_VERSION, MetadataRecord};
-use klamm_protocol::ErrorCode;
+use klamm_metadata::{BrokerRegistration, MetadataRecord};
 use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use klamm_protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
-use klamm_types::Uuid;
 
-use super::brokers::{fence, unfence};
+use super::brokers::{check_epoch, fence, unfence};
 use super::cordons;
 use super::decision::{Context, Decision, DecisionResponse, Rejection};
-use super::elections::{arrive, balance, elect_uncleanly, leave, leave_where};
+use super::elections::{arrive, balance, elect_uncleanly, leave};
+use super::log_dirs::fail_directories;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum BrokerState {
@@ -71,18 +69,6 @@ fn process_heartbeat(
         ..BrokerHeartbeatResponse::default()
     };
     Ok((records, response))
-}
-
-/// Checks that a request carries the broker's current epoch.
-pub(super) fn check_epoch(context: &Context<'_>, broker: i32, epoch: i64) -> Result<(), Rejection> {
-    let reject = |message| Err(Rejection::new(ErrorCode::StaleBrokerEpoch, message));
-    match context.image().broker(broker) {
-        None => reject(format!("Broker {broker} is not registered.")),
-        Some(found) if found.epoch != epoch => {
-            reject(format!("Stale broker epoch {epoch} for broker {broker}, expected {}.", found.epoch))
-        }
-        Some(_) => Ok(()),
-    }
 }
 
 /// The broker epoch is the offset of the registration record.
@@ -172,35 +158,6 @@ fn begin_controlled_shutdown(
         ..BrokerRegistrationChangeRecord::default()
     })];
     records.extend(leave(context.image(), context.config, broker));
-    context.apply(&records)?;
-    Ok(records)
-}
-
-/// Removes replicas in failed directories from their ISRs, and those directories from the registration.
-pub(super) fn fail_directories(
-    context: &mut Context<'_>,
-    id: i32,
-    failed: &[Uuid],
-) -> Result<Vec<MetadataRecord>, Rejection> {
-    let image = context.image();
-    let Some(broker) = image.broker(id) else { return Ok(Vec::new()) };
-    let is_news = broker.log_dirs.iter().any(|directory| failed.contains(directory));
-    if !is_news || image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES {
-        return Ok(Vec::new());
-    }
-    let online: Vec<Uuid> = broker.log_dirs.iter().copied().filter(|it| !failed.contains(it)).collect();
-    let mut records = leave_where(image, context.config, id, |_, _, partition| {
-        partition.isr.contains(&id) && failed.contains(&partition.directory_of(id))
-    });
-    // An empty list would mean "unchanged". A broker without directories is about to stop anyway.
-    if !online.is_empty() {
-        records.push(MetadataRecord::from(BrokerRegistrationChangeRecord {
-            broker_id: id,
-            broker_epoch: broker.epoch,
-            log_dirs: online,
-            ..BrokerRegistrationChangeRecord::default()
-        }));
-    }
     context.apply(&records)?;
     Ok(records)
 }

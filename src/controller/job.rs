@@ -6,9 +6,8 @@ use klamm_metadata::{Authorization, Image, ImageBuilder, METADATA_VERSION, Metad
 use klamm_types::{Uuid, random};
 use tokio::sync::oneshot;
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::decision::{Context, Decision, DecisionResponse, QuorumFeatures, Rejection};
 use super::error::ControllerError;
-use super::features::QuorumFeatures;
 use super::heartbeats::tick;
 use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;

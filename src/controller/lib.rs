@@ -62,6 +62,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 
+pub use brokers::registered_features;
 pub use brokers::supported as supported_features;
 pub use decision::Rejection;
 use decision::{Context, Decision, RequiredAcl};
@@ -131,16 +132,16 @@ use klamm_security::TokenKey;
 use klamm_security::authorization::Operation;
 use klamm_storage::LogDirContext;
 use klamm_types::{Clock, Uuid, duration_of_ms};
-pub use log_dirs::LOST_DIRECTORY;
-pub use member::{Leader, MemberOptions, QuorumDescription, describe_cluster};
+pub use member::{MemberOptions, describe_cluster};
 pub use metrics::ControllerMetrics;
 pub use mirror::COPIED_PRODUCER_ID_MAX;
 pub use operation::{ControllerOperation, Decided, Reply};
 use parking_lot::Mutex;
+pub use placement::LOST_DIRECTORY;
 pub use preflight::{Claimant, FoundMetadata};
-pub use programs::registered_features;
 pub use term::{Term, TermContext};
 use thread::{Command, ControllerThread, Shared};
+pub use thread::{Leader, QuorumDescription};
 use tokio::sync::{oneshot, watch};
 
 /// The most assignments in one AssignReplicasToDirs request, as in Kafka.

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_config::BrokerConfig;
 use klamm_metadata::record::LEVEL_DIRECTORIES;
-use klamm_metadata::{Image, METADATA_VERSION, MetadataRecord, ReplicaDirectory};
+use klamm_metadata::{METADATA_VERSION, MetadataRecord, ReplicaDirectory};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::assign_replicas_to_dirs_request::{
     AssignReplicasToDirsRequest, DirectoryData, PartitionData, TopicData,
@@ -13,26 +12,14 @@ use klamm_protocol::messages::assign_replicas_to_dirs_response::{
     AssignReplicasToDirsResponse, DirectoryData as DirectoryResponse, PartitionData as PartitionResponse,
     TopicData as TopicResponse,
 };
+use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 use klamm_types::Uuid;
 
+use super::brokers::check_epoch;
 use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::elections::leave_where;
-use super::heartbeats::{check_epoch, fail_directories};
 use super::partition_change::{Election, PartitionChange};
-
-/// The directory of a replica that is on a failed disk whose id is unknown (Kafka's `DirectoryId.LOST`). The ids 0 and 1
-/// mean that the replica has not been assigned a directory yet.
-pub const LOST_DIRECTORY: Uuid = Uuid(2_u128.to_be_bytes());
-
-/// Whether a replica in `directory` is usable on a broker with these online directories. Unassigned replicas are
-/// usable, and an empty list means that the broker does not track directories.
-pub(super) fn is_online(directory: Uuid, online: &[Uuid]) -> bool {
-    if directory.is_reserved() {
-        directory != LOST_DIRECTORY
-    } else {
-        online.is_empty() || online.contains(&directory)
-    }
-}
+use super::placement::is_online;
 
 /// Builds a broker's AssignReplicasToDirs request.
 pub(super) fn request(
@@ -167,16 +154,33 @@ pub(super) fn fail(context: &mut Context<'_>, failed: &BTreeSet<Uuid>) -> Decisi
     }
 }
 
-/// Removes `broker` as the leader of partitions whose replica is not in an `online` directory.
-pub(super) fn stop_leading(
-    image: &Image,
-    config: &BrokerConfig,
-    broker: i32,
-    online: &[Uuid],
-) -> Vec<MetadataRecord> {
-    leave_where(image, config, broker, |_, _, partition| {
-        partition.leader == broker && !is_online(partition.directory_of(broker), online)
-    })
+/// Removes replicas in failed directories from their ISRs, and those directories from the registration.
+pub(super) fn fail_directories(
+    context: &mut Context<'_>,
+    id: i32,
+    failed: &[Uuid],
+) -> Result<Vec<MetadataRecord>, Rejection> {
+    let image = context.image();
+    let Some(broker) = image.broker(id) else { return Ok(Vec::new()) };
+    let is_news = broker.log_dirs.iter().any(|directory| failed.contains(directory));
+    if !is_news || image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES {
+        return Ok(Vec::new());
+    }
+    let online: Vec<Uuid> = broker.log_dirs.iter().copied().filter(|it| !failed.contains(it)).collect();
+    let mut records = leave_where(image, context.config, id, |_, _, partition| {
+        partition.isr.contains(&id) && failed.contains(&partition.directory_of(id))
+    });
+    // An empty list would mean "unchanged". A broker without directories is about to stop anyway.
+    if !online.is_empty() {
+        records.push(MetadataRecord::from(BrokerRegistrationChangeRecord {
+            broker_id: id,
+            broker_epoch: broker.epoch,
+            log_dirs: online,
+            ..BrokerRegistrationChangeRecord::default()
+        }));
+    }
+    context.apply(&records)?;
+    Ok(records)
 }
 
 impl DecisionResponse for AssignReplicasToDirsResponse {

@@ -6,11 +6,10 @@
 use std::sync::Arc;
 
 use klamm_metadata::Image;
-use klamm_protocol::{ApiKey, ErrorCode};
+use klamm_protocol::ApiKey;
 use klamm_security::quotas::{Bucket, Limits, Quota, QuotaUsage, Refill, Settings};
 use klamm_types::RateWindow;
 
-use super::decision::{Context, Rejection};
 use super::envelope::Client;
 
 /// The clients' limits and token buckets.
@@ -24,7 +23,7 @@ pub(super) struct MutationQuotas {
 
 impl MutationQuotas {
     /// Updates the limits from the image, and keeps the usage.
-    fn follow(&mut self, image: &Image) {
+    pub(super) fn follow(&mut self, image: &Image) {
         if !Arc::ptr_eq(&self.settings, image.client_quotas()) {
             self.settings = Arc::clone(image.client_quotas());
             self.limits = Limits::of(&self.settings);
@@ -33,7 +32,13 @@ impl MutationQuotas {
 
     /// Charges a client for `partitions` and returns the throttle time in milliseconds. A strict quota charges nothing
     /// if it is already exceeded, and otherwise the full amount.
-    fn charge(&mut self, client: &Client, partitions: usize, window: RateWindow, now_ms: i64) -> i64 {
+    pub(super) fn charge(
+        &mut self,
+        client: &Client,
+        partitions: usize,
+        window: RateWindow,
+        now_ms: i64,
+    ) -> i64 {
         let user = &client.origin.principal.name;
         let Some(share) = self.limits.find(Quota::ControllerMutationRate, user, &client.client_id) else {
             return 0;
@@ -56,7 +61,7 @@ impl MutationQuotas {
 
 /// Whether the client understands THROTTLING_QUOTA_EXCEEDED. Older request versions succeed and are throttled
 /// afterward.
-fn is_strict(client: &Client) -> bool {
+pub(super) fn is_strict(client: &Client) -> bool {
     client.version
         >= match client.origin.api {
             ApiKey::CreateTopics => 6,
@@ -65,23 +70,4 @@ fn is_strict(client: &Client) -> bool {
             // Automatic topic creation, which clients retry.
             _ => 0,
         }
-}
-
-impl Context<'_> {
-    /// Charges the client for partitions to be created or deleted. Call it after all other validation.
-    pub(super) fn charge(&mut self, partitions: usize) -> Result<(), Rejection> {
-        let Some(client) = &self.client else { return Ok(()) };
-        self.mutations.follow(self.builder.image());
-        let window = self.static_config.quota_windows.controller;
-        let excess_ms = self.mutations.charge(client, partitions, window, self.elapsed_ms);
-        self.throttle_time_ms = self.throttle_time_ms.max(i32::try_from(excess_ms).unwrap_or(i32::MAX));
-        if excess_ms == 0 || !is_strict(client) {
-            return Ok(());
-        }
-        let message = format!(
-            "The quota {} is exceeded: try again in {excess_ms} ms.",
-            Quota::ControllerMutationRate.name()
-        );
-        Err(Rejection::new(ErrorCode::ThrottlingQuotaExceeded, message))
-    }
 }

@@ -16,8 +16,7 @@ use klamm_metadata::{
 use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 use klamm_types::Uuid;
 
-use super::log_dirs::is_online;
-use super::placement::{default_directory, is_active};
+use super::placement::{default_directory, is_active, is_online};
 
 pub(super) const NO_LEADER: i32 = -1;
 /// In a change record: the leader and the leader epoch are unchanged.

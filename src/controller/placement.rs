@@ -17,6 +17,20 @@ use klamm_types::Uuid;
 use super::cordons::is_cordoned;
 use super::decision::Rejection;
 
+/// The directory of a replica that is on a failed disk whose id is unknown (Kafka's `DirectoryId.LOST`). The ids 0 and 1
+/// mean that the replica has not been assigned a directory yet.
+pub const LOST_DIRECTORY: Uuid = Uuid(2_u128.to_be_bytes());
+
+/// Whether a replica in `directory` is usable on a broker with these online directories. Unassigned replicas are
+/// usable, and an empty list means that the broker does not track directories.
+pub(super) fn is_online(directory: Uuid, online: &[Uuid]) -> bool {
+    if directory.is_reserved() {
+        directory != LOST_DIRECTORY
+    } else {
+        online.is_empty() || online.contains(&directory)
+    }
+}
+
 /// Whether a broker is registered, unfenced and not in controlled shutdown.
 pub(super) fn is_active(image: &Image, broker: i32) -> bool {
     image.broker(broker).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)

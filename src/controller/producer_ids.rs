@@ -6,8 +6,8 @@ use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIds
 use klamm_protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
 use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
 
+use super::brokers::check_epoch;
 use super::decision::{Context, Decision, DecisionResponse, Rejection};
-use super::heartbeats::check_epoch;
 
 pub(super) const BLOCK_SIZE: i32 = 1_000;
 

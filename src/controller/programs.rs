@@ -1,14 +1,7 @@
 //! The nodes of the cluster that run another program than this klamm.
 
-use klamm_metadata::KLAMM_FEATURE;
-
+use super::Controller;
 use super::quorum::Membership;
-use super::{Controller, brokers};
-
-/// The features in this node's registrations: those that it supports, and the one that marks klamm.
-pub fn registered_features() -> impl Iterator<Item = (&'static str, i16, i16)> {
-    brokers::supported().chain([KLAMM_FEATURE])
-}
 
 impl Controller {
     /// The ids of the quorum's voters, as far as this node knows them.

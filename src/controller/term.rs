@@ -16,8 +16,7 @@ use klamm_protocol::messages::end_transaction_record::EndTransactionRecord;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::brokers::min_isr_record;
-use super::decision::Context;
-use super::features::QuorumFeatures;
+use super::decision::{Context, QuorumFeatures};
 use super::job::DecisionState;
 use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;

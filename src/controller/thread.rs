@@ -8,14 +8,17 @@ use std::thread::JoinHandle;
 use arc_swap::ArcSwap;
 use klamm_metadata::Image;
 use klamm_metadata::snapshot::SnapshotId;
+use klamm_types::Offset;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::decision::Rejection;
 use super::error::ControllerError;
 use super::job::Job;
-use super::member::{Leader, MemberCommand};
 use super::metrics::ControllerMetrics;
+use super::quorum::{
+    CallFailure, Endpoint, ReplicaProgress, Request, Response, RoleName, Voter, VoterChangeRequest,
+};
 use super::snapshots::{SnapshotInfo, SnapshotJob};
 
 /// What the thread shares with the handles.
@@ -73,6 +76,47 @@ pub(super) enum Command {
     Member(MemberCommand),
     /// Close the log and stop.
     Shutdown(oneshot::Sender<Result<(), ControllerError>>),
+}
+
+/// The quorum leader as known to this node.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Leader {
+    pub id: Option<i32>,
+    pub epoch: i32,
+    /// Its controller listener.
+    pub endpoint: Option<Endpoint>,
+    /// Whether this node is the active controller.
+    pub is_active: bool,
+}
+
+/// Quorum-related commands for the controller thread.
+pub(super) enum MemberCommand {
+    /// A request from another node, with the name of the listener on which it arrived.
+    Request { request: Request, listener: Arc<str>, reply: oneshot::Sender<Response> },
+    /// The result of a request to another node.
+    Response { call: u64, result: Result<Response, CallFailure> },
+    /// AddRaftVoter or RemoveRaftVoter.
+    ChangeVoters { request: VoterChangeRequest, reply: oneshot::Sender<Response> },
+    /// DescribeQuorum.
+    Describe(oneshot::Sender<QuorumDescription>),
+}
+
+/// One node's view of the quorum.
+#[derive(Clone, Debug, Default)]
+pub struct QuorumDescription {
+    /// Whether this node is the leader. Only the leader knows the progress of other replicas.
+    pub leads: bool,
+    pub leader_id: Option<i32>,
+    pub epoch: i32,
+    pub role: Option<RoleName>,
+    /// The node that it voted for in this epoch.
+    pub voted_for: Option<i32>,
+    pub end_offset: Offset,
+    pub high_watermark: Offset,
+    pub voters: Vec<ReplicaProgress>,
+    pub observers: Vec<ReplicaProgress>,
+    /// The voters that have endpoints.
+    pub nodes: Vec<Voter>,
 }
 
 /// Writes a snapshot on a separate thread, which reports the result to the controller thread.

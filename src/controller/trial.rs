@@ -8,8 +8,7 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::random;
 
 use super::any_request::{AnyRequest, AnyResponse};
-use super::decision::{Context, DecisionResponse, Rejection};
-use super::features::QuorumFeatures;
+use super::decision::{Context, DecisionResponse, QuorumFeatures, Rejection};
 use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
 use super::{Controller, configs};

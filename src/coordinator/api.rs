@@ -38,8 +38,8 @@ use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::assignor::Partitions;
-use super::group::StateTask;
 use super::records::GroupRecord;
+use super::state_task::StateTask;
 
 /// Identifies a pending request. The caller never reuses one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

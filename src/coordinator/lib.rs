@@ -16,39 +16,39 @@
 //! | `group/share` | KIP-932: share group membership and assignment |
 //! | `group/streams` | KIP-1071: topologies, and the assignment of their tasks |
 //! | `assignor` | the uniform, range and simple assignors |
-//! | `offsets` | offset commit, fetch, deletion and expiration, including transactional offsets |
+//! | `group/offsets` | offset commit, fetch, deletion and expiration, including transactional offsets |
 //! | `records`, `log` | the record format of `__consumer_offsets`; batching and replay |
 //! | `partition` | the partition that coordinates a group |
 //! | `transactions` | the transaction coordinator: commit, abort, markers |
 //! | `share` | share partitions and the share coordinator |
 
-mod admin;
 mod api;
 mod assignor;
 mod group;
 mod log;
 mod membership;
-mod offsets;
 mod partition;
 mod records;
 mod shard;
 pub mod share;
-mod state;
+mod state_task;
 mod step;
 mod timers;
+mod topic_changes;
 pub mod transactions;
 
 pub use api::{ApiError, Client, ClientRequest, Effects, Request, Response, Token, TransactionalCommit};
 pub use assignor::{Assignor, AssignorError, GroupSpec, Partitions, Subscriber};
+pub use group::offsets::CommittedOffset;
 pub use group::{
     ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, ConsumerGroup, Group, GroupType,
-    InitialDelay, MISSING_INTERNAL_TOPICS, ShareGroup, StateChange, StateReport, StateTask, StreamsGroup,
-    summarize,
+    InitialDelay, MISSING_INTERNAL_TOPICS, ShareGroup, StreamsGroup, summarize,
 };
 pub use log::{LogError, batches_of, replay};
-pub use offsets::CommittedOffset;
 pub use partition::{group_partition, is_group_id};
 pub use records::{GroupRecord, RecordError};
-pub use shard::{GroupSummary, Shard, TopicChanges};
+pub use shard::{GroupSummary, Shard};
+pub use state_task::{StateChange, StateReport, StateTask};
 pub use step::{Now, StepContext};
 pub use timers::Timers;
+pub use topic_changes::TopicChanges;

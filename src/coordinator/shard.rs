@@ -1,22 +1,21 @@
 //! The group coordinator for one partition of `__consumer_offsets`: requests, time and topic changes in; records and
 //! responses out.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
-use klamm_metadata::{Authorization, Image, Topic};
+use klamm_metadata::Authorization;
 use klamm_protocol::Str;
 use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
 use klamm_types::{Offset, ProducerId};
 
 use super::api::{ApiError, ClientRequest, Effects, Request, Response};
 use super::assignor::Partitions;
-use super::group::{Group, GroupType, StateReport};
-use super::offsets::CommittedOffset;
+use super::group::offsets::CommittedOffset;
+use super::group::state::State;
+use super::group::{Group, GroupType};
 use super::records::GroupRecord;
-use super::state::State;
+use super::state_task::StateReport;
 use super::step::{Step, StepContext};
 use super::timers::Timers;
+use super::topic_changes::TopicChanges;
 
 #[derive(Debug, Default)]
 pub struct Shard {
@@ -274,35 +273,4 @@ pub struct GroupSummary {
     pub topics: Vec<(Str, Vec<(i32, i64)>)>,
     /// For a share group: the partitions whose offsets the share coordinators store.
     pub shared: Partitions,
-}
-
-/// The topic changes between two metadata images, by name.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct TopicChanges {
-    /// Created, deleted, recreated, or given more partitions.
-    pub changed: Vec<Str>,
-    /// Deleted, including those recreated under the same name.
-    pub gone: BTreeSet<Str>,
-}
-
-impl TopicChanges {
-    #[must_use]
-    pub fn between(before: &Image, after: &Image) -> Self {
-        let is_same = |topic: &Arc<Topic>, twin: &Arc<Topic>| {
-            Arc::ptr_eq(twin, topic) || twin.id == topic.id && twin.partitions.len() == topic.partitions.len()
-        };
-        let name = |topic: &Arc<Topic>| Str::from(topic.name.as_str());
-        let gone: BTreeSet<Str> =
-            before.topics().iter().filter(|topic| after.topic_by_id(topic.id).is_none()).map(name).collect();
-        let differs =
-            |topic: &&Arc<Topic>| before.topic(topic.name.as_str()).is_none_or(|twin| !is_same(topic, twin));
-        let mut changed: BTreeSet<Str> = after.topics().iter().filter(differs).map(name).collect();
-        changed.extend(gone.iter().cloned());
-        Self { changed: changed.into_iter().collect(), gone }
-    }
-
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.changed.is_empty()
-    }
 }

@@ -32,11 +32,14 @@ pub struct ImageBuilder {
     image: Image,
 }
 
-impl ImageBuilder {
-    pub(super) fn new(image: Image) -> Self {
-        Self { image }
+impl Image {
+    #[must_use]
+    pub fn builder(&self) -> ImageBuilder {
+        ImageBuilder { image: self.clone() }
     }
+}
 
+impl ImageBuilder {
     /// After an error the builder must not be used again.
     pub fn apply(&mut self, record: MetadataRecord) -> Result<(), ApplyError> {
         let name = record.name();

@@ -13,7 +13,6 @@ use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialR
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::acls::Acls;
-use super::apply::ImageBuilder;
 use super::cluster::BrokerRegistration;
 use super::record::MetadataRecord;
 use super::topics::{PartitionRegistration, Topic, Topics};
@@ -266,8 +265,23 @@ impl Image {
         self.open_transaction.is_some()
     }
 
+    /// Producer IDs below this may occur in a promoted topic, so brokers drop the blocks that they hold.
     #[must_use]
-    pub fn builder(&self) -> ImageBuilder {
-        ImageBuilder::new(self.clone())
+    pub fn producer_id_floor(&self) -> i64 {
+        self.producer_id_floor
+    }
+
+    /// A topic that only klamm can serve.
+    #[must_use]
+    pub fn read_only_topic(&self) -> Option<&Arc<Topic>> {
+        self.topics().iter().find(|topic| topic.mirror_state().is_read_only())
+    }
+}
+
+impl Topic {
+    /// Whether this is a copy that was created after `image`. A topic with its ID there has been deleted since.
+    #[must_use]
+    pub fn is_newer_than(&self, image: &Image) -> bool {
+        self.mirror().is_some_and(|mirror| mirror.created_at >= image.end_offset().0)
     }
 }

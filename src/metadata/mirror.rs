@@ -10,9 +10,6 @@ use klamm_protocol::messages::mirror_partition_state::{MirrorPartitionState, Mir
 use klamm_protocol::mirror::MirrorState;
 use klamm_protocol::{Decoder, UnknownTags, decode_whole, encode_to_bytes};
 
-use super::image::Image;
-use super::topics::{PartitionRegistration, Topic};
-
 /// Far above Kafka's own tags, which count from 0.
 const TAG: u32 = 32_000;
 
@@ -64,45 +61,5 @@ impl Mirror {
     #[must_use]
     pub fn promotion(&self) -> Option<&MirrorPromotion> {
         self.promotions.last().filter(|_| self.state() == MirrorState::Promoted)
-    }
-}
-
-impl PartitionRegistration {
-    #[must_use]
-    pub fn mirror_state(&self) -> MirrorState {
-        self.mirror.as_ref().map_or(MirrorState::Ordinary, Mirror::state)
-    }
-}
-
-impl Topic {
-    /// All partitions change state together, but one that is added after a promotion has none.
-    #[must_use]
-    pub fn mirror(&self) -> Option<&Mirror> {
-        self.partitions.get(&0)?.mirror.as_ref()
-    }
-
-    #[must_use]
-    pub fn mirror_state(&self) -> MirrorState {
-        self.mirror().map_or(MirrorState::Ordinary, Mirror::state)
-    }
-
-    /// Whether this is a copy that was created after `image`. A topic with its ID there has been deleted since.
-    #[must_use]
-    pub fn is_newer_than(&self, image: &Image) -> bool {
-        self.mirror().is_some_and(|mirror| mirror.created_at >= image.end_offset().0)
-    }
-}
-
-impl Image {
-    /// Producer IDs below this may occur in a promoted topic, so brokers drop the blocks that they hold.
-    #[must_use]
-    pub fn producer_id_floor(&self) -> i64 {
-        self.producer_id_floor
-    }
-
-    /// A topic that only klamm can serve.
-    #[must_use]
-    pub fn read_only_topic(&self) -> Option<&Arc<Topic>> {
-        self.topics().iter().find(|topic| topic.mirror_state().is_read_only())
     }
 }

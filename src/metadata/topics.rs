@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 use klamm_protocol::messages::partition_record::PartitionRecord;
+use klamm_protocol::mirror::MirrorState;
 use klamm_types::{BrokerId, LeaderEpoch, TopicName, Uuid};
 
 use super::mirror::Mirror;
@@ -137,6 +138,11 @@ impl PartitionRegistration {
         }
         self.partition_epoch = self.partition_epoch.saturating_add(1);
     }
+
+    #[must_use]
+    pub fn mirror_state(&self) -> MirrorState {
+        self.mirror.as_ref().map_or(MirrorState::Ordinary, Mirror::state)
+    }
 }
 
 fn recovery_state(code: i8) -> LeaderRecoveryState {
@@ -149,6 +155,19 @@ pub struct Topic {
     /// After the topic is deleted, only a copy of it can have this ID again.
     pub id: Uuid,
     pub partitions: BTreeMap<i32, PartitionRegistration>,
+}
+
+impl Topic {
+    /// All partitions change state together, but one that is added after a promotion has none.
+    #[must_use]
+    pub fn mirror(&self) -> Option<&Mirror> {
+        self.partitions.get(&0)?.mirror.as_ref()
+    }
+
+    #[must_use]
+    pub fn mirror_state(&self) -> MirrorState {
+        self.mirror().map_or(MirrorState::Ordinary, Mirror::state)
+    }
 }
 
 /// All topics. A clone shares every topic that is not changed afterwards.

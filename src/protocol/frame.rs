@@ -6,11 +6,10 @@
 use bytes::Bytes;
 use thiserror::Error;
 
-use super::apis::{self, ApiKey};
 use super::codec::{
-    AnyMessage, DecodeError, Decoder, EncodeError, EncodeFault, EncodedPiece, Encoder, Message, Request,
-    UnknownTags,
+    AnyMessage, DecodeError, Decoder, EncodeError, EncodeFault, EncodedPiece, Encoder, Message, UnknownTags,
 };
+use super::messages::apis::{self, ApiKey, Request};
 use super::messages::request_header::RequestHeader as WireRequestHeader;
 use super::messages::response_header::ResponseHeader as WireResponseHeader;
 use super::text::Str;

@@ -6,7 +6,6 @@
 //! or files here: records stored elsewhere are a gap in the encoded message ([`Records::Outside`],
 //! [`EncodedPiece::Gap`]), which the caller fills.
 
-pub mod apis;
 pub mod codec;
 pub mod errors;
 pub mod frame;
@@ -14,14 +13,13 @@ pub mod in_flight;
 pub mod messages;
 pub mod mirror;
 pub mod programs;
-pub mod schema;
 mod text;
 pub mod uncounted;
 
-pub use apis::{Api, ApiKey};
 pub use codec::{
     AnyMessage, DecodeError, DecodeFault, Decoder, EncodeError, EncodeFault, EncodedPiece, Encoder, Message,
-    Records, Request, UnknownTags, decode_whole, encode_to_bytes,
+    Records, UnknownTags, decode_whole, encode_to_bytes, schema,
 };
 pub use errors::ErrorCode;
+pub use messages::apis::{self, Api, ApiKey, Request};
 pub use text::Str;

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
-use super::compression::{Codec, Compression, Compressor};
+use super::codec::Codec;
+use super::compression::{Compression, Compressor};
 use super::control::{ControlKey, ControlType, EndMarker};
 use super::error::BatchError;
 use super::header::{

@@ -3,7 +3,7 @@
 
 use thiserror::Error;
 
-use super::compression::Codec;
+use super::codec::Codec;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BatchError {

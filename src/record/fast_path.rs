@@ -4,7 +4,7 @@
 //! varints of at most two bytes. It reports no errors: it stops at any other record, and the caller continues with the
 //! general parser.
 
-use super::validate::are_headers;
+use super::skipping::are_headers;
 
 /// The longest length, attributes, timestamp delta, offset delta and key length that the fast path accepts.
 const HEAD_SIZE: usize = 9;

@@ -3,7 +3,7 @@
 
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
-use super::compression::Codec;
+use super::codec::Codec;
 use super::error::BatchError;
 
 /// The base offset and the length field, which the length does not count.

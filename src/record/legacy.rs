@@ -12,8 +12,9 @@ use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::batch::BatchRef;
 use super::builder::BatchBuilder;
+use super::codec::Codec;
 use super::compression::{
-    Codec, Compression, DecompressionLimits, Scratch, decompress_to_vec, fix_lz4_header_checksum,
+    Compression, DecompressionLimits, Scratch, decompress_to_vec, fix_lz4_header_checksum,
 };
 use super::error::{BatchError, RecordFault};
 use super::header::{

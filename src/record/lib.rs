@@ -34,6 +34,7 @@
 
 mod batch;
 mod builder;
+mod codec;
 mod compression;
 mod control;
 mod error;
@@ -44,14 +45,16 @@ mod legacy;
 mod not_before;
 mod reader;
 mod rewrite;
+mod skipping;
 mod stored;
 mod validate;
 mod varint;
 
 pub use batch::{Batch, BatchRef, Batches, batches};
 pub use builder::{BatchBuilder, ProducerState};
+pub use codec::Codec;
 pub use compression::{
-    Codec, Compression, Compressor, DecompressionLimits, InvalidLevel, Scratch, compress, decompress_to_vec,
+    Compression, Compressor, DecompressionLimits, InvalidLevel, Scratch, compress, decompress_to_vec,
 };
 pub use control::{CONTROL_KEY_VERSION, ControlKey, ControlType, EndMarker};
 pub use crc32c::{crc32c, crc32c_append};
@@ -64,10 +67,10 @@ pub use header::{
 pub use legacy::{LegacyMessage, first_replicated};
 pub use not_before::{InvalidNotBefore, NOT_BEFORE_HEADER};
 pub use reader::{Header, HeaderRef, Headers, HeadersIter, OwnedRecords, Record, RecordReader, RecordRef};
-pub use rewrite::{Rewrite, assign_producer, empty_batch, recompress, rewrite, stamp};
+pub use rewrite::{assign_producer, empty_batch, recompress, rewrite, stamp};
 pub use stored::{StoredFault, check_records, check_stored};
 pub use validate::{
-    RECORD_ERRORS_MAX, RecordError, ValidatedBatch, ValidationError, ValidationErrorKind, ValidationRules,
-    validate,
+    RECORD_ERRORS_MAX, RecordError, Rewrite, ValidatedBatch, ValidationError, ValidationErrorKind,
+    ValidationRules, validate,
 };
 pub use varint::take_varlong;

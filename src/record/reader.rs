@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use klamm_types::Offset;
 
-use super::compression::{Codec, DecompressionLimits, Scratch, Window, decompress_to_bytes};
+use super::codec::Codec;
+use super::compression::{DecompressionLimits, Scratch, Window, decompress_to_bytes};
 use super::error::{BatchError, RecordFault};
 use super::header::{BatchHeader, NO_SEQUENCE, TimestampType, advance_sequence};
 use super::varint::{take_varint, take_varlong};

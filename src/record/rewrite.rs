@@ -9,18 +9,7 @@ use super::header::{
     ATTRIBUTES_AT, BATCH_HEADER_SIZE, BatchHeader, CODEC_MASK, DELETE_HORIZON_BIT, LENGTH_AT,
     LOG_APPEND_TIME_BIT, LOG_OVERHEAD, MAX_TIMESTAMP_AT, NO_TIMESTAMP, PRODUCER_ID_AT, TimestampType, seal,
 };
-use super::validate::{ValidatedBatch, ValidationError, ValidationRules, check_size};
-
-/// The change that a validated batch needs before it is appended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rewrite {
-    /// The bytes are appended unchanged.
-    None,
-    /// [`stamp`] updates the timestamp type, max timestamp and CRC in place.
-    Stamp,
-    /// The records are recompressed with this codec, and the header is stamped too.
-    Recompress(Compression),
-}
+use super::validate::{Rewrite, ValidatedBatch, ValidationError, ValidationRules, check_size};
 
 /// Applies the change to a copy of the batch. Fails with `RecordTooLarge` if recompression exceeds `max.message.bytes`.
 pub fn rewrite(

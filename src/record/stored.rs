@@ -7,7 +7,8 @@
 use thiserror::Error;
 
 use super::batch::BatchRef;
-use super::compression::{Codec, DecompressionLimits, Scratch};
+use super::codec::Codec;
+use super::compression::{DecompressionLimits, Scratch};
 use super::error::{BatchError, RecordFault};
 use super::fast_path::step_fast_path;
 use super::header::BatchHeader;

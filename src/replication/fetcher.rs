@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use klamm_net::outgoing::{Connection, ConnectionError, ConnectionOptions};
+use klamm_config::BrokerConfig;
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
 use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_response::PartitionData;
 use klamm_protocol::messages::list_offsets_request::{
@@ -18,14 +19,13 @@ use klamm_protocol::messages::list_offsets_request::{
 };
 use klamm_protocol::{ErrorCode, Records};
 use klamm_storage::EpochEnd;
-use klamm_types::{BrokerId, LeaderEpoch, Offset, duration_of_ms};
+use klamm_types::{BrokerId, Clock, LeaderEpoch, Offset, duration_of_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tracing::{debug, error, info, warn};
 
 use super::divergence::Resume;
-use super::fetchers::FetcherContext;
 use super::follower::{FetchPosition, FetchedData, FollowerAppend};
 use super::follower_session::{Key, Session, SessionResponse, key_of};
 use super::leader::LogOffsets;
@@ -51,6 +51,25 @@ pub(super) struct Inbox {
     wake: Notify,
     /// A partition has a new leader, which is waiting for this follower.
     is_urgent: AtomicBool,
+}
+
+/// What the fetchers need from their broker.
+pub trait FetcherContext: Send + Sync + 'static {
+    /// The inter-broker address of `broker`.
+    fn address(&self, broker: BrokerId) -> Option<Address>;
+    fn connection_options(&self) -> ConnectionOptions {
+        ConnectionOptions::default()
+    }
+    fn config(&self) -> Arc<BrokerConfig>;
+    /// This broker's id and epoch.
+    fn identity(&self) -> (BrokerId, i64);
+    fn clock(&self) -> &Arc<dyn Clock>;
+    /// Whether this broker's replica is in the ISR.
+    fn is_in_sync(&self, partition: &Partition) -> bool;
+    /// Reports an error that may indicate a disk failure.
+    fn note_failure(&self, partition: &Partition, error: &PartitionError);
+    /// Checkpoints the log start offsets of all partitions. Blocks until they are durable.
+    fn store_log_starts(&self);
 }
 
 pub(super) enum Command {

@@ -4,35 +4,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use klamm_config::BrokerConfig;
-use klamm_net::outgoing::{Address, ConnectionOptions};
-use klamm_types::{BrokerId, Clock, task};
+use klamm_types::{BrokerId, task};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
-use super::fetcher::{Command, Inbox, ReplicaFetcher};
+use super::fetcher::{Command, FetcherContext, Inbox, ReplicaFetcher};
 use super::follower_session::{Key, key_of};
-use super::partition::{Partition, PartitionError};
+use super::partition::Partition;
 use super::throttle::Throttle;
-
-/// What the fetchers need from their broker.
-pub trait FetcherContext: Send + Sync + 'static {
-    /// The inter-broker address of `broker`.
-    fn address(&self, broker: BrokerId) -> Option<Address>;
-    fn connection_options(&self) -> ConnectionOptions {
-        ConnectionOptions::default()
-    }
-    fn config(&self) -> Arc<BrokerConfig>;
-    /// This broker's id and epoch.
-    fn identity(&self) -> (BrokerId, i64);
-    fn clock(&self) -> &Arc<dyn Clock>;
-    /// Whether this broker's replica is in the ISR.
-    fn is_in_sync(&self, partition: &Partition) -> bool;
-    /// Reports an error that may indicate a disk failure.
-    fn note_failure(&self, partition: &Partition, error: &PartitionError);
-    /// Checkpoints the log start offsets of all partitions. Blocks until they are durable.
-    fn store_log_starts(&self);
-}
 
 pub struct Fetchers {
     context: Arc<dyn FetcherContext>,
@@ -122,8 +101,9 @@ mod tests {
     use std::path::{Path, PathBuf};
     use std::time::Duration;
 
-    use klamm_config::{Layers, TopicConfig};
+    use klamm_config::{BrokerConfig, Layers, TopicConfig};
     use klamm_metadata::PartitionRegistration;
+    use klamm_net::outgoing::Address;
     use klamm_protocol::messages::fetch_request::FetchRequest;
     use klamm_protocol::messages::fetch_response::{
         EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData,
@@ -136,11 +116,12 @@ mod tests {
     use klamm_record::{BatchBuilder, Compression};
     use klamm_storage::{Log, LogDirContext, LogOptions, RealDisk};
     use klamm_test_support::mock_broker::{MockRequest, MockResponse, listen};
-    use klamm_types::{Offset, SystemClock, TopicPartition, Uuid};
+    use klamm_types::{Clock, Offset, SystemClock, TopicPartition, Uuid};
 
     use super::super::fetcher::EARLIEST;
     use super::*;
-    use crate::context::ReplicaContext;
+    use crate::PartitionError;
+    use crate::partition::context::ReplicaContext;
     use crate::{Acks, Isolation, ReadSpec, ReplicaFetch};
 
     const TOPIC: Uuid = Uuid([5; 16]);

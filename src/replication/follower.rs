@@ -9,8 +9,8 @@ use klamm_types::{BrokerId, LeaderEpoch, Offset};
 
 use super::divergence::{Resume, resume, truncation_point};
 use super::leader::LogOffsets;
+use super::partition::role::{Following, PartitionState, Role};
 use super::partition::{Partition, PartitionError};
-use super::role::{Following, PartitionState, Role};
 
 /// What a follower requests from its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

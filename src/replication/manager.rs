@@ -22,8 +22,8 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
-use super::context::ReplicaContext;
 use super::partition::Partition;
+use super::partition::context::ReplicaContext;
 use super::recoveries::Recoveries;
 use super::topic::{Slot, Topic};
 use super::traffic::RemovedCounts;
@@ -591,7 +591,9 @@ impl Partitions {
     fn put_without(&self, topic: Topic, gone: &[Arc<Partition>]) {
         let topic = Arc::new(topic);
         let mut map = self.map.write();
-        gone.iter().for_each(|partition| self.context.removed_traffic().add(partition));
+        gone.iter().for_each(|partition| {
+            self.context.removed_traffic().add(partition.topic_id(), partition.traffic())
+        });
         map.by_id.insert(topic.id, Arc::clone(&topic));
         map.by_name.insert(topic.text.clone(), topic);
     }
@@ -628,7 +630,9 @@ impl Partitions {
             map.by_name.remove(topic.name.as_str());
         }
         let gone = removed.iter().flat_map(|topic| topic.online_partitions());
-        gone.for_each(|partition| self.context.removed_traffic().add(partition));
+        gone.for_each(|partition| {
+            self.context.removed_traffic().add(partition.topic_id(), partition.traffic())
+        });
         drop(map);
         let Some(removed) = removed else { return };
         removed.online_partitions().for_each(|partition| self.discard(partition));

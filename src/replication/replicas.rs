@@ -13,8 +13,8 @@ use super::leader::{
     AlterPartitionOutcome, CommittedIsr, FollowerFetchError, IsrProposal, LogOffsets, ReplicaFetch,
 };
 use super::partition::read::read_log;
+use super::partition::role::{PartitionState, Role, offsets_of};
 use super::partition::{Durability, Partition, PartitionError, ReadOutcome, ReadSpec};
-use super::role::{PartitionState, Role, offsets_of};
 
 /// Sends AlterPartition requests to the active controller, local or remote.
 pub trait AlterPartitions: Send + Sync {

@@ -8,8 +8,6 @@ use klamm_storage::Appended;
 use klamm_types::Uuid;
 use parking_lot::Mutex;
 
-use super::partition::Partition;
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TrafficMetric {
     /// Records appended by producers and coordinators.
@@ -94,12 +92,12 @@ pub(super) struct RemovedTraffic(Mutex<RemovedCounts>);
 pub type RemovedCounts = (Counts, HashMap<Uuid, Counts>);
 
 impl RemovedTraffic {
-    /// Called with the partition map locked, as `partition` is removed from it.
-    pub(super) fn add(&self, partition: &Partition) {
-        let counts = partition.traffic().counts();
+    /// Called with the partition map locked, as the partition is removed from it.
+    pub(super) fn add(&self, topic: Uuid, traffic: &Traffic) {
+        let counts = traffic.counts();
         let (all, topics) = &mut *self.0.lock();
         all.add(&counts);
-        topics.entry(partition.topic_id()).or_default().add(&counts);
+        topics.entry(topic).or_default().add(&counts);
     }
 
     /// Drops the per-topic counts of a deleted topic.

@@ -8,8 +8,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::no_op_record::NoOpRecord;
 use klamm_types::LeaderEpoch;
 
-use super::super::decision::{Context, Decision, DecisionResponse, Rejection};
-use super::super::features::QuorumFeatures;
+use super::super::decision::{Context, Decision, DecisionResponse, QuorumFeatures, Rejection};
 use super::super::job::{Job, Pending, decide_all, due};
 use super::super::quorum::{QuorumLog, RoleName};
 use super::super::sessions::BrokerSessions;

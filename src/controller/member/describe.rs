@@ -2,26 +2,9 @@
 
 use klamm_types::Offset;
 
-use super::super::quorum::{Quorum, QuorumLog, ReplicaProgress, RoleName, Voter};
+use super::super::quorum::{Quorum, QuorumLog, RoleName};
+use super::super::thread::QuorumDescription;
 use super::log::ReplicaLog;
-
-/// One node's view of the quorum.
-#[derive(Clone, Debug, Default)]
-pub struct QuorumDescription {
-    /// Whether this node is the leader. Only the leader knows the progress of other replicas.
-    pub leads: bool,
-    pub leader_id: Option<i32>,
-    pub epoch: i32,
-    pub role: Option<RoleName>,
-    /// The node that it voted for in this epoch.
-    pub voted_for: Option<i32>,
-    pub end_offset: Offset,
-    pub high_watermark: Offset,
-    pub voters: Vec<ReplicaProgress>,
-    pub observers: Vec<ReplicaProgress>,
-    /// The voters that have endpoints.
-    pub nodes: Vec<Voter>,
-}
 
 pub(super) fn describe(quorum: &Quorum<ReplicaLog>, now_ms: i64) -> QuorumDescription {
     let voters = quorum.membership().voters();

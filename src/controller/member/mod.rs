@@ -24,7 +24,6 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use active::ActiveTerm;
-pub use describe::QuorumDescription;
 use klamm_config::BrokerConfig;
 use klamm_metadata::snapshot::SnapshotId;
 use klamm_metadata::{Image, MetadataRecord, Replay};
@@ -42,40 +41,14 @@ use super::decision::Rejection;
 use super::error::ControllerError;
 use super::job::{Job, level_of};
 use super::metrics::Uncommitted;
-use super::quorum::{
-    CallFailure, Endpoint, LogFailure, Output, Quorum, QuorumLog, Request, Response, Voter,
-    VoterChangeRequest,
-};
+use super::quorum::{LogFailure, Output, Quorum, QuorumLog, Response, Voter};
 use super::snapshots::SnapshotInfo;
-use super::thread::{Command, Shared, write_snapshot};
+use super::thread::{Command, Leader, MemberCommand, Shared, write_snapshot};
 
 /// The most requests that are decided before the log is written.
 const GROUP_MAX: usize = 1_000;
 /// The longest the thread sleeps while a deadline is pending.
 const WAIT_MS_MAX: i64 = 1_000;
-
-/// The quorum leader as known to this node.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Leader {
-    pub id: Option<i32>,
-    pub epoch: i32,
-    /// Its controller listener.
-    pub endpoint: Option<Endpoint>,
-    /// Whether this node is the active controller.
-    pub is_active: bool,
-}
-
-/// Quorum-related commands for the controller thread.
-pub(super) enum MemberCommand {
-    /// A request from another node, with the name of the listener on which it arrived.
-    Request { request: Request, listener: Arc<str>, reply: oneshot::Sender<Response> },
-    /// The result of a request to another node.
-    Response { call: u64, result: Result<Response, CallFailure> },
-    /// AddRaftVoter or RemoveRaftVoter.
-    ChangeVoters { request: VoterChangeRequest, reply: oneshot::Sender<Response> },
-    /// DescribeQuorum.
-    Describe(oneshot::Sender<QuorumDescription>),
-}
 
 /// The state of the controller thread.
 pub(super) struct Member {

@@ -23,8 +23,7 @@ use tokio::task::JoinSet;
 use super::super::error::ControllerError;
 use super::super::quorum::wire::{add, begin, end, fetch, snapshot, update, vote};
 use super::super::quorum::{CallFailure, Endpoint, Request, Response};
-use super::super::thread::Command;
-use super::MemberCommand;
+use super::super::thread::{Command, MemberCommand};
 
 /// The first Fetch version that carries the replica id in `replica_state`.
 const REPLICA_STATE_FROM: i16 = 15;

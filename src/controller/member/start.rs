@@ -19,10 +19,10 @@ use super::super::quorum::{
     Endpoint, Quorum, QuorumOptions, QuorumSettings, ReplicaKey, Request, Response, Voter, VoterChangeRequest,
 };
 use super::super::quorum_state::QuorumState;
-use super::super::thread::{Command, ControllerThread, Shared};
+use super::super::thread::{Command, ControllerThread, Leader, MemberCommand, QuorumDescription, Shared};
 use super::super::{Commands, Controller, ControllerOptions, incarnation};
 use super::log::{Opened, ReplicaLog};
-use super::{Leader, Member, MemberCommand, QuorumDescription, peers};
+use super::{Member, peers};
 
 /// Additional options for a node of a cluster, or a standalone node that others may join.
 #[derive(Clone, Debug)]

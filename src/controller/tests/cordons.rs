@@ -11,7 +11,8 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 };
 
 use super::*;
-use crate::{LOST_DIRECTORY, configs, log_dirs, reassignments, topic_changes};
+use crate::placement::is_online;
+use crate::{LOST_DIRECTORY, configs, reassignments, topic_changes};
 
 fn cordon(cluster: &mut Cluster, broker: i32, directories: &[Uuid]) {
     cluster.beat_with(&BrokerHeartbeatRequest {
@@ -96,7 +97,7 @@ fn cordons_need_their_metadata_version() {
 #[test]
 fn a_replica_that_kafka_has_left_unassigned_is_not_lost() {
     let online = [directory_of(1), directory_of(2)];
-    assert!(log_dirs::is_online(Uuid::ONE, &online) && log_dirs::is_online(Uuid::ZERO, &online));
-    assert!(!log_dirs::is_online(LOST_DIRECTORY, &online));
+    assert!(is_online(Uuid::ONE, &online) && is_online(Uuid::ZERO, &online));
+    assert!(!is_online(LOST_DIRECTORY, &online));
     assert_eq!(LOST_DIRECTORY.to_string(), "AAAAAAAAAAAAAAAAAAAAAg");
 }

@@ -35,9 +35,8 @@ use klamm_security::Principal;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::brokers::{FEATURES, NodeIdentity, register_broker as broker_record};
-use super::decision::{Context, Decision, DecisionResponse, RequiredAcl, on_behalf_of};
+use super::decision::{Context, Decision, DecisionResponse, QuorumFeatures, RequiredAcl, on_behalf_of};
 use super::envelope::Client;
-use super::features::QuorumFeatures;
 use super::heartbeats::{connection_lost, heartbeat, tick};
 use super::mutations::MutationQuotas;
 use super::registrations::register_broker;

@@ -1,18 +1,21 @@
 //! A group of any type, and the queries that all types support.
 
+mod admin;
 mod classic;
 mod consumer;
 mod counts;
 mod heartbeats;
 mod metadata_hash;
+pub(crate) mod offsets;
 mod share;
+pub(crate) mod state;
 mod streams;
 
 pub use classic::{ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, InitialDelay};
 pub(super) use classic::{Join, join_error, sync_error};
 pub use consumer::ConsumerGroup;
 use klamm_protocol::Str;
-pub use share::{ShareGroup, StateChange, StateReport, StateTask};
+pub use share::ShareGroup;
 pub use streams::{MISSING_INTERNAL_TOPICS, StreamsGroup, summarize};
 
 /// Boxed, so that a group that only commits offsets stays small.

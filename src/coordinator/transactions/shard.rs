@@ -5,8 +5,8 @@ use super::api::{ClientRequest, Effects, MarkerResponse, Request, Response, Step
 use super::records::TransactionRecord;
 use super::state::{NoProducerId, State, Step};
 use super::transaction::Transaction;
-use crate::shard::TopicChanges;
 use crate::step::Now;
+use crate::topic_changes::TopicChanges;
 
 /// The interval between attempts to abort timed-out transactions while the producer id pool is empty.
 const NO_IDS_PAUSE_MS: i64 = 1_000;

@@ -6,6 +6,7 @@
 
 mod decoder;
 mod encoder;
+pub mod schema;
 mod tags;
 
 use std::ops::RangeInclusive;
@@ -13,11 +14,9 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 pub use decoder::{DecodeFault, Decoder};
 pub use encoder::{EncodeFault, EncodedPiece, Encoder};
+use schema::Schema;
 pub use tags::{Tags, UnknownTags};
 use thiserror::Error;
-
-use super::apis::ApiKey;
-use super::schema::{self, Schema};
 
 /// A malformed message.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -155,13 +154,6 @@ impl dyn AnyMessage + '_ {
         }
         encoder.take_fault().map_or(Ok(()), |fault| Err(EncodeError { message: schema.name, version, fault }))
     }
-}
-
-/// A request, with its API key and response type.
-pub trait Request: Message {
-    const KEY: ApiKey;
-    /// The response, which has the same version.
-    type Response: Message;
 }
 
 /// Encodes a message into contiguous bytes. Fails if it has [`Records::Outside`].

@@ -5,8 +5,10 @@
 //! gives Kafka's defaults, so a nullable field is empty unless Kafka specifies null. Construct messages with
 //! `..Default::default()`. Flexible messages preserve unknown tagged fields.
 
+pub mod apis;
+
 use super::codec::Message;
-use super::schema::{Kind, Schema};
+use super::codec::schema::{Kind, Schema};
 
 /// What the generated modules need.
 mod prelude {
@@ -15,9 +17,9 @@ mod prelude {
     pub(super) use bytes::Bytes;
     pub(super) use klamm_types::Uuid;
 
-    pub(super) use crate::apis::ApiKey;
-    pub(super) use crate::codec::{Decoder, Encoder, Message, Records, Request, UnknownTags};
-    pub(super) use crate::schema::{Field, Kind, Schema, Type};
+    pub(super) use super::apis::{ApiKey, Request};
+    pub(super) use crate::codec::schema::{Field, Kind, Schema, Type};
+    pub(super) use crate::codec::{Decoder, Encoder, Message, Records, UnknownTags};
     pub(super) use crate::text::Str;
 }
 

@@ -9,11 +9,12 @@ use std::fmt;
 use klamm_types::{Offset, plural};
 
 use super::batch::BatchRef;
-use super::compression::{Codec, Compression, DecompressionLimits, Scratch, Window};
+use super::codec::Codec;
+use super::compression::{Compression, DecompressionLimits, Scratch, Window};
 use super::error::{BatchError, RecordFault};
 use super::fast_path::step_fast_path;
 use super::header::{BatchFrame, BatchHeader, FRAME_SIZE, NO_TIMESTAMP, TimestampType};
-use super::rewrite::Rewrite;
+use super::skipping::{are_headers, skip, step_headers};
 use super::varint::{short_varint, take_varint, take_varlong, unzigzag, unzigzag_32};
 
 /// A partition's requirements for produced batches.
@@ -56,6 +57,17 @@ impl Default for ValidationRules {
             inflate: DecompressionLimits::default(),
         }
     }
+}
+
+/// The change that a validated batch needs before it is appended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rewrite {
+    /// The bytes are appended unchanged.
+    None,
+    /// [`crate::stamp`] updates the timestamp type, max timestamp and CRC in place.
+    Stamp,
+    /// The records are recompressed with this codec, and the header is stamped too.
+    Recompress(Compression),
 }
 
 /// A batch that may be appended, and the changes that it needs first.
@@ -431,36 +443,6 @@ fn step_any(rest: &mut &[u8]) -> Result<Stepped, RecordFault> {
         return Err(RecordFault::SizeMismatch { declared: length, actual: (size - body.len()) as u64 });
     }
     Ok(Stepped { timestamp_delta, offset_delta, has_key: key_length >= 0 })
-}
-
-/// Steps over `length` bytes; a negative length is null and takes none.
-#[inline(always)]
-fn skip(rest: &mut &[u8], length: i32) -> Result<(), RecordFault> {
-    *rest = rest.get(length.max(0) as usize..).ok_or(RecordFault::OutOfBytes)?;
-    Ok(())
-}
-
-/// Whether `bytes` is exactly a header count followed by that many headers.
-#[inline(never)]
-pub(super) fn are_headers(mut bytes: &[u8]) -> bool {
-    take_varint(&mut bytes).and_then(|count| step_headers(&mut bytes, count)).is_ok() && bytes.is_empty()
-}
-
-fn step_headers(rest: &mut &[u8], count: i32) -> Result<(), RecordFault> {
-    // A header takes at least two bytes.
-    if count < 0 || count as usize > rest.len() / 2 {
-        return Err(RecordFault::InvalidHeaderCount(count));
-    }
-    for _ in 0..count {
-        let key_length = take_varint(rest)?;
-        if key_length < 0 {
-            return Err(RecordFault::InvalidHeaderKeyLength(key_length));
-        }
-        skip(rest, key_length)?;
-        let value_length = take_varint(rest)?;
-        skip(rest, value_length)?;
-    }
-    Ok(())
 }
 
 /// Validates compressed records as they are decompressed.

@@ -6,9 +6,9 @@ use std::borrow::Cow;
 use klamm_storage::Appended;
 use klamm_types::LeaderEpoch;
 
+use super::role::{Locked, PartitionState, Role};
+use super::writer::Writer;
 use super::{Accepted, Acks, Durability, Partition, PartitionError};
-use crate::role::{Locked, PartitionState, Role};
-use crate::writer::Writer;
 
 /// The result of the leader's checks before an append.
 #[derive(Clone, Copy)]

@@ -9,9 +9,9 @@ use klamm_record::BatchHeader;
 use klamm_storage::{CopyMode, Log, MirrorCheckpoint, StorageError};
 use klamm_types::{LeaderEpoch, Offset, ProducerId};
 
+use super::role::{Locked, PartitionState, Role};
+use super::writer::Writer;
 use super::{Accepted, Acks, Durability, Partition, PartitionError};
-use crate::role::{Locked, PartitionState, Role};
-use crate::writer::Writer;
 
 /// Batches of the source, already checked.
 #[derive(Debug, Clone, Copy)]

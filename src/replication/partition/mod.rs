@@ -5,8 +5,12 @@
 //! (see `leader`). A follower takes it from its leader. Waiters are woken after the lock is released.
 
 mod append;
+pub(crate) mod context;
+pub(crate) mod flushes;
 pub(crate) mod mirror;
 pub(crate) mod read;
+pub(crate) mod role;
+pub(crate) mod writer;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI32, AtomicU8, Ordering};
@@ -22,10 +26,10 @@ use klamm_types::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicName, TopicPar
 use parking_lot::Mutex;
 use thiserror::Error;
 
-use super::context::ReplicaContext;
-use super::flushes::FlushState;
+use self::context::ReplicaContext;
+use self::flushes::FlushState;
+use self::role::{Following, Locked, PartitionState, Role, offsets_of};
 use super::leader::{IsrParams, Leader};
-use super::role::{Following, Locked, PartitionState, Role, offsets_of};
 use super::settings::compression_of;
 use super::traffic::Traffic;
 use super::waiters::{Waiter, Waiters};

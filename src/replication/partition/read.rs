@@ -5,9 +5,9 @@ use klamm_net::backlog::wait_for_disk;
 use klamm_storage::{Log, ReadStart};
 use klamm_types::{LeaderEpoch, Offset};
 
+use super::role::{Locked, Role};
 use super::{Isolation, Partition, PartitionError, ReadOutcome, ReadSpec};
 use crate::divergence::{Relation, relation};
-use crate::role::{Locked, Role};
 
 impl Partition {
     /// Reads the records that a consumer may see. Followers serve this too, unless `spec.leader_only`.

@@ -52,7 +52,7 @@ const IMPURE_WORDS: &[&str] = &[
 const CLOCK_WORDS: &[&str] = &["tokio::time", "SystemTime::now", "thread::sleep"];
 
 /// Files that are one table; everything else stays below [`LINES_MAX`].
-const TABLES: &[&str] = &["config/table.rs", "protocol/errors.rs", "protocol/apis.rs"];
+const TABLES: &[&str] = &["config/table.rs", "protocol/errors.rs", "protocol/messages/apis.rs"];
 
 const LINES_MAX: usize = 700;
 const FUNCTION_LINES_MAX: usize = 70;

@@ -16,7 +16,7 @@ use super::{ConsumerGroup, consumer_protocol};
 use crate::api::{ApiError, Client};
 use crate::group::ClassicProtocol;
 use crate::group::heartbeats::{check_record_size, sorted};
-use crate::state::State;
+use crate::group::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
 

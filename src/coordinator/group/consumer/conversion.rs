@@ -18,9 +18,9 @@ use super::{ConsumerGroup, consumer_protocol, metadata_hash, records};
 use crate::api::{ApiError, Response, Token};
 use crate::assignor::Partitions;
 use crate::group::heartbeats::{cancel_timers, sorted};
+use crate::group::state::State;
 use crate::group::{ClassicGroup, ClassicMember, Group};
 use crate::records::GroupRecord;
-use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
 

@@ -10,8 +10,8 @@ use super::member::Member;
 use super::{ConsumerGroup, DEFAULT_ASSIGNOR};
 use crate::assignor::Partitions;
 use crate::group::Group;
+use crate::group::state::State;
 use crate::partition::is_group_id;
-use crate::state::State;
 use crate::step::Step;
 
 /// Values of the MemberType field.

@@ -22,7 +22,7 @@ use crate::group::heartbeats::{
     self, LEAVE, LEAVE_STATIC, LENGTH_BYTES_MAX, check_ids, check_instance_holder, check_record_size,
     invalid_request, sorted, unknown_member, unknown_state, unreleased_instance,
 };
-use crate::state::State;
+use crate::group::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
 

@@ -16,7 +16,7 @@ use crate::api::ApiError;
 use crate::assignor::Partitions;
 use crate::group::Group;
 use crate::group::heartbeats::{LEAVE_STATIC, cancel_timers};
-use crate::state::State;
+use crate::group::state::State;
 use crate::step::Step;
 use crate::timers::{Timer, TimerKey};
 

@@ -9,7 +9,7 @@ use klamm_protocol::messages::share_group_describe_response::{
 use super::Member;
 use super::offsets::check_id;
 use crate::assignor::simple;
-use crate::state::State;
+use crate::group::state::State;
 
 impl State {
     pub(crate) fn describe_share_group(&mut self, image: &Image, group_id: Str) -> DescribedGroup {

@@ -15,7 +15,7 @@ use crate::assignor::Partitions;
 use crate::group::heartbeats::{
     LEAVE, LENGTH_BYTES_MAX, check_record_size, sorted, unknown_member, until_next_target_ms,
 };
-use crate::state::State;
+use crate::group::state::State;
 use crate::step::Step;
 use crate::timers::{Timer, TimerKey};
 

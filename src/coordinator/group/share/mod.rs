@@ -34,14 +34,13 @@ use klamm_config::MemberTimeouts;
 use klamm_protocol::{ErrorCode, Str};
 use partition_metadata::PartitionMetadata;
 use state_tasks::{PendingTask, Retry};
-pub use state_tasks::{StateChange, StateReport, StateTask};
 
 use super::counts::Counts;
 use super::heartbeats::group_overrides;
 use super::{Group, metadata_hash};
 use crate::api::ApiError;
 use crate::assignor::Partitions;
-use crate::state::State;
+use crate::group::state::State;
 use crate::step::Step;
 
 /// Fields that are stored in records change only by applying records.

@@ -20,11 +20,11 @@ use klamm_security::authorization::Operation;
 use klamm_types::Uuid;
 
 use super::ShareGroup;
-use super::state_tasks::{Changes, StateChange};
-use crate::admin::{deletion, has_members};
 use crate::api::{ApiError, Response, Token};
+use crate::group::admin::{deletion, has_members};
+use crate::group::state::State;
 use crate::partition::is_group_id;
-use crate::state::State;
+use crate::state_task::{Changes, StateChange};
 use crate::step::Step;
 
 /// The response to send if every state change succeeds.

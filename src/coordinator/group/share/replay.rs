@@ -9,8 +9,8 @@ use super::{CurrentAssignment, MemberMetadata, PartitionMetadata, ShareGroup, re
 use crate::assignor::Partitions;
 use crate::group::Group;
 use crate::group::heartbeats::sorted;
+use crate::group::state::State;
 use crate::records::GroupRecord;
-use crate::state::State;
 use crate::step::Step;
 
 impl State {

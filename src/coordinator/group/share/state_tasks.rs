@@ -5,16 +5,17 @@
 //! group epoch as the state epoch, which fences a delayed older task and a partition leader that still has the older
 //! state.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::ErrorCode;
 use klamm_types::Uuid;
 use tracing::warn;
 
 use super::ShareGroup;
 use super::offsets::PendingResponse;
 use crate::api::{ApiError, Token};
-use crate::state::State;
+use crate::group::state::State;
+use crate::state_task::{Changes, StateChange, StateReport, StateTask};
 use crate::step::Step;
 use crate::timers::Timer;
 
@@ -24,52 +25,6 @@ const BY_OFFSET_RESET: i64 = -1;
 const INITIAL_BACKOFF_MS: i64 = 100;
 /// How long after a task's deadline its report is still awaited.
 const REPORT_GRACE_MS: i64 = 1000;
-
-/// Changes by topic id and partition.
-pub(super) type Changes = BTreeMap<(Uuid, i32), StateChange>;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StateChange {
-    /// Resets the state to this start offset; -1 defers to `share.auto.offset.reset`.
-    Initialize(i64),
-    Delete,
-}
-
-/// The requests to send to share coordinators once the step's records are committed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StateTask {
-    pub id: Uuid,
-    pub group_id: Str,
-    pub state_epoch: i32,
-    pub changes: Changes,
-    /// In [`crate::Now::timer_ms`]. Nothing may be sent after it, because the group may have started another task.
-    pub deadline_ms: i64,
-}
-
-/// The result of a [`StateTask`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StateReport {
-    task_id: Uuid,
-    group_id: Str,
-    /// By topic id and partition. All other changes succeeded.
-    pub failures: BTreeMap<(Uuid, i32), ErrorCode>,
-    /// The highest state epoch that fenced a change, or 0.
-    pub fencing_epoch: i32,
-}
-
-impl StateTask {
-    /// The initial report, in which every change has failed.
-    #[must_use]
-    pub fn report(&self) -> StateReport {
-        let failures = self.changes.keys().map(|partition| (*partition, ErrorCode::CoordinatorNotAvailable));
-        StateReport {
-            task_id: self.id,
-            group_id: self.group_id.clone(),
-            failures: failures.collect(),
-            fencing_epoch: 0,
-        }
-    }
-}
 
 #[derive(Debug)]
 pub(super) struct PendingTask {

@@ -5,8 +5,8 @@ use klamm_metadata::Image;
 use super::{ShareGroup, records};
 use crate::assignor::{Partitions, Subscriber, simple};
 use crate::group::metadata_hash;
-use crate::shard::TopicChanges;
 use crate::step::Step;
+use crate::topic_changes::TopicChanges;
 
 impl ShareGroup {
     /// The next heartbeat rechecks the subscribed topics that were created, changed or deleted.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use StateChange::{Delete, Initialize};
 use klamm_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
@@ -11,6 +10,7 @@ use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeat
 use klamm_protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
 
 use super::*;
+use crate::StateChange::{self, Delete, Initialize};
 use crate::group::consumer::tests::fixture::{Fixture, GROUP};
 use crate::{Request, Response, Shard};
 

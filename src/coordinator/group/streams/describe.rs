@@ -13,8 +13,8 @@ use super::member::{Member, TaskOffsets};
 use super::tasks::Tasks;
 use super::topology::Topology;
 use crate::group::heartbeats::sorted;
+use crate::group::state::State;
 use crate::partition::is_group_id;
-use crate::state::State;
 
 impl State {
     pub(crate) fn describe_streams_group(&self, group_id: &Str) -> DescribedGroup {

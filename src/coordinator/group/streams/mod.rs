@@ -55,7 +55,7 @@ use topology::Topology;
 use super::Group;
 use super::heartbeats::group_overrides;
 use crate::api::ApiError;
-use crate::state::State;
+use crate::group::state::State;
 use crate::step::Step;
 
 /// The validated topology epoch of a group that is not ready.

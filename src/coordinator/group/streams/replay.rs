@@ -7,8 +7,8 @@ use super::member::{Member, Progress};
 use super::topology::Topology;
 use super::{StreamsGroup, records};
 use crate::group::Group;
+use crate::group::state::State;
 use crate::records::GroupRecord;
-use crate::state::State;
 use crate::step::Step;
 
 impl State {

@@ -6,18 +6,18 @@ use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
 use klamm_protocol::messages::list_groups_response::ListedGroup;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::api::{ApiError, Response, Token};
-use super::group::{ClassicState, Group};
-use super::records::GroupRecord;
 use super::state::State;
-use super::step::Step;
-use super::timers::Timer;
+use super::{ClassicState, Group};
+use crate::api::{ApiError, Response, Token};
+use crate::records::GroupRecord;
+use crate::step::Step;
+use crate::timers::Timer;
 
 /// From this version on, a missing group is GROUP_ID_NOT_FOUND.
 const NOT_FOUND_FROM: i16 = 6;
 
 impl State {
-    pub(super) fn describe_group(&self, version: i16, group_id: &Str) -> DescribedGroup {
+    pub(crate) fn describe_group(&self, version: i16, group_id: &Str) -> DescribedGroup {
         let why = match self.groups.get(group_id) {
             Some(Group::Classic(group)) => return group.describe(),
             // Clients, `klamm groups` among them, recognize a group of another type by the words "is not a".
@@ -34,7 +34,7 @@ impl State {
         }
     }
 
-    pub(super) fn list_groups(&self, states: &[Str], types: &[Str]) -> Vec<ListedGroup> {
+    pub(crate) fn list_groups(&self, states: &[Str], types: &[Str]) -> Vec<ListedGroup> {
         // Kafka's filter spells the state NotReady as `not_ready`.
         let is = |wanted: &Str, name: &str| {
             wanted.eq_ignore_ascii_case(name)
@@ -56,7 +56,7 @@ impl State {
             .collect()
     }
 
-    pub(super) fn delete_group(&mut self, step: &mut Step<'_>, token: Token, group_id: &Str) {
+    pub(crate) fn delete_group(&mut self, step: &mut Step<'_>, token: Token, group_id: &Str) {
         let error = match self.groups.get(group_id) {
             None => {
                 Some(ApiError::new(ErrorCode::GroupIdNotFound, format!("group {group_id} does not exist")))
@@ -77,7 +77,7 @@ impl State {
     }
 
     /// The group must have no members. Pending member ids are dropped.
-    pub(super) fn write_group_tombstones(&mut self, step: &mut Step<'_>, group_id: &Str) {
+    pub(crate) fn write_group_tombstones(&mut self, step: &mut Step<'_>, group_id: &Str) {
         let tombstones = match self.groups.get_mut(group_id) {
             Some(Group::Classic(group)) => {
                 for member_id in group.pending_members.clone() {
@@ -100,12 +100,12 @@ impl State {
 }
 
 /// The DeleteGroups result for one group.
-pub(super) fn deletion(group_id: &Str, error: Option<ApiError>) -> Response {
+pub(crate) fn deletion(group_id: &Str, error: Option<ApiError>) -> Response {
     let (error_code, error_message) = error.map(ApiError::fields).unwrap_or_default();
     let group_id = group_id.clone();
     Response::DeleteGroup(DeletableGroupResult { group_id, error_code, error_message, ..Default::default() })
 }
 
-pub(super) fn has_members(group_id: &str) -> ApiError {
+pub(crate) fn has_members(group_id: &str) -> ApiError {
     ApiError::new(ErrorCode::NonEmptyGroup, format!("group {group_id} still has members; stop them first"))
 }

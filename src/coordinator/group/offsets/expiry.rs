@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use klamm_protocol::Str;
 
 use super::CommittedOffset;
+use crate::group::state::State;
 use crate::group::{ClassicGroup, ClassicState, Group};
-use crate::state::State;
 use crate::step::Step;
 
 /// The start of an offset's retention period.

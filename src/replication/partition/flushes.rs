@@ -10,28 +10,28 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::{Condvar, Mutex};
 
-use super::partition::Partition;
+use super::Partition;
 
 /// Whether a flush is requested, and whether one is running.
 #[derive(Debug, Default)]
-pub(super) struct FlushState(AtomicU8);
+pub(crate) struct FlushState(AtomicU8);
 
 impl FlushState {
     const WANTED: u8 = 1;
     const RUNNING: u8 = 2;
 
     /// Returns `true` if the caller must queue the partition.
-    pub(super) fn request(&self) -> bool {
+    pub(crate) fn request(&self) -> bool {
         self.0.fetch_or(Self::WANTED, Ordering::AcqRel) == 0
     }
 
     /// Starts a flush, which covers all requests so far.
-    pub(super) fn begin(&self) {
+    pub(crate) fn begin(&self) {
         self.0.swap(Self::RUNNING, Ordering::AcqRel);
     }
 
     /// Returns `true` if another flush was requested in the meantime.
-    pub(super) fn end(&self) -> bool {
+    pub(crate) fn end(&self) -> bool {
         self.0.fetch_and(!Self::RUNNING, Ordering::AcqRel) & Self::WANTED != 0
     }
 }
@@ -52,7 +52,7 @@ struct Queue {
 }
 
 impl FlushQueue {
-    pub(super) fn put(&self, partition: Weak<Partition>) {
+    pub(crate) fn put(&self, partition: Weak<Partition>) {
         self.queue.lock().partitions.push_back(partition);
         self.filled.notify_one();
     }

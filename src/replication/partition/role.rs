@@ -8,8 +8,8 @@ use klamm_storage::Log;
 use klamm_types::{BrokerId, LeaderEpoch};
 use parking_lot::MutexGuard;
 
-use super::leader::{Leader, LogOffsets};
-use super::partition::Partition;
+use super::Partition;
+use crate::leader::{Leader, LogOffsets};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Following {
@@ -19,22 +19,22 @@ pub struct Following {
 }
 
 #[derive(Debug)]
-pub(super) enum Role {
+pub(crate) enum Role {
     Leader(Leader),
     Follower(Following),
 }
 
 /// The state under a partition's lock.
 #[derive(Debug)]
-pub(super) struct PartitionState {
-    pub(super) log: Log,
-    pub(super) role: Role,
+pub(crate) struct PartitionState {
+    pub(crate) log: Log,
+    pub(crate) role: Role,
     /// As of the current leader epoch.
-    pub(super) mirror: Option<Mirror>,
+    pub(crate) mirror: Option<Mirror>,
 }
 
 impl PartitionState {
-    pub(super) fn offsets(&self) -> LogOffsets {
+    pub(crate) fn offsets(&self) -> LogOffsets {
         offsets_of(&self.log)
     }
 
@@ -55,7 +55,7 @@ impl PartitionState {
     }
 
     /// The size of the ISR; `None` on a follower.
-    pub(super) fn in_sync(&self) -> Option<usize> {
+    pub(crate) fn in_sync(&self) -> Option<usize> {
         match &self.role {
             Role::Leader(leader) => Some(leader.isr().len()),
             Role::Follower(_) => None,
@@ -63,7 +63,7 @@ impl PartitionState {
     }
 }
 
-pub(super) fn offsets_of(log: &Log) -> LogOffsets {
+pub(crate) fn offsets_of(log: &Log) -> LogOffsets {
     LogOffsets {
         start: log.log_start_offset(),
         end: log.log_end_offset(),
@@ -100,7 +100,7 @@ impl Snapshot {
 
 /// The guard of a partition's lock. On release it queues any flush that the log needs, so that no append path can
 /// forget to.
-pub(super) struct Locked<'a> {
+pub(crate) struct Locked<'a> {
     partition: &'a Partition,
     held: MutexGuard<'a, PartitionState>,
     /// The state was borrowed mutably.
@@ -110,7 +110,7 @@ pub(super) struct Locked<'a> {
 }
 
 impl<'a> Locked<'a> {
-    pub(super) fn new(partition: &'a Partition, held: MutexGuard<'a, PartitionState>) -> Self {
+    pub(crate) fn new(partition: &'a Partition, held: MutexGuard<'a, PartitionState>) -> Self {
         Self { partition, held, is_touched: false, before: None }
     }
 
@@ -127,7 +127,7 @@ impl<'a> Locked<'a> {
     }
 
     /// Closes the log's files if too many are open, without marking it as modified.
-    pub(super) fn limit_open_files(&mut self) {
+    pub(crate) fn limit_open_files(&mut self) {
         self.held.log.limit_open_files();
     }
 }

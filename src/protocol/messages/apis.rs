@@ -4,8 +4,8 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use super::codec::Message;
-use super::messages;
+use crate::codec::Message;
+use crate::messages;
 
 /// On which listeners an API is served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +61,13 @@ impl Api {
     pub fn response_header_version(&self, version: i16) -> i16 {
         if version >= self.flexible_from && self.key != ApiKey::ApiVersions { 1 } else { 0 }
     }
+}
+
+/// A request, with its API key and response type.
+pub trait Request: Message {
+    const KEY: ApiKey;
+    /// The response, which has the same version.
+    type Response: Message;
 }
 
 /// The first key of the APIs that only klamm has.

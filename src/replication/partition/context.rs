@@ -13,8 +13,8 @@ use klamm_storage::Checkpoint;
 use klamm_types::{BrokerId, Clock};
 
 use super::flushes::FlushQueue;
-use super::leader::{BrokerStatus, IsrParams};
-use super::traffic::{IsrChanges, RemovedTraffic};
+use crate::leader::{BrokerStatus, IsrParams};
+use crate::traffic::{IsrChanges, RemovedTraffic};
 
 pub struct ReplicaContext {
     node: BrokerId,
@@ -31,7 +31,7 @@ pub struct ReplicaContext {
 
 impl fmt::Debug for ReplicaContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Surroundings of node {}", self.node)
+        write!(f, "ReplicaContext of node {}", self.node)
     }
 }
 
@@ -78,7 +78,7 @@ impl ReplicaContext {
 
     /// The traffic counts of removed replicas.
     #[must_use]
-    pub(super) fn removed_traffic(&self) -> &RemovedTraffic {
+    pub(crate) fn removed_traffic(&self) -> &RemovedTraffic {
         &self.removed_traffic
     }
 
@@ -89,7 +89,7 @@ impl ReplicaContext {
 
     /// Marks all checkpoints as stale. The caller still holds the log's lock, so a checkpoint written after
     /// [`ReplicaContext::take_touched`] either sees the change or is marked again.
-    pub(super) fn touch(&self) {
+    pub(crate) fn touch(&self) {
         // The bits are almost always set already, and skipping the store avoids cache line contention.
         if self.touched.load(Ordering::Relaxed) != u8::MAX {
             self.touched.store(u8::MAX, Ordering::Relaxed);
@@ -109,7 +109,7 @@ impl ReplicaContext {
         self.touched.fetch_and(!bit, Ordering::AcqRel) & bit != 0
     }
 
-    pub(super) fn clock(&self) -> &dyn Clock {
+    pub(crate) fn clock(&self) -> &dyn Clock {
         &*self.clock
     }
 

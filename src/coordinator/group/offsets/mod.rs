@@ -11,7 +11,7 @@ use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
 use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
 use klamm_types::Uuid;
 
-use super::records::GroupRecord;
+use crate::records::GroupRecord;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedOffset {
@@ -30,7 +30,7 @@ pub struct CommittedOffset {
 }
 
 /// Stands for the offset of a record that is not appended yet, which follows all others.
-pub(super) const NEWEST: i64 = i64::MAX;
+pub(crate) const NEWEST: i64 = i64::MAX;
 
 impl CommittedOffset {
     fn new(value: &OffsetCommitValue, record_offset: i64) -> Self {
@@ -51,7 +51,7 @@ type GroupOffsets = BTreeMap<Str, BTreeMap<i32, CommittedOffset>>;
 
 /// All committed offsets of a shard.
 #[derive(Debug, Default)]
-pub(super) struct Offsets {
+pub(crate) struct Offsets {
     groups: HashMap<Str, GroupOffsets>,
     /// Pending transactional offsets, by producer id.
     pending: BTreeMap<i64, HashMap<Str, GroupOffsets>>,
@@ -66,7 +66,7 @@ impl Offsets {
         position
     }
 
-    pub(super) fn apply(
+    pub(crate) fn apply(
         &mut self,
         key: &OffsetCommitKey,
         value: Option<&OffsetCommitValue>,
@@ -101,7 +101,7 @@ impl Offsets {
     }
 
     /// Stores an offset until its transaction commits or aborts.
-    pub(super) fn apply_pending(
+    pub(crate) fn apply_pending(
         &mut self,
         producer_id: i64,
         key: &OffsetCommitKey,
@@ -114,7 +114,7 @@ impl Offsets {
     }
 
     /// Commits or aborts the producer's pending offsets. A later commit of the same partition is not overwritten.
-    pub(super) fn end_transaction(&mut self, producer_id: i64, commits: bool) {
+    pub(crate) fn end_transaction(&mut self, producer_id: i64, commits: bool) {
         let Some(groups) = self.pending.remove(&producer_id) else { return };
         if !commits {
             return;
@@ -133,16 +133,16 @@ impl Offsets {
         }
     }
 
-    pub(super) fn get(&self, group_id: &str, topic: &str, partition: i32) -> Option<&CommittedOffset> {
+    pub(crate) fn get(&self, group_id: &str, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         self.groups.get(group_id)?.get(topic)?.get(&partition)
     }
 
-    pub(super) fn of_group(&self, group_id: &str) -> Option<&GroupOffsets> {
+    pub(crate) fn of_group(&self, group_id: &str) -> Option<&GroupOffsets> {
         self.groups.get(group_id)
     }
 
     /// Whether an ongoing transaction has committed this offset.
-    pub(super) fn is_pending(&self, group_id: &str, topic: &str, partition: i32) -> bool {
+    pub(crate) fn is_pending(&self, group_id: &str, topic: &str, partition: i32) -> bool {
         self.pending.values().any(|groups| {
             let topics = groups.get(group_id).and_then(|topics| topics.get(topic));
             topics.is_some_and(|partitions| partitions.contains_key(&partition))
@@ -150,12 +150,12 @@ impl Offsets {
     }
 
     /// Whether an ongoing transaction has committed any offset of the group.
-    pub(super) fn has_pending(&self, group_id: &str) -> bool {
+    pub(crate) fn has_pending(&self, group_id: &str) -> bool {
         self.pending.values().any(|groups| groups.contains_key(group_id))
     }
 
     /// The tombstones of the group's offsets that `chosen` selects.
-    pub(super) fn tombstones(
+    pub(crate) fn tombstones(
         &self,
         group_id: &str,
         chosen: impl Fn(&Str, i32, &CommittedOffset) -> bool,
@@ -171,7 +171,7 @@ impl Offsets {
     }
 
     /// The tombstones of all offsets of a group, pending ones included.
-    pub(super) fn tombstones_of_group(&self, group_id: &str) -> Vec<GroupRecord> {
+    pub(crate) fn tombstones_of_group(&self, group_id: &str) -> Vec<GroupRecord> {
         let mut at = BTreeSet::new();
         for groups in std::iter::once(&self.groups).chain(self.pending.values()) {
             for (topic, partitions) in groups.get(group_id).into_iter().flatten() {
@@ -183,7 +183,7 @@ impl Offsets {
     }
 
     /// The tombstones of all offsets, pending ones included, in these topics.
-    pub(super) fn tombstones_of_topics(&self, is_gone: impl Fn(&str) -> bool) -> Vec<GroupRecord> {
+    pub(crate) fn tombstones_of_topics(&self, is_gone: impl Fn(&str) -> bool) -> Vec<GroupRecord> {
         let mut tombstones = Vec::new();
         for groups in std::iter::once(&self.groups).chain(self.pending.values()) {
             for (group, topics) in groups {

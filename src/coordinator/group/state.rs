@@ -8,23 +8,23 @@ use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
 use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
 use klamm_types::ProducerId;
 
-use super::group::{ClassicGroup, ConsumerGroup, Group};
 use super::offsets::{NEWEST, Offsets};
-use super::records::GroupRecord;
-use super::step::Step;
+use super::{ClassicGroup, ConsumerGroup, Group};
+use crate::records::GroupRecord;
+use crate::step::Step;
 
 #[derive(Debug, Default)]
-pub(super) struct State {
-    pub(super) groups: HashMap<Str, Group>,
-    pub(super) offsets: Offsets,
+pub(crate) struct State {
+    pub(crate) groups: HashMap<Str, Group>,
+    pub(crate) offsets: Offsets,
     /// The highest epoch of a deleted share group. New groups start above it, which fences a partition leader that
     /// still has the state of a deleted group with the same id.
-    pub(super) deleted_share_epoch: i32,
+    pub(crate) deleted_share_epoch: i32,
 }
 
 impl State {
     /// Applies a record and queues it for the log.
-    pub(super) fn write(&mut self, step: &mut Step<'_>, record: GroupRecord) {
+    pub(crate) fn write(&mut self, step: &mut Step<'_>, record: GroupRecord) {
         if cfg!(debug_assertions) {
             self.check_change(&record);
         }
@@ -43,7 +43,7 @@ impl State {
 
     /// Call after a step. Offsets expire with their group, so a removed group must leave none behind. A conversion
     /// removes a group only for a part of its step.
-    pub(super) fn check_written(&self, records: &[GroupRecord]) {
+    pub(crate) fn check_written(&self, records: &[GroupRecord]) {
         for record in records {
             let id = match record {
                 GroupRecord::GroupMetadata(key, None) => &key.group,
@@ -60,14 +60,14 @@ impl State {
     }
 
     /// Call after a request or timer of the group. A classic group changes mostly without records.
-    pub(super) fn check_classic_group(&self, group_id: &str) {
+    pub(crate) fn check_classic_group(&self, group_id: &str) {
         if let Some(Group::Classic(group)) = self.groups.get(group_id) {
             group.check();
         }
     }
 
     /// As `write`, for an offset that takes effect when the producer's transaction commits.
-    pub(super) fn write_pending(
+    pub(crate) fn write_pending(
         &mut self,
         step: &mut Step<'_>,
         producer_id: ProducerId,
@@ -81,7 +81,7 @@ impl State {
 
     /// Applies the record at `record_offset`. Never fails: an inconsistent record (e.g. a member of a missing group) is
     /// skipped, because compaction may have removed the records before it.
-    pub(super) fn apply(&mut self, record: &GroupRecord, record_offset: i64) {
+    pub(crate) fn apply(&mut self, record: &GroupRecord, record_offset: i64) {
         match record {
             GroupRecord::OffsetCommit(key, value) => {
                 if value.is_some() {
@@ -117,7 +117,7 @@ impl State {
     }
 
     /// Creates an empty classic group if there is none, for a client that only commits offsets.
-    pub(super) fn ensure_simple_group(&mut self, group_id: &Str) {
+    pub(crate) fn ensure_simple_group(&mut self, group_id: &Str) {
         if !self.groups.contains_key(group_id) {
             let group_id = group_id.detached();
             let group = Group::Classic(Box::new(ClassicGroup::new(group_id.clone())));

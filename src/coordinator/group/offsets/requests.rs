@@ -22,10 +22,10 @@ use klamm_types::Uuid;
 
 use super::CommittedOffset;
 use crate::api::ApiError;
+use crate::group::state::State;
 use crate::group::{ClassicState, Group};
 use crate::partition::is_group_id;
 use crate::records::GroupRecord;
-use crate::state::State;
 use crate::step::Step;
 
 /// From this OffsetCommit version on, a missing group is GROUP_ID_NOT_FOUND instead of ILLEGAL_GENERATION.

@@ -4,8 +4,8 @@
 use klamm_storage::{AppendError, AppendOrigin, Appended, Log, VerificationGuard, VerificationRequest};
 use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 
-use super::partition::{Accepted, Acks, Partition, PartitionError};
 use super::role::{PartitionState, Role};
+use super::{Accepted, Acks, Partition, PartitionError};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Writer {
@@ -23,7 +23,7 @@ pub enum Writer {
 }
 
 impl Writer {
-    pub(super) fn append(
+    pub(crate) fn append(
         self,
         log: &mut Log,
         batch: &[u8],
@@ -41,7 +41,7 @@ impl Writer {
         }
     }
 
-    pub(super) fn ends_transactions(self) -> bool {
+    pub(crate) fn ends_transactions(self) -> bool {
         matches!(self, Self::Marker { .. })
     }
 }

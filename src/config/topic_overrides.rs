@@ -1,0 +1,70 @@
+//! A topic's overrides on a broker: resolving and validating them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::broker::BrokerConfig;
+use super::error::ConfigError;
+use super::key::Scope;
+use super::nearest::suggest;
+use super::table;
+use super::topic::{CLEANUP_POLICY, KEEPING_IN_COMPACTION, TopicConfig, View};
+
+impl TopicConfig {
+    /// Resolves a topic's overrides. Unknown keys are ignored, because the directory may come from another version. An
+    /// invalid value falls back to the next layer, but if it may have been meant to retain records, none are deleted.
+    #[must_use]
+    pub fn resolve(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Self {
+        Self::resolve_layers(broker.layers(), overrides)
+    }
+
+    /// The keys whose unknown defaults keep `broker` from applying the topic's retention or compaction.
+    #[must_use]
+    pub fn unknown_defaults(
+        broker: &BrokerConfig,
+        overrides: &BTreeMap<String, String>,
+    ) -> Vec<&'static str> {
+        let view = View { layers: broker.layers(), overrides };
+        let mut needed = Vec::new();
+        if view.retention_ms().is_some() || view.integer("retention.bytes") >= 0 {
+            needed.push(CLEANUP_POLICY);
+        }
+        if view.list(CLEANUP_POLICY).iter().any(|policy| policy == "compact") {
+            needed.extend(KEEPING_IN_COMPACTION);
+        }
+        needed.retain(|name| view.is_unknown(name));
+        needed
+    }
+
+    /// Validates a topic's overrides: every key is known and supported, every value is valid, and they are consistent.
+    /// Returns the first error, for INVALID_CONFIG.
+    pub fn check(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
+        Self::check_change(broker, overrides, &overrides.keys().map(String::as_str).collect())
+    }
+
+    /// As `check`, for the `changed` keys only: existing overrides may come from another version and must not block
+    /// other changes.
+    pub fn check_change(
+        broker: &BrokerConfig,
+        overrides: &BTreeMap<String, String>,
+        changed: &BTreeSet<&str>,
+    ) -> Result<(), ConfigError> {
+        for (name, text) in overrides.iter().filter(|(name, _)| changed.contains(name.as_str())) {
+            let key = table::find(Scope::Topic, name).ok_or_else(|| unknown(name))?;
+            key.check_supported(text)?;
+        }
+        let view = View { layers: broker.layers(), overrides };
+        let lags = ["min.compaction.lag.ms", "max.compaction.lag.ms"];
+        let [min, max] = lags.map(|name| view.integer(name));
+        if min > max && lags.iter().any(|name| changed.contains(name)) {
+            return Err(ConfigError::Conflict(format!(
+                "min.compaction.lag.ms ({min}) is larger than max.compaction.lag.ms ({max})"
+            )));
+        }
+        Ok(())
+    }
+}
+
+fn unknown(name: &str) -> ConfigError {
+    let nearest = suggest(name, table::keys(Scope::Topic).map(|key| key.name)).map(str::to_owned);
+    ConfigError::UnknownKey { name: name.to_owned(), nearest }
+}
