@@ -12,12 +12,12 @@ use klamm_protocol::messages::delete_acls_response::{
     DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsResponse,
 };
 use klamm_protocol::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::acl::{CLUSTER_NAME, PatternType, Permission};
 use klamm_security::authorization::{Acl, AclFilter, Operation, ResourceType, check_range};
 use klamm_types::Uuid;
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection, check_text};
+use super::decision::{Context, Decision, DecisionResponse, check_text};
 
 /// The most ACLs that one request may create or delete, because its records form one batch.
 const ENTRIES_PER_REQUEST_MAX: usize = 10_000;
@@ -25,20 +25,20 @@ const ENTRIES_PER_REQUEST_MAX: usize = 10_000;
 /// The first `metadata.version` that allows CIDR host patterns.
 const LEVEL_RANGES: i16 = 32;
 
-fn invalid(message: impl Into<String>) -> Rejection {
-    Rejection::new(ErrorCode::InvalidRequest, message)
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 /// Checks that the client is authorized, an authorizer is configured, and the request is not too large.
-fn check_request(context: &Context<'_>, entries: usize) -> Result<(), Rejection> {
+fn check_request(context: &Context<'_>, entries: usize) -> Result<(), ApiError> {
     context.authorization.cluster(Operation::Alter)?;
     if context.config.authorizer.is_none() {
-        return Err(Rejection::new(ErrorCode::SecurityDisabled, "No Authorizer is configured."));
+        return Err(ApiError::new(ErrorCode::SecurityDisabled, "No Authorizer is configured."));
     }
     check_count(entries)
 }
 
-fn check_count(entries: usize) -> Result<(), Rejection> {
+fn check_count(entries: usize) -> Result<(), ApiError> {
     if entries <= ENTRIES_PER_REQUEST_MAX {
         return Ok(());
     }
@@ -77,7 +77,7 @@ pub(super) fn create(context: &mut Context<'_>, request: &CreateAclsRequest) -> 
 }
 
 /// Validates an ACL as Kafka's controller does.
-fn check_new<'a>(context: &Context<'_>, creation: &'a AclCreation) -> Result<Acl<'a>, Rejection> {
+fn check_new<'a>(context: &Context<'_>, creation: &'a AclCreation) -> Result<Acl<'a>, ApiError> {
     let unknown = |what: &str, id: i8| invalid(format!("Invalid {what} {id}"));
     let resource_type = ResourceType::from_id(creation.resource_type)
         .ok_or_else(|| unknown("resourceType", creation.resource_type))?;
@@ -106,7 +106,7 @@ fn check_new<'a>(context: &Context<'_>, creation: &'a AclCreation) -> Result<Acl
     check_range(host).map_err(|error| invalid(error.to_string()))?;
     if host.contains('/') && context.image().feature(METADATA_VERSION) < LEVEL_RANGES {
         let message = "CIDR host patterns in ACLs require metadata.version 4.4 or higher.";
-        return Err(Rejection::new(ErrorCode::UnsupportedVersion, message));
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
     }
     for (what, text) in
         [("The resource name", resource_name), ("The principal", principal), ("The host", host)]
@@ -134,7 +134,7 @@ fn new_record(context: &mut Context<'_>, creation: &AclCreation) -> AccessContro
     }
 }
 
-fn rejected_creation(rejection: &Rejection) -> AclCreationResult {
+fn rejected_creation(rejection: &ApiError) -> AclCreationResult {
     let (error_code, error_message) = rejection.fields();
     AclCreationResult { error_code, error_message, ..AclCreationResult::default() }
 }
@@ -164,7 +164,7 @@ pub(super) fn delete(context: &mut Context<'_>, request: &DeleteAclsRequest) -> 
     Decision { records, response: DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() } }
 }
 
-fn find<'a>(acls: &'a Acls, requested: &DeleteAclsFilter) -> Result<Vec<(Uuid, Acl<'a>)>, Rejection> {
+fn find<'a>(acls: &'a Acls, requested: &DeleteAclsFilter) -> Result<Vec<(Uuid, Acl<'a>)>, ApiError> {
     let filter = AclFilter::from_wire(
         (
             requested.resource_type_filter,
@@ -191,13 +191,13 @@ fn described(acl: &Acl<'_>) -> DeleteAclsMatchingAcl {
     }
 }
 
-fn rejected_filter(rejection: &Rejection) -> DeleteAclsFilterResult {
+fn rejected_filter(rejection: &ApiError) -> DeleteAclsFilterResult {
     let (error_code, error_message) = rejection.fields();
     DeleteAclsFilterResult { error_code, error_message, ..DeleteAclsFilterResult::default() }
 }
 
 impl DecisionResponse for CreateAclsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         for result in self.results.iter_mut().filter(|result| result.error_code == 0) {
             *result = rejected_creation(rejection);
         }
@@ -209,7 +209,7 @@ impl DecisionResponse for CreateAclsResponse {
 }
 
 impl DecisionResponse for DeleteAclsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         for result in self.filter_results.iter_mut().filter(|result| result.error_code == 0) {
             *result = rejected_filter(rejection);
         }

@@ -5,14 +5,14 @@
 //! than the leader saw (KIP-903): its log may not be the one that the leader replicated to.
 
 use klamm_metadata::{LeaderRecoveryState, MetadataRecord, PartitionRegistration, Topic};
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::alter_partition_request::{AlterPartitionRequest, BrokerState, PartitionData};
 use klamm_protocol::messages::alter_partition_response::{
     AlterPartitionResponse, PartitionData as PartitionResponse, TopicData as TopicResponse,
 };
+use klamm_protocol::{ApiError, ErrorCode};
 
 use super::brokers::check_epoch;
-use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::decision::{Context, Decision, DecisionResponse};
 use super::partition_change::PartitionChange;
 
 const RECOVERING: i8 = 1;
@@ -164,7 +164,7 @@ fn partition_response(
 }
 
 impl DecisionResponse for AlterPartitionResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         self.error_code = rejection.code.code();
         self.topics.clear();
     }

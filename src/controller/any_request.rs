@@ -4,9 +4,9 @@ use std::any::Any;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_protocol::{AnyMessage, ApiKey, DecodeError, Request};
+use klamm_protocol::{AnyMessage, ApiError, ApiKey, DecodeError, Request};
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::decision::{Context, Decision, DecisionResponse};
 use super::envelope::decode_response;
 
 type Decide = dyn Fn(&mut Context<'_>) -> Decision<AnyResponse> + Send + Sync;
@@ -49,7 +49,7 @@ impl AnyResponse {
 }
 
 impl DecisionResponse for AnyResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         self.0.reject(rejection);
     }
 

@@ -12,10 +12,10 @@ use klamm_protocol::messages::register_broker_record::{
 use klamm_protocol::messages::register_controller_record::{
     ControllerEndpoint, ControllerFeature, RegisterControllerRecord,
 };
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_types::Uuid;
 
-use super::decision::{Context, Rejection};
+use super::decision::Context;
 use super::elections::stop_leading;
 use super::placement::is_online;
 
@@ -127,8 +127,8 @@ pub(super) fn register_broker(node: &NodeIdentity, broker_epoch: i64) -> Metadat
 }
 
 /// Checks that a request carries the broker's current epoch.
-pub(super) fn check_epoch(context: &Context<'_>, broker: i32, epoch: i64) -> Result<(), Rejection> {
-    let reject = |message| Err(Rejection::new(ErrorCode::StaleBrokerEpoch, message));
+pub(super) fn check_epoch(context: &Context<'_>, broker: i32, epoch: i64) -> Result<(), ApiError> {
+    let reject = |message| Err(ApiError::new(ErrorCode::StaleBrokerEpoch, message));
     match context.image().broker(broker) {
         None => reject(format!("Broker {broker} is not registered.")),
         Some(found) if found.epoch != epoch => {

@@ -8,11 +8,11 @@ use klamm_protocol::messages::alter_client_quotas_request::{
 };
 use klamm_protocol::messages::alter_client_quotas_response::{self, AlterClientQuotasResponse};
 use klamm_protocol::messages::client_quota_record::{self, ClientQuotaRecord};
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_security::quotas::Quota;
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection, SETTINGS_BYTES_MAX, check_text};
+use super::decision::{Context, Decision, DecisionResponse, SETTINGS_BYTES_MAX, check_text};
 
 const USER: &str = "user";
 const CLIENT_ID: &str = "client-id";
@@ -26,7 +26,7 @@ pub(super) fn alter(
     let mut records = Vec::new();
     let mut response = AlterClientQuotasResponse::default();
     let allowed = context.authorization.cluster(Operation::AlterConfigs);
-    let refused = allowed.map_err(Rejection::from).and_then(|()| check_size(request)).err();
+    let refused = allowed.map_err(ApiError::from).and_then(|()| check_size(request)).err();
     let mut seen = BTreeSet::new();
     let twice: BTreeSet<_> =
         request.entries.iter().map(entity).filter(|it| !seen.insert(it.clone())).collect();
@@ -50,8 +50,8 @@ pub(super) fn alter(
     Decision { records, response }
 }
 
-fn invalid(message: impl Into<String>) -> Rejection {
-    Rejection::new(ErrorCode::InvalidRequest, message)
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 /// The entity in the image's form: sorted by type.
@@ -64,7 +64,7 @@ fn entity(entry: &EntryData) -> QuotaEntity {
 }
 
 /// Every record repeats its entity, so a small request could produce a very large batch.
-fn check_size(request: &AlterClientQuotasRequest) -> Result<(), Rejection> {
+fn check_size(request: &AlterClientQuotasRequest) -> Result<(), ApiError> {
     let size = |entry: &EntryData| {
         let names = entry.entity.iter().map(|part| part.entity_name.as_ref().map_or(0, |name| name.len()));
         entry.ops.len() * (names.sum::<usize>() + 64)
@@ -74,14 +74,14 @@ fn check_size(request: &AlterClientQuotasRequest) -> Result<(), Rejection> {
         return Ok(());
     }
     let message = format!("The quotas total {bytes} bytes; the limit is {SETTINGS_BYTES_MAX} per request.");
-    Err(Rejection::new(ErrorCode::PolicyViolation, message))
+    Err(ApiError::new(ErrorCode::PolicyViolation, message))
 }
 
 fn alter_one(
     context: &mut Context<'_>,
     entry: &EntryData,
     validate_only: bool,
-) -> Result<Vec<MetadataRecord>, Rejection> {
+) -> Result<Vec<MetadataRecord>, ApiError> {
     let entity = entity(entry);
     let is_address = check_entity(&entity)?;
     let current = context.image().client_quotas().get(&entity).cloned().unwrap_or_default();
@@ -107,7 +107,7 @@ fn alter_one(
 }
 
 /// Accepts a user, a client id, both, or an IP address. Returns whether it is an IP address.
-fn check_entity(entity: &QuotaEntity) -> Result<bool, Rejection> {
+fn check_entity(entity: &QuotaEntity) -> Result<bool, ApiError> {
     let types: Vec<&str> = entity.iter().map(|(kind, _)| kind.as_str()).collect();
     for (kind, name) in entity {
         if ![USER, CLIENT_ID, ADDRESS].contains(&kind.as_str()) {
@@ -133,7 +133,7 @@ fn check_entity(entity: &QuotaEntity) -> Result<bool, Rejection> {
     }
 }
 
-fn check_value(op: &OpData, is_address: bool) -> Result<(), Rejection> {
+fn check_value(op: &OpData, is_address: bool) -> Result<(), ApiError> {
     let (key, value) = (&op.key, op.value);
     let quota = Quota::from_name(key).filter(|quota| quota.is_per_ip() == is_address);
     let quota = quota.ok_or_else(|| invalid(format!("Invalid configuration key {key}")))?;
@@ -183,7 +183,7 @@ fn response_entry(
 }
 
 impl DecisionResponse for AlterClientQuotasResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         for entry in self.entries.iter_mut().filter(|entry| entry.error_code == 0) {
             (entry.error_code, entry.error_message) = rejection.fields();
         }

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_config::{
-    BrokerConfig, ConfigKey, Effect, Kind, Scope, TopicConfig, Update, Value, broker_key, suggest, table,
+    BrokerConfig, ConfigError, ConfigKey, Effect, Kind, Scope, TopicConfig, Update, Value, broker_key,
+    suggest, table,
 };
 use klamm_metadata::{ConfigResource, ConfigResourceType, MetadataRecord, MetricsSubscription};
 use klamm_protocol::messages::alter_configs_request::{self, AlterConfigsRequest};
@@ -13,10 +14,10 @@ use klamm_protocol::messages::clear_elr_record::ClearElrRecord;
 use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::incremental_alter_configs_request::{self, IncrementalAlterConfigsRequest};
 use klamm_protocol::messages::incremental_alter_configs_response::{self, IncrementalAlterConfigsResponse};
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::Operation::AlterConfigs;
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection, SETTINGS_BYTES_MAX, check_text};
+use super::decision::{Context, Decision, DecisionResponse, SETTINGS_BYTES_MAX, check_text};
 
 const MIN_ISR: &str = "min.insync.replicas";
 /// Configs that must not be 0, because no client could connect to change them back.
@@ -48,8 +49,13 @@ struct Change<'a> {
 
 type Settings = BTreeMap<String, String>;
 
-fn invalid(message: impl Into<String>) -> Rejection {
-    Rejection::new(ErrorCode::InvalidRequest, message)
+#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
+pub(super) fn invalid_config(error: ConfigError) -> ApiError {
+    ApiError::new(ErrorCode::InvalidConfig, error.to_string())
+}
+
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 /// A resource in an AlterConfigs or IncrementalAlterConfigs request.
@@ -57,7 +63,7 @@ trait RequestResource {
     fn resource(&self) -> ConfigResource;
     fn values(&self) -> impl Iterator<Item = Option<&Str>>;
     /// The requested changes, given the resource's `current` configs.
-    fn changes<'a>(&'a self, current: &'a Settings) -> Result<Vec<Change<'a>>, Rejection>;
+    fn changes<'a>(&'a self, current: &'a Settings) -> Result<Vec<Change<'a>>, ApiError>;
 }
 
 impl RequestResource for incremental_alter_configs_request::AlterConfigsResource {
@@ -69,7 +75,7 @@ impl RequestResource for incremental_alter_configs_request::AlterConfigsResource
         self.configs.iter().map(|config| config.value.as_ref())
     }
 
-    fn changes<'a>(&'a self, _current: &'a Settings) -> Result<Vec<Change<'a>>, Rejection> {
+    fn changes<'a>(&'a self, _current: &'a Settings) -> Result<Vec<Change<'a>>, ApiError> {
         let change = |config: &'a incremental_alter_configs_request::AlterableConfig| {
             let operation = operation(config.config_operation)?;
             Ok(Change { name: &config.name, operation, value: config.value.as_deref() })
@@ -88,7 +94,7 @@ impl RequestResource for alter_configs_request::AlterConfigsResource {
     }
 
     /// Configs that the request omits are deleted.
-    fn changes<'a>(&'a self, current: &'a Settings) -> Result<Vec<Change<'a>>, Rejection> {
+    fn changes<'a>(&'a self, current: &'a Settings) -> Result<Vec<Change<'a>>, ApiError> {
         let named: BTreeSet<&str> = self.configs.iter().map(|config| config.name.as_str()).collect();
         let removed = current.keys().filter(|name| !named.contains(name.as_str()));
         let set = self.configs.iter().map(|config| Change {
@@ -180,7 +186,7 @@ fn resource(type_id: i8, name: &str) -> ConfigResource {
     ConfigResource { type_id, name: name.to_owned() }
 }
 
-fn operation(code: i8) -> Result<Operation, Rejection> {
+fn operation(code: i8) -> Result<Operation, ApiError> {
     match code {
         0 => Ok(Operation::Set),
         1 => Ok(Operation::Delete),
@@ -191,17 +197,17 @@ fn operation(code: i8) -> Result<Operation, Rejection> {
 }
 
 /// The records of a request must fit in one batch.
-fn check_size<'a>(values: impl Iterator<Item = Option<&'a Str>>) -> Result<(), Rejection> {
+fn check_size<'a>(values: impl Iterator<Item = Option<&'a Str>>) -> Result<(), ApiError> {
     let bytes: usize = values.map(|value| value.map_or(0, |value| value.len())).sum();
     if bytes <= SETTINGS_BYTES_MAX {
         return Ok(());
     }
     let message = format!("The request has {bytes} bytes of configs; the limit is {SETTINGS_BYTES_MAX}.");
-    Err(Rejection::new(ErrorCode::PolicyViolation, message))
+    Err(ApiError::new(ErrorCode::PolicyViolation, message))
 }
 
 fn take(
-    outcome: Result<Vec<MetadataRecord>, Rejection>,
+    outcome: Result<Vec<MetadataRecord>, ApiError>,
     records: &mut Vec<MetadataRecord>,
 ) -> (i16, Option<Str>) {
     match outcome {
@@ -218,7 +224,7 @@ fn change(
     resource: &ConfigResource,
     changes: &[Change<'_>],
     validate_only: bool,
-) -> Result<Vec<MetadataRecord>, Rejection> {
+) -> Result<Vec<MetadataRecord>, ApiError> {
     let kind = check_resource(context, resource)?;
     let scope = match kind {
         ConfigResourceType::Topic => Scope::Topic,
@@ -254,7 +260,7 @@ fn change(
 }
 
 /// Checks that the resource type is known and that the resource exists.
-fn check_resource(context: &Context<'_>, resource: &ConfigResource) -> Result<ConfigResourceType, Rejection> {
+fn check_resource(context: &Context<'_>, resource: &ConfigResource) -> Result<ConfigResourceType, ApiError> {
     let kind =
         resource.kind().ok_or_else(|| invalid(format!("Unexpected resource type {}.", resource.type_id)))?;
     let name = resource.name.as_str();
@@ -262,7 +268,7 @@ fn check_resource(context: &Context<'_>, resource: &ConfigResource) -> Result<Co
         ConfigResourceType::Topic if name.is_empty() => {
             Err(invalid("Default topic resources are not allowed."))
         }
-        ConfigResourceType::Topic if context.image().topic(name).is_none() => Err(Rejection::new(
+        ConfigResourceType::Topic if context.image().topic(name).is_none() => Err(ApiError::new(
             ErrorCode::UnknownTopicOrPartition,
             format!("The topic '{name}' does not exist."),
         )),
@@ -284,12 +290,12 @@ fn check_resource(context: &Context<'_>, resource: &ConfigResource) -> Result<Co
     }
 }
 
-fn unknown_broker(id: i32) -> Rejection {
-    Rejection::new(ErrorCode::BrokerIdNotRegistered, format!("Broker {id} is not registered."))
+fn unknown_broker(id: i32) -> ApiError {
+    ApiError::new(ErrorCode::BrokerIdNotRegistered, format!("Broker {id} is not registered."))
 }
 
 /// Applies one change to the resulting configs.
-fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Result<(), Rejection> {
+fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Result<(), ApiError> {
     if change.operation == Operation::Delete {
         after.remove(change.name);
         return Ok(());
@@ -303,7 +309,7 @@ fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Resu
     }
     if key.kind != Kind::List {
         let word = if change.operation == Operation::Append { "APPEND" } else { "SUBTRACT" };
-        return Err(Rejection::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidConfig,
             format!("Can't {word} to key {name} because its type is not LIST."),
         ));
@@ -325,14 +331,14 @@ fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Resu
     Ok(())
 }
 
-fn list(key: &ConfigKey, text: &str) -> Result<Vec<String>, Rejection> {
-    match key.parse(text)? {
+fn list(key: &ConfigKey, text: &str) -> Result<Vec<String>, ApiError> {
+    match key.parse(text).map_err(invalid_config)? {
         Value::List(items) => Ok(items),
         other => Ok(vec![other.to_string()]),
     }
 }
 
-fn find_key(scope: Scope, name: &str) -> Result<&'static ConfigKey, Rejection> {
+fn find_key(scope: Scope, name: &str) -> Result<&'static ConfigKey, ApiError> {
     let found = if scope == Scope::Broker { broker_key(name) } else { table::find(scope, name) };
     found.ok_or_else(|| {
         let hint = suggest(name, table::keys(scope).map(|key| key.name));
@@ -343,7 +349,7 @@ fn find_key(scope: Scope, name: &str) -> Result<&'static ConfigKey, Rejection> {
             Scope::Group => (ErrorCode::InvalidConfig, "group"),
             Scope::ClientMetrics => (ErrorCode::InvalidConfig, "client metrics"),
         };
-        Rejection::new(code, format!("Unknown {word} config name: {name}{hint}"))
+        ApiError::new(code, format!("Unknown {word} config name: {name}{hint}"))
     })
 }
 
@@ -354,26 +360,28 @@ fn check_settings(
     resource: &ConfigResource,
     named: &BTreeSet<&str>,
     after: &Settings,
-) -> Result<(), Rejection> {
+) -> Result<(), ApiError> {
     match kind {
-        ConfigResourceType::Topic => Ok(TopicConfig::check_change(context.config, after, named)?),
+        ConfigResourceType::Topic => {
+            TopicConfig::check_change(context.config, after, named).map_err(invalid_config)
+        }
         ConfigResourceType::Broker => check_broker_settings(context, resource, named, after),
         ConfigResourceType::Group => {
             check_plain(Scope::Group, named, after)?;
-            Ok(context.config.groups.check_group(after)?)
+            context.config.groups.check_group(after).map_err(invalid_config)
         }
         ConfigResourceType::ClientMetrics => {
             check_plain(Scope::ClientMetrics, named, after)?;
-            MetricsSubscription::parse(after)?;
+            MetricsSubscription::parse(after).map_err(invalid_config)?;
             Ok(())
         }
         ConfigResourceType::BrokerLogger => check_plain(Scope::ClientMetrics, named, after),
     }
 }
 
-fn check_plain(scope: Scope, named: &BTreeSet<&str>, after: &Settings) -> Result<(), Rejection> {
+fn check_plain(scope: Scope, named: &BTreeSet<&str>, after: &Settings) -> Result<(), ApiError> {
     for (name, value) in after.iter().filter(|(name, _)| named.contains(name.as_str())) {
-        find_key(scope, name)?.check_supported(value)?;
+        find_key(scope, name)?.check_supported(value).map_err(invalid_config)?;
     }
     Ok(())
 }
@@ -383,7 +391,7 @@ fn check_broker_settings(
     resource: &ConfigResource,
     named: &BTreeSet<&str>,
     after: &Settings,
-) -> Result<(), Rejection> {
+) -> Result<(), ApiError> {
     let is_default = resource.name.is_empty();
     for name in named {
         let Some(key) = broker_key(name) else { continue };
@@ -436,7 +444,7 @@ fn check_broker_settings(
 }
 
 /// As in Kafka, one change can at most double or halve a thread pool.
-fn check_thread_count(name: &str, before: &BrokerConfig, after: &BrokerConfig) -> Result<(), Rejection> {
+fn check_thread_count(name: &str, before: &BrokerConfig, after: &BrokerConfig) -> Result<(), ApiError> {
     if !THREAD_POOLS.contains(&name) {
         return Ok(());
     }
@@ -463,11 +471,11 @@ fn check_elr(
     is_default: bool,
     named: &BTreeSet<&str>,
     after: &Settings,
-) -> Result<(), Rejection> {
+) -> Result<(), ApiError> {
     if !named.contains(MIN_ISR) || context.image().feature(ELR_FEATURE) == 0 {
         return Ok(());
     }
-    let reject = |message: &str| Err(Rejection::new(ErrorCode::InvalidConfig, message));
+    let reject = |message: &str| Err(ApiError::new(ErrorCode::InvalidConfig, message));
     match (is_default, after.contains_key(MIN_ISR)) {
         (false, _) => reject("Broker-level min.insync.replicas cannot be altered while ELR is enabled."),
         (true, false) => reject("Cluster-level min.insync.replicas cannot be removed while ELR is enabled."),
@@ -508,7 +516,7 @@ fn records(
 }
 
 impl DecisionResponse for AlterConfigsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         for response in self.responses.iter_mut().filter(|response| response.error_code == 0) {
             (response.error_code, response.error_message) = rejection.fields();
         }
@@ -520,7 +528,7 @@ impl DecisionResponse for AlterConfigsResponse {
 }
 
 impl DecisionResponse for IncrementalAlterConfigsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         for response in self.responses.iter_mut().filter(|response| response.error_code == 0) {
             (response.error_code, response.error_message) = rejection.fields();
         }

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use klamm_config::CORDONED_LOG_DIRS;
 use klamm_metadata::record::LEVEL_CORDONED_DIRECTORIES;
 use klamm_metadata::{BrokerRegistration, ConfigResource, Image, METADATA_VERSION, MetadataRecord};
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::Uuid;
 
-use super::decision::{Context, Rejection};
+use super::decision::Context;
 
 /// Whether all of the broker's online directories are cordoned.
 pub(super) fn is_cordoned(broker: &BrokerRegistration) -> bool {
@@ -37,7 +37,7 @@ pub(super) fn record(
     context: &mut Context<'_>,
     broker: i32,
     cordoned: &[Uuid],
-) -> Result<Vec<MetadataRecord>, Rejection> {
+) -> Result<Vec<MetadataRecord>, ApiError> {
     let Some(broker) = outdated(context.image(), broker, cordoned) else { return Ok(Vec::new()) };
     let records = vec![MetadataRecord::from(BrokerRegistrationChangeRecord {
         broker_id: broker.id,
@@ -57,13 +57,13 @@ pub(super) fn check_config(
     context: &Context<'_>,
     resource: &ConfigResource,
     after: &BTreeMap<String, String>,
-) -> Result<(), Rejection> {
+) -> Result<(), ApiError> {
     let before = context.image().configs(resource);
     let (before, after) = (before.get(CORDONED_LOG_DIRS), after.get(CORDONED_LOG_DIRS));
     if before == after {
         return Ok(());
     }
-    let reject = |message: String| Err(Rejection::new(ErrorCode::InvalidConfig, message));
+    let reject = |message: String| Err(ApiError::new(ErrorCode::InvalidConfig, message));
     if context.image().feature(METADATA_VERSION) < LEVEL_CORDONED_DIRECTORIES {
         return reject(format!(
             "{CORDONED_LOG_DIRS} requires {METADATA_VERSION} {LEVEL_CORDONED_DIRECTORIES} (4.3-IV0) or higher."

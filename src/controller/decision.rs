@@ -1,14 +1,14 @@
 //! The types shared by all request handlers. A handler reads a [`Context`] and returns a [`Decision`]: a response, and
-//! the records that must be committed before it is sent. Errors are [`Rejection`]s.
+//! the records that must be committed before it is sent. Errors are [`ApiError`]s.
 
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_config::{BrokerConfig, ConfigError};
-use klamm_metadata::authorization::{AuthorizationError, authorizer_of};
-use klamm_metadata::{ApplyError, Authorization, Image, ImageBuilder, MetadataRecord};
-use klamm_protocol::{ErrorCode, Request, Str};
+use klamm_config::BrokerConfig;
+use klamm_metadata::authorization::authorizer_of;
+use klamm_metadata::{Authorization, Image, ImageBuilder, MetadataRecord};
+use klamm_protocol::{ApiError, ErrorCode, Request};
 use klamm_security::authorization::Operation;
 use klamm_security::quotas::Quota;
 use klamm_types::Uuid;
@@ -16,43 +16,6 @@ use klamm_types::Uuid;
 use super::envelope::Client;
 use super::mutations::{MutationQuotas, is_strict};
 use super::sessions::BrokerSessions;
-
-/// The error for a request, or for one item of it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Rejection {
-    pub code: ErrorCode,
-    pub message: String,
-}
-
-impl Rejection {
-    pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
-    }
-
-    /// The `error_code` and `error_message` fields of a response.
-    pub(super) fn fields(&self) -> (i16, Option<Str>) {
-        (self.code.code(), Some(self.message.as_str().into()))
-    }
-}
-
-impl From<ConfigError> for Rejection {
-    fn from(error: ConfigError) -> Self {
-        Self::new(ErrorCode::InvalidConfig, error.to_string())
-    }
-}
-
-impl From<ApplyError> for Rejection {
-    fn from(error: ApplyError) -> Self {
-        Self::new(ErrorCode::UnknownServerError, error.to_string())
-    }
-}
-
-impl From<AuthorizationError> for Rejection {
-    fn from(denied: AuthorizationError) -> Self {
-        let message = denied.to_string();
-        Self::new(denied.into(), message)
-    }
-}
 
 /// The authorization that a request requires.
 #[derive(Clone, Copy, Debug)]
@@ -133,12 +96,12 @@ impl Context<'_> {
     }
 
     /// Applies records to the image, so that later decisions see them.
-    pub(super) fn apply(&mut self, records: &[MetadataRecord]) -> Result<(), Rejection> {
-        records.iter().try_for_each(|record| self.builder.apply(record.clone())).map_err(Rejection::from)
+    pub(super) fn apply(&mut self, records: &[MetadataRecord]) -> Result<(), ApiError> {
+        records.iter().try_for_each(|record| self.builder.apply(record.clone())).map_err(ApiError::from)
     }
 
     /// Charges the client for partitions to be created or deleted. Call it after all other validation.
-    pub(super) fn charge(&mut self, partitions: usize) -> Result<(), Rejection> {
+    pub(super) fn charge(&mut self, partitions: usize) -> Result<(), ApiError> {
         let Some(client) = &self.client else { return Ok(()) };
         self.mutations.follow(self.builder.image());
         let window = self.static_config.quota_windows.controller;
@@ -151,7 +114,7 @@ impl Context<'_> {
             "The quota {} is exceeded: try again in {excess_ms} ms.",
             Quota::ControllerMutationRate.name()
         );
-        Err(Rejection::new(ErrorCode::ThrottlingQuotaExceeded, message))
+        Err(ApiError::new(ErrorCode::ThrottlingQuotaExceeded, message))
     }
 }
 
@@ -164,7 +127,7 @@ pub(super) struct Decision<A> {
 /// A response that can be turned into an error if its records cannot be committed.
 pub(super) trait DecisionResponse: Any + Send {
     /// Fails every item that has no error yet.
-    fn reject(&mut self, rejection: &Rejection);
+    fn reject(&mut self, rejection: &ApiError);
 
     /// The error codes that may contain NOT_CONTROLLER.
     fn codes(&self) -> Vec<i16> {
@@ -179,12 +142,12 @@ pub(super) const SETTINGS_BYTES_MAX: usize = 4 << 20;
 const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Checks that a name or value fits in a record.
-pub(super) fn check_text(what: &str, text: &str) -> Result<(), Rejection> {
+pub(super) fn check_text(what: &str, text: &str) -> Result<(), ApiError> {
     if text.len() <= TEXT_BYTES_MAX {
         return Ok(());
     }
     let message = format!("{what} is {} bytes long; the limit is {TEXT_BYTES_MAX}.", text.len());
-    Err(Rejection::new(ErrorCode::InvalidRequest, message))
+    Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
 /// The names that occur more than once.

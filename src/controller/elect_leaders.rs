@@ -7,9 +7,9 @@ use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
 use klamm_protocol::messages::elect_leaders_response::{
     ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::decision::{Context, Decision, DecisionResponse};
 use super::partition_change::{Election, NO_LEADER, PartitionChange};
 
 const PREFERRED: i8 = 0;
@@ -26,7 +26,7 @@ pub(super) fn elect_leaders(
         PREFERRED => Election::Preferred,
         UNCLEAN => Election::Unclean,
         _ => {
-            response.reject(&Rejection::new(ErrorCode::InvalidRequest, "Unknown election type."));
+            response.reject(&ApiError::new(ErrorCode::InvalidRequest, "Unknown election type."));
             return Decision { records: Vec::new(), response };
         }
     };
@@ -76,9 +76,9 @@ fn elect(
     name: &str,
     partition_id: i32,
     election: Election,
-) -> Result<MetadataRecord, Rejection> {
+) -> Result<MetadataRecord, ApiError> {
     let unknown = || {
-        Rejection::new(
+        ApiError::new(
             ErrorCode::UnknownTopicOrPartition,
             format!("Partition {name}-{partition_id} does not exist."),
         )
@@ -89,7 +89,7 @@ fn elect(
         Election::Preferred => partition.replicas.first() == Some(&partition.leader),
         _ => partition.leader != NO_LEADER,
     };
-    let reject = |code: ErrorCode| Rejection::new(code, code.message());
+    let reject = |code: ErrorCode| ApiError::new(code, code.message());
     if is_there {
         return Err(reject(ErrorCode::ElectionNotNeeded));
     }
@@ -105,7 +105,7 @@ fn elect(
 }
 
 impl DecisionResponse for ElectLeadersResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         self.error_code = rejection.code.code();
         self.replica_election_results.clear();
     }

@@ -8,15 +8,15 @@ use std::cmp::Ordering;
 
 use klamm_metadata::record::{LEVEL_CONTROLLER_REGISTRATION, LEVEL_ELIGIBLE_REPLICAS, LEVELS};
 use klamm_metadata::{ConfigResourceType, Image, METADATA_VERSION, MetadataRecord};
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
 use klamm_protocol::messages::no_op_record::NoOpRecord;
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 use klamm_protocol::messages::update_features_response::{UpdatableFeatureResult, UpdateFeaturesResponse};
+use klamm_protocol::{ApiError, ErrorCode};
 
 use super::brokers::{FEATURES, KRAFT_FEATURE, min_isr_record};
-use super::decision::{Context, Decision, DecisionResponse, Rejection, repeated};
+use super::decision::{Context, Decision, DecisionResponse, repeated};
 
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
@@ -38,7 +38,7 @@ pub(super) fn update(
     for update in &request.feature_updates {
         let mut result = UpdatableFeatureResult { feature: update.feature.clone(), ..Default::default() };
         let outcome = if twice.contains(update.feature.as_str()) {
-            Err(Rejection::new(
+            Err(ApiError::new(
                 ErrorCode::InvalidRequest,
                 "The feature appears more than once in the request.",
             ))
@@ -56,8 +56,8 @@ pub(super) fn update(
         response.results.push(result);
     }
     if let Some(rejection) = first_rejection {
-        let message = format!("No features were updated: {}", rejection.message);
-        response.reject(&Rejection::new(rejection.code, message));
+        let message = format!("No features were updated: {}", rejection.description());
+        response.reject(&ApiError::new(rejection.code, message));
         records.clear();
     }
     if request.validate_only {
@@ -116,12 +116,12 @@ fn check(
     context: &Context<'_>,
     request: &UpdateFeaturesRequest,
     update: &FeatureUpdateKey,
-) -> Result<bool, Rejection> {
+) -> Result<bool, ApiError> {
     let image = context.image();
     let (name, level) = (update.feature.as_str(), update.max_version_level);
     let reject = |why: String| {
         let message = format!("Invalid update version {level} for feature {name}. {why}");
-        Err(Rejection::new(ErrorCode::InvalidUpdateVersion, message))
+        Err(ApiError::new(ErrorCode::InvalidUpdateVersion, message))
     };
     // Version 0 has only the allow_downgrade flag.
     let kind = match update.upgrade_type {
@@ -208,7 +208,7 @@ fn unsupported(image: &Image, name: &str, level: i16) -> Option<String> {
 }
 
 impl DecisionResponse for UpdateFeaturesResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         (self.error_code, self.error_message) = rejection.fields();
     }
 

@@ -178,7 +178,7 @@ impl Controller {
     /// A standalone node has no other controller to wait for.
     async fn decide_alone(&self, request: &AnyRequest) -> AnyResponse {
         self.decide_here(request).await.unwrap_or_else(|| match self.shared.failure.get() {
-            Some(failure) => self.reject(request, failure.code, &failure.message),
+            Some(failure) => self.reject(request, failure.code, failure.description()),
             None => self.reject(request, ErrorCode::NotController, "The controller is shutting down."),
         })
     }

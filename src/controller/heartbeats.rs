@@ -5,13 +5,14 @@
 //! for `broker.session.timeout.ms`, or if its connection is lost and its port refuses connections.
 
 use klamm_metadata::{BrokerRegistration, MetadataRecord};
+use klamm_protocol::ApiError;
 use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use klamm_protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 
 use super::brokers::{check_epoch, fence, unfence};
 use super::cordons;
-use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::decision::{Context, Decision, DecisionResponse};
 use super::elections::{arrive, balance, elect_uncleanly, leave};
 use super::log_dirs::fail_directories;
 
@@ -41,7 +42,7 @@ pub(super) fn heartbeat(
 fn process_heartbeat(
     context: &mut Context<'_>,
     request: &BrokerHeartbeatRequest,
-) -> Result<(Vec<MetadataRecord>, BrokerHeartbeatResponse), Rejection> {
+) -> Result<(Vec<MetadataRecord>, BrokerHeartbeatResponse), ApiError> {
     let id = request.broker_id;
     check_epoch(context, id, request.broker_epoch)?;
     let is_caught_up = is_caught_up(context, request);
@@ -124,7 +125,7 @@ fn is_known_to_all(context: &Context<'_>, broker: i32) -> bool {
 }
 
 /// Removes the broker from all ISRs and fences it.
-pub(super) fn fence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<MetadataRecord>, Rejection> {
+pub(super) fn fence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<MetadataRecord>, ApiError> {
     let Some(epoch) = context.image().broker(broker).map(|broker| broker.epoch) else {
         return Ok(Vec::new());
     };
@@ -134,7 +135,7 @@ pub(super) fn fence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec
     Ok(records)
 }
 
-fn unfence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<MetadataRecord>, Rejection> {
+fn unfence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<MetadataRecord>, ApiError> {
     let Some(epoch) = context.image().broker(broker).map(|broker| broker.epoch) else {
         return Ok(Vec::new());
     };
@@ -147,7 +148,7 @@ fn unfence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<Metadata
 fn begin_controlled_shutdown(
     context: &mut Context<'_>,
     broker: i32,
-) -> Result<Vec<MetadataRecord>, Rejection> {
+) -> Result<Vec<MetadataRecord>, ApiError> {
     let Some(epoch) = context.image().broker(broker).map(|broker| broker.epoch) else {
         return Ok(Vec::new());
     };
@@ -217,7 +218,7 @@ pub(super) fn connection_lost(context: &mut Context<'_>, broker: i32) -> Decisio
 }
 
 impl DecisionResponse for BrokerHeartbeatResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         self.error_code = rejection.code.code();
     }
 

@@ -3,10 +3,11 @@
 use klamm_config::BrokerConfig;
 use klamm_metadata::record::LEVELS;
 use klamm_metadata::{Authorization, Image, ImageBuilder, METADATA_VERSION, MetadataRecord};
+use klamm_protocol::ApiError;
 use klamm_types::{Uuid, random};
 use tokio::sync::oneshot;
 
-use super::decision::{Context, Decision, DecisionResponse, QuorumFeatures, Rejection};
+use super::decision::{Context, Decision, DecisionResponse, QuorumFeatures};
 use super::error::ControllerError;
 use super::heartbeats::tick;
 use super::mutations::MutationQuotas;
@@ -24,7 +25,7 @@ pub(super) trait Job: Send {
     /// Runs the handler and stores the response.
     fn decide(&mut self, context: &mut Context<'_>) -> Vec<MetadataRecord>;
     /// Sends the response, as an error if the records could not be committed.
-    fn respond(self: Box<Self>, failure: Option<&Rejection>);
+    fn respond(self: Box<Self>, failure: Option<&ApiError>);
 }
 
 /// A [`Job`] for one request type.
@@ -52,7 +53,7 @@ impl<A: DecisionResponse, F: Fn(&mut Context<'_>) -> Decision<A> + Send> Job for
         records
     }
 
-    fn respond(self: Box<Self>, failure: Option<&Rejection>) {
+    fn respond(self: Box<Self>, failure: Option<&ApiError>) {
         let Some(mut response) = self.response else { return };
         if let Some(rejection) = failure {
             response.reject(rejection);

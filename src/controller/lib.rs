@@ -64,7 +64,6 @@ use std::sync::mpsc::Sender;
 
 pub use brokers::registered_features;
 pub use brokers::supported as supported_features;
-pub use decision::Rejection;
 use decision::{Context, Decision, RequiredAcl};
 use envelope::Client;
 pub use error::ControllerError;

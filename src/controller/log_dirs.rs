@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_metadata::record::LEVEL_DIRECTORIES;
 use klamm_metadata::{METADATA_VERSION, MetadataRecord, ReplicaDirectory};
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::assign_replicas_to_dirs_request::{
     AssignReplicasToDirsRequest, DirectoryData, PartitionData, TopicData,
 };
@@ -13,10 +12,11 @@ use klamm_protocol::messages::assign_replicas_to_dirs_response::{
     TopicData as TopicResponse,
 };
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::Uuid;
 
 use super::brokers::check_epoch;
-use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::decision::{Context, Decision, DecisionResponse};
 use super::elections::leave_where;
 use super::partition_change::{Election, PartitionChange};
 use super::placement::is_online;
@@ -85,10 +85,10 @@ pub(super) fn assign(
     Decision { records, response }
 }
 
-fn check_assign(context: &Context<'_>, request: &AssignReplicasToDirsRequest) -> Result<(), Rejection> {
+fn check_assign(context: &Context<'_>, request: &AssignReplicasToDirsRequest) -> Result<(), ApiError> {
     if context.image().feature(METADATA_VERSION) < LEVEL_DIRECTORIES {
         let message = "This metadata.version does not track log directories.";
-        return Err(Rejection::new(ErrorCode::UnsupportedVersion, message));
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
     }
     check_epoch(context, request.broker_id, request.broker_epoch)
 }
@@ -159,7 +159,7 @@ pub(super) fn fail_directories(
     context: &mut Context<'_>,
     id: i32,
     failed: &[Uuid],
-) -> Result<Vec<MetadataRecord>, Rejection> {
+) -> Result<Vec<MetadataRecord>, ApiError> {
     let image = context.image();
     let Some(broker) = image.broker(id) else { return Ok(Vec::new()) };
     let is_news = broker.log_dirs.iter().any(|directory| failed.contains(directory));
@@ -184,7 +184,7 @@ pub(super) fn fail_directories(
 }
 
 impl DecisionResponse for AssignReplicasToDirsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         self.error_code = rejection.code.code();
         self.directories.clear();
     }
@@ -198,7 +198,7 @@ impl DecisionResponse for AssignReplicasToDirsResponse {
 pub(super) type Noted = Result<(), ErrorCode>;
 
 impl DecisionResponse for Noted {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         *self = Err(rejection.code);
     }
 }

@@ -18,12 +18,12 @@ use klamm_protocol::messages::describe_mirror_topics_response::{
 use klamm_protocol::messages::mirror_partition_state::{MirrorCut, MirrorPartitionState, MirrorPromotion};
 use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
 use klamm_protocol::mirror::{MirrorAction, MirrorState};
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
 use klamm_storage::PROMOTION_EPOCH_STEP;
 use klamm_types::{TopicName, Uuid};
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection, repeated};
+use super::decision::{Context, Decision, DecisionResponse, repeated};
 use super::placement::place;
 use super::producer_ids::BLOCK_SIZE;
 use super::topics::{self, PARTITIONS_PER_REQUEST_MAX, new_partition};
@@ -36,13 +36,13 @@ const COPIED_EPOCH_MAX: i32 = i32::MAX - 1_000_000;
 const HISTORY_MAX: usize = 16;
 const SOURCE_NAME_BYTES_MAX: usize = 255;
 
-type Records = Result<Vec<MetadataRecord>, Rejection>;
+type Records = Result<Vec<MetadataRecord>, ApiError>;
 
 /// Rejects the registration of a node that would let producers write to a copy, and drop its state.
 pub(super) fn check_node<'a>(
     image: &Image,
     mut features: impl Iterator<Item = &'a Str>,
-) -> Result<(), Rejection> {
+) -> Result<(), ApiError> {
     if features.any(|name| *name == KLAMM_FEATURE.0) {
         return Ok(());
     }
@@ -54,13 +54,13 @@ pub(super) fn check_node<'a>(
     );
     // The response to a broker has no message.
     tracing::warn!("rejected the registration of a node: {message}");
-    Err(Rejection::new(ErrorCode::UnsupportedVersion, message))
+    Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
 }
 
 /// Rejects an ordinary request that would make a copy differ from its source.
-pub(super) fn check_writable(topic: &Topic) -> Result<(), Rejection> {
+pub(super) fn check_writable(topic: &Topic) -> Result<(), ApiError> {
     match topic.mirror_state() {
-        state if state.is_read_only() => Err(Rejection::new(
+        state if state.is_read_only() => Err(ApiError::new(
             ErrorCode::PolicyViolation,
             format!("Topic {} {}.", topic.name, state.remedy()),
         )),
@@ -104,7 +104,7 @@ fn decide(context: &mut Context<'_>, request: &AlterMirrorTopicRequest, voters: 
     if matches!(action, MirrorAction::Create | MirrorAction::Demote)
         && let Some(why) = obstacle(context, voters)
     {
-        return Err(Rejection::new(ErrorCode::UnsupportedVersion, why));
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, why));
     }
     let topic = match context.image().topic(&request.name).cloned() {
         None if action == MirrorAction::Create => return create(context, request),
@@ -112,7 +112,7 @@ fn decide(context: &mut Context<'_>, request: &AlterMirrorTopicRequest, voters: 
         _ => {
             let message =
                 format!("There is no topic {} with ID {}.", request.name.as_str(), request.topic_id);
-            return Err(Rejection::new(ErrorCode::UnknownTopicId, message));
+            return Err(ApiError::new(ErrorCode::UnknownTopicId, message));
         }
     };
     let records = match (action, topic.mirror_state()) {
@@ -130,7 +130,7 @@ fn decide(context: &mut Context<'_>, request: &AlterMirrorTopicRequest, voters: 
             check_writable(&topic)?;
             let message =
                 format!("Topic {} is not in mirror or restore state: it is {}.", topic.name, state.name());
-            return Err(Rejection::new(ErrorCode::PolicyViolation, message));
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
     };
     if request.validate_only {
@@ -144,7 +144,7 @@ fn check_request(
     context: &Context<'_>,
     request: &AlterMirrorTopicRequest,
     action: MirrorAction,
-) -> Result<(), Rejection> {
+) -> Result<(), ApiError> {
     let needed: &[Operation] = match action {
         // Brokers do this for the batches that they are sent.
         MirrorAction::Raise => &[],
@@ -157,7 +157,7 @@ fn check_request(
     if TopicName::new(&request.name).is_ok_and(|name| name.is_internal()) {
         let message =
             format!("Topic {} belongs to a coordinator, and cannot be a copy.", request.name.as_str());
-        return Err(Rejection::new(ErrorCode::InvalidTopicException, message));
+        return Err(ApiError::new(ErrorCode::InvalidTopicException, message));
     }
     let names_state = matches!(action, MirrorAction::Create | MirrorAction::Demote);
     if names_state && !MirrorState::from_id(request.state).is_some_and(MirrorState::is_copying) {
@@ -176,8 +176,8 @@ fn check_request(
     }
 }
 
-fn invalid(message: impl Into<String>) -> Rejection {
-    Rejection::new(ErrorCode::InvalidRequest, message)
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 fn create(context: &mut Context<'_>, request: &AlterMirrorTopicRequest) -> Records {
@@ -187,7 +187,7 @@ fn create(context: &mut Context<'_>, request: &AlterMirrorTopicRequest) -> Recor
     }
     if let Some(other) = context.image().topic_by_id(request.topic_id) {
         let message = format!("Topic {} already has the ID {}.", other.name, other.id);
-        return Err(Rejection::new(ErrorCode::TopicAlreadyExists, message));
+        return Err(ApiError::new(ErrorCode::TopicAlreadyExists, message));
     }
     let configs = request.configs.iter().map(|config| CreatableTopicConfig {
         name: config.name.clone(),
@@ -209,7 +209,7 @@ fn create(context: &mut Context<'_>, request: &AlterMirrorTopicRequest) -> Recor
     let Decision { mut records, response } = topics::create_as(context, &ordinary, id);
     if let Some(failed) = response.topics.iter().find(|topic| topic.error_code != 0) {
         let message = failed.error_message.as_deref().unwrap_or_default();
-        return Err(Rejection::new(ErrorCode::from_wire(failed.error_code), message));
+        return Err(ApiError::new(ErrorCode::from_wire(failed.error_code), message));
     }
     let state = new_state(request, context.next_offset, context.next_offset);
     for record in &mut records {
@@ -249,13 +249,13 @@ fn grow(context: &mut Context<'_>, request: &AlterMirrorTopicRequest, topic: &To
         let (name, state) = (&topic.name, topic.mirror_state().name());
         let message =
             format!("Topic '{name}' already exists, and is not this copy (ID {}, state {state}).", topic.id);
-        return Err(Rejection::new(ErrorCode::TopicAlreadyExists, message));
+        return Err(ApiError::new(ErrorCode::TopicAlreadyExists, message));
     };
     let has = topic.partitions.len();
     let more = usize::try_from(request.num_partitions).unwrap_or(0).saturating_sub(has);
     if more as i64 > PARTITIONS_PER_REQUEST_MAX {
         let message = format!("A request can add at most {PARTITIONS_PER_REQUEST_MAX} partitions.");
-        return Err(Rejection::new(ErrorCode::PolicyViolation, message));
+        return Err(ApiError::new(ErrorCode::PolicyViolation, message));
     }
     if more == 0 || request.validate_only {
         return Ok(Vec::new());
@@ -298,7 +298,7 @@ fn demote(request: &AlterMirrorTopicRequest, topic: &Topic) -> Vec<MetadataRecor
 fn find<'a>(
     topic: &'a Topic,
     asked: &AlterMirrorPartition,
-) -> Result<(&'a i32, &'a PartitionRegistration), Rejection> {
+) -> Result<(&'a i32, &'a PartitionRegistration), ApiError> {
     let message = || format!("Topic {} has no partition {}.", topic.name, asked.index);
     topic.partitions.get_key_value(&asked.index).ok_or_else(|| invalid(message()))
 }
@@ -307,12 +307,12 @@ fn find<'a>(
 fn find_current<'a>(
     topic: &'a Topic,
     asked: &AlterMirrorPartition,
-) -> Result<(&'a i32, &'a PartitionRegistration), Rejection> {
+) -> Result<(&'a i32, &'a PartitionRegistration), ApiError> {
     let (index, partition) = find(topic, asked)?;
     if partition.leader_epoch != asked.current_leader_epoch {
         let message =
             format!("The leader epoch of {}-{index} has changed to {}.", topic.name, partition.leader_epoch);
-        return Err(Rejection::new(ErrorCode::FencedLeaderEpoch, message));
+        return Err(ApiError::new(ErrorCode::FencedLeaderEpoch, message));
     }
     match asked.offset {
         0.. => Ok((index, partition)),
@@ -467,7 +467,7 @@ fn described(topic: &Topic) -> DescribedMirrorTopic {
 }
 
 impl DecisionResponse for AlterMirrorTopicResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         (self.error_code, self.error_message) = rejection.fields();
     }
 
@@ -477,7 +477,7 @@ impl DecisionResponse for AlterMirrorTopicResponse {
 }
 
 impl DecisionResponse for DescribeMirrorTopicsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         (self.error_code, self.error_message) = rejection.fields();
         self.topics.clear();
     }

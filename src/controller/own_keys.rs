@@ -11,9 +11,9 @@ use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
 use klamm_protocol::messages::create_topics_response::CreateTopicsResponse;
 use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 use klamm_protocol::messages::incremental_alter_configs_response::{self, IncrementalAlterConfigsResponse};
-use klamm_protocol::{ErrorCode, Request, Str};
+use klamm_protocol::{ApiError, ErrorCode, Request, Str};
 
-use super::decision::{DecisionResponse, Rejection};
+use super::decision::DecisionResponse;
 use super::{incarnation, topics};
 
 /// The operation SET of IncrementalAlterConfigs.
@@ -37,7 +37,7 @@ impl<'i> KeyCheck<'i> {
         &self,
         topic: &str,
         settings: impl IntoIterator<Item = (&'a Str, &'a Option<Str>)>,
-    ) -> Option<Rejection> {
+    ) -> Option<ApiError> {
         let current = self.image.configs(&ConfigResource::topic(topic));
         let is_on =
             |name: &str, value: Option<&str>| value.is_some_and(|it| is_klamm_only(Scope::Topic, name, it));
@@ -49,7 +49,7 @@ impl<'i> KeyCheck<'i> {
             broker and voter runs klamm ('klamm cluster nodes').",
             self.kafka_nodes
         );
-        Some(Rejection::new(ErrorCode::InvalidConfig, message))
+        Some(ApiError::new(ErrorCode::InvalidConfig, message))
     }
 
     fn is_topic(&self, resource_type: i8, name: &str) -> bool {

@@ -11,11 +11,10 @@
 use std::collections::BTreeMap;
 
 use klamm_metadata::Image;
-use klamm_protocol::ErrorCode;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::Uuid;
 
 use super::cordons::is_cordoned;
-use super::decision::Rejection;
 
 /// The directory of a replica that is on a failed disk whose id is unknown (Kafka's `DirectoryId.LOST`). The ids 0 and 1
 /// mean that the replica has not been assigned a directory yet.
@@ -78,12 +77,12 @@ pub(super) fn place(
     partitions: usize,
     replication_factor: usize,
     start: &mut usize,
-) -> Result<Vec<Vec<i32>>, Rejection> {
+) -> Result<Vec<Vec<i32>>, ApiError> {
     let racks = racks(image);
     let brokers: usize = racks.iter().map(|rack| rack.serving.len() + rack.fenced.len()).sum();
     let reject = |why: String| {
         let message = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
-        Err(Rejection::new(ErrorCode::InvalidReplicationFactor, message))
+        Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message))
     };
     if replication_factor > brokers {
         let cordoned = image.brokers().values().filter(|broker| is_cordoned(broker));
@@ -145,8 +144,8 @@ pub(super) fn check_manual(
     partition: i32,
     replicas: &[i32],
     factor: Option<usize>,
-) -> Result<(), Rejection> {
-    let reject = |message: String| Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
+) -> Result<(), ApiError> {
+    let reject = |message: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
     check_replicas(image, replicas)?;
     if let Some(factor) = factor.filter(|factor| *factor != replicas.len()) {
         return reject(format!(
@@ -165,8 +164,8 @@ pub(super) fn check_manual(
 }
 
 /// Checks that the list is not empty and has only distinct, registered brokers that are not cordoned.
-pub(super) fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), Rejection> {
-    let reject = |message: String| Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
+pub(super) fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), ApiError> {
+    let reject = |message: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
     if replicas.is_empty() {
         return reject("The manual partition assignment includes an empty replica list.".to_owned());
     }

@@ -1,13 +1,13 @@
 //! AllocateProducerIds: hands out producer ids in blocks that are never reused.
 
 use klamm_metadata::MetadataRecord;
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 use klamm_protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
 use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
+use klamm_protocol::{ApiError, ErrorCode};
 
 use super::brokers::check_epoch;
-use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::decision::{Context, Decision, DecisionResponse};
 
 pub(super) const BLOCK_SIZE: i32 = 1_000;
 
@@ -32,12 +32,12 @@ pub(super) fn allocate(
 fn next_block(
     context: &mut Context<'_>,
     request: &AllocateProducerIdsRequest,
-) -> Result<(i64, MetadataRecord), Rejection> {
+) -> Result<(i64, MetadataRecord), ApiError> {
     check_epoch(context, request.broker_id, request.broker_epoch)?;
     let first = context.image().next_producer_id();
-    let next_producer_id = first.checked_add(i64::from(BLOCK_SIZE)).ok_or_else(|| {
-        Rejection::new(ErrorCode::UnknownServerError, "The producer id space is exhausted.")
-    })?;
+    let next_producer_id = first
+        .checked_add(i64::from(BLOCK_SIZE))
+        .ok_or_else(|| ApiError::new(ErrorCode::UnknownServerError, "The producer id space is exhausted."))?;
     let record = MetadataRecord::from(ProducerIdsRecord {
         broker_id: request.broker_id,
         broker_epoch: request.broker_epoch,
@@ -49,7 +49,7 @@ fn next_block(
 }
 
 impl DecisionResponse for AllocateProducerIdsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         self.error_code = rejection.code.code();
     }
 

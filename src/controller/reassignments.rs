@@ -18,9 +18,9 @@ use klamm_protocol::messages::list_partition_reassignments_request::ListPartitio
 use klamm_protocol::messages::list_partition_reassignments_response::{
     ListPartitionReassignmentsResponse, OngoingPartitionReassignment, OngoingTopicReassignment,
 };
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::decision::{Context, Decision, DecisionResponse};
 use super::partition_change::{Election, PartitionChange, is_elr_enabled, may_elect_uncleanly};
 use super::placement::check_replicas;
 
@@ -61,13 +61,10 @@ fn alter_one(
     name: &str,
     requested: &ReassignablePartition,
     may_change_factor: bool,
-) -> Result<Option<MetadataRecord>, Rejection> {
+) -> Result<Option<MetadataRecord>, ApiError> {
     let index = requested.partition_index;
     let unknown = || {
-        Rejection::new(
-            ErrorCode::UnknownTopicOrPartition,
-            format!("Partition {name}-{index} does not exist."),
-        )
+        ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("Partition {name}-{index} does not exist."))
     };
     let topic = context.image().topic(name).cloned().ok_or_else(unknown)?;
     let partition = topic.partitions.get(&index).ok_or_else(unknown)?;
@@ -91,7 +88,7 @@ fn check_factor(
     partition: &PartitionRegistration,
     target: &[i32],
     may_change_factor: bool,
-) -> Result<(), Rejection> {
+) -> Result<(), ApiError> {
     let factor = partition.replicas.iter().filter(|it| !partition.removing_replicas.contains(it)).count();
     if may_change_factor || target.len() == factor {
         return Ok(());
@@ -100,7 +97,7 @@ fn check_factor(
         "The replication factor would change from {factor} to {}, which the request does not allow.",
         target.len()
     );
-    Err(Rejection::new(ErrorCode::InvalidReplicationFactor, message))
+    Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message))
 }
 
 /// The target replicas come first, so that the first of them becomes the preferred leader.
@@ -127,10 +124,10 @@ fn cancel(
     index: i32,
     partition: &PartitionRegistration,
     change: &mut PartitionChange<'_>,
-) -> Result<(), Rejection> {
+) -> Result<(), ApiError> {
     if !is_moving(partition) {
         let code = ErrorCode::NoReassignmentInProgress;
-        return Err(Rejection::new(code, code.message()));
+        return Err(ApiError::new(code, code.message()));
     }
     change.replicas = original_replicas(partition);
     change.isr.retain(|replica| !partition.adding_replicas.contains(replica));
@@ -146,7 +143,7 @@ fn cancel(
                 unclean.leader.election.enable is off.",
                 topic.name
             );
-            return Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
+            return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
         }
         // The election picks any live replica. Without ELR the ISR must not be empty.
         if !is_elr_enabled(context.image()) {
@@ -202,7 +199,7 @@ fn ongoing(partition_index: i32, partition: &PartitionRegistration) -> OngoingPa
 }
 
 impl DecisionResponse for AlterPartitionReassignmentsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         (self.error_code, self.error_message) = rejection.fields();
         for partition in self.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
             (partition.error_code, partition.error_message) = rejection.fields();
@@ -215,7 +212,7 @@ impl DecisionResponse for AlterPartitionReassignmentsResponse {
 }
 
 impl DecisionResponse for ListPartitionReassignmentsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         (self.error_code, self.error_message) = rejection.fields();
     }
 

@@ -10,7 +10,6 @@ use klamm_metadata::record::{
     LEVEL_CONTROLLER_REGISTRATION, LEVEL_DIRECTORIES, LEVEL_ELIGIBLE_REPLICAS, LEVEL_UNREGISTER_CONTROLLER,
 };
 use klamm_metadata::{METADATA_VERSION, MetadataRecord};
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature};
 use klamm_protocol::messages::broker_registration_response::BrokerRegistrationResponse;
 use klamm_protocol::messages::controller_registration_request::ControllerRegistrationRequest;
@@ -25,8 +24,9 @@ use klamm_protocol::messages::unregister_broker_response::UnregisterBrokerRespon
 use klamm_protocol::messages::unregister_controller_record::UnregisterControllerRecord;
 use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use klamm_protocol::messages::unregister_controller_response::UnregisterControllerResponse;
+use klamm_protocol::{ApiError, ErrorCode};
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::decision::{Context, Decision, DecisionResponse};
 use super::elections::{handle_unclean_shutdown, leave, leave_where};
 use super::mirror::check_node;
 
@@ -59,7 +59,7 @@ pub(super) fn register_broker(
 fn register(
     context: &mut Context<'_>,
     request: &BrokerRegistrationRequest,
-) -> Result<(Vec<MetadataRecord>, i64), Rejection> {
+) -> Result<(Vec<MetadataRecord>, i64), ApiError> {
     let id = request.broker_id;
     check(context, request)?;
     let existing = context.image().broker(id).cloned();
@@ -88,10 +88,10 @@ fn register(
     Ok((records, epoch))
 }
 
-fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(), Rejection> {
-    let invalid = |message: String| Err(Rejection::new(ErrorCode::InvalidRegistration, message));
+fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
+    let invalid = |message: String| Err(ApiError::new(ErrorCode::InvalidRegistration, message));
     if *request.cluster_id != *context.cluster_id {
-        return Err(Rejection::new(
+        return Err(ApiError::new(
             ErrorCode::InconsistentClusterId,
             format!("Expected cluster id {}, but got {}.", context.cluster_id, request.cluster_id.as_str()),
         ));
@@ -112,13 +112,13 @@ fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(
 }
 
 /// Limits the size of a registration, which stays in the metadata as long as the broker does.
-fn check_size(request: &BrokerRegistrationRequest) -> Result<(), Rejection> {
+fn check_size(request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
     let sizes = [request.listeners.len(), request.features.len(), request.log_dirs.len()];
     if let Some(size) = sizes.into_iter().find(|size| *size > ITEMS_MAX) {
         let message = format!(
             "The registration has {size} listeners, features or directories; the limit is {ITEMS_MAX}."
         );
-        return Err(Rejection::new(ErrorCode::InvalidRegistration, message));
+        return Err(ApiError::new(ErrorCode::InvalidRegistration, message));
     }
     let names = request.listeners.iter().flat_map(|listener| [&listener.name, &listener.host]);
     let names = names.chain(request.features.iter().map(|feature| &feature.name)).chain(&request.rack);
@@ -126,7 +126,7 @@ fn check_size(request: &BrokerRegistrationRequest) -> Result<(), Rejection> {
         None => Ok(()),
         Some(len) => {
             let message = format!("A name is {len} bytes long; the limit is {NAME_BYTES_MAX}.");
-            Err(Rejection::new(ErrorCode::InvalidRegistration, message))
+            Err(ApiError::new(ErrorCode::InvalidRegistration, message))
         }
     }
 }
@@ -135,13 +135,13 @@ fn check_size(request: &BrokerRegistrationRequest) -> Result<(), Rejection> {
 fn check_duplicate_registration(
     context: &Context<'_>,
     request: &BrokerRegistrationRequest,
-) -> Result<(), Rejection> {
+) -> Result<(), ApiError> {
     let id = request.broker_id;
     let Some(existing) = context.image().broker(id) else { return Ok(()) };
     let is_other = existing.incarnation_id != request.incarnation_id;
     let may_live = context.sessions.is_alive(id, context.elapsed_ms);
     if is_other && may_live && !existing.in_controlled_shutdown && !existing.fenced {
-        return Err(Rejection::new(
+        return Err(ApiError::new(
             ErrorCode::DuplicateBrokerRegistration,
             format!(
                 "Broker {id} is registered and alive. After a restart, its old session ends soon; try again."
@@ -151,12 +151,12 @@ fn check_duplicate_registration(
     Ok(())
 }
 
-fn check_directories(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(), Rejection> {
+fn check_directories(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
     let (id, image) = (request.broker_id, context.image());
     if image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES {
         return Ok(());
     }
-    let invalid = |message: String| Err(Rejection::new(ErrorCode::InvalidRegistration, message));
+    let invalid = |message: String| Err(ApiError::new(ErrorCode::InvalidRegistration, message));
     if request.log_dirs.is_empty() {
         return invalid("The registration has no log directory.".to_owned());
     }
@@ -174,14 +174,14 @@ fn check_directories(context: &Context<'_>, request: &BrokerRegistrationRequest)
 }
 
 /// A broker must support all finalized feature levels.
-fn check_features(context: &Context<'_>, features: &[Feature]) -> Result<(), Rejection> {
+fn check_features(context: &Context<'_>, features: &[Feature]) -> Result<(), ApiError> {
     for (name, level) in context.image().features() {
         let range = features.iter().find(|feature| *feature.name == **name);
         let range =
             range.map_or(0..=0, |feature| feature.min_supported_version..=feature.max_supported_version);
         if !range.contains(level) {
             let message = format!("The cluster is at {name} {level}; the broker supports {range:?}.");
-            return Err(Rejection::new(ErrorCode::UnsupportedVersion, message));
+            return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
         }
     }
     Ok(())
@@ -229,7 +229,7 @@ pub(super) fn register_controller(
 ) -> Decision<ControllerRegistrationResponse> {
     let mut response = ControllerRegistrationResponse::default();
     if context.image().feature(METADATA_VERSION) < LEVEL_CONTROLLER_REGISTRATION {
-        response.reject(&Rejection::new(
+        response.reject(&ApiError::new(
             ErrorCode::UnsupportedVersion,
             "This metadata.version does not register controllers.",
         ));
@@ -285,14 +285,14 @@ pub(super) fn unregister_broker(
     Decision { records, response }
 }
 
-fn unregister(context: &mut Context<'_>, id: i32) -> Result<Vec<MetadataRecord>, Rejection> {
+fn unregister(context: &mut Context<'_>, id: i32) -> Result<Vec<MetadataRecord>, ApiError> {
     let Some(broker_epoch) = context.image().broker(id).map(|broker| broker.epoch) else {
         let message = format!("Broker {id} is not registered.");
-        return Err(Rejection::new(ErrorCode::BrokerIdNotRegistered, message));
+        return Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, message));
     };
     if context.sessions.is_colocated(id) {
         let message = format!("Broker {id} is running: it is the active controller.");
-        return Err(Rejection::new(ErrorCode::InvalidRequest, message));
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
     let mut records = leave_where(context.image(), context.config, id, |_, _, partition| {
         partition.isr.contains(&id) || partition.eligible_leader_replicas.contains(&id)
@@ -315,13 +315,13 @@ pub(super) fn unregister_controller(
         let message = format!(
             "Unregistering a controller requires metadata.version {LEVEL_UNREGISTER_CONTROLLER} or higher."
         );
-        Some(Rejection::new(ErrorCode::UnsupportedVersion, message))
+        Some(ApiError::new(ErrorCode::UnsupportedVersion, message))
     } else if !context.image().controllers().contains_key(&id) {
         let message = format!("Controller {id} is not registered.");
-        Some(Rejection::new(ErrorCode::ControllerIdNotRegistered, message))
+        Some(ApiError::new(ErrorCode::ControllerIdNotRegistered, message))
     } else if id == context.node_id {
         let message = format!("Controller {id} is the active controller.");
-        Some(Rejection::new(ErrorCode::InvalidRequest, message))
+        Some(ApiError::new(ErrorCode::InvalidRequest, message))
     } else {
         None
     };
@@ -337,7 +337,7 @@ pub(super) fn unregister_controller(
 }
 
 impl DecisionResponse for BrokerRegistrationResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         (self.error_code, self.broker_epoch) = (rejection.code.code(), -1);
     }
 
@@ -347,7 +347,7 @@ impl DecisionResponse for BrokerRegistrationResponse {
 }
 
 impl DecisionResponse for ControllerRegistrationResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         (self.error_code, self.error_message) = rejection.fields();
     }
 
@@ -357,7 +357,7 @@ impl DecisionResponse for ControllerRegistrationResponse {
 }
 
 impl DecisionResponse for UnregisterControllerResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         (self.error_code, self.error_message) = rejection.fields();
     }
 
@@ -367,7 +367,7 @@ impl DecisionResponse for UnregisterControllerResponse {
 }
 
 impl DecisionResponse for UnregisterBrokerResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         (self.error_code, self.error_message) = rejection.fields();
     }
 

@@ -11,11 +11,11 @@ use klamm_protocol::messages::alter_user_scram_credentials_response::{
 };
 use klamm_protocol::messages::remove_user_scram_credential_record::RemoveUserScramCredentialRecord;
 use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_security::scram::{Credential, Hash, ITERATIONS};
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection, check_text};
+use super::decision::{Context, Decision, DecisionResponse, check_text};
 
 /// The first `metadata.version` with SCRAM records: 3.5-IV2.
 const LEVEL_SCRAM: i16 = 11;
@@ -46,7 +46,7 @@ pub(super) fn alter(
         let outcome = match (&allowed, &changes[..]) {
             (Err(denied), _) => Err(denied.clone().into()),
             (Ok(()), [change]) => decide(context, user, change),
-            _ => Err(Rejection::new(
+            _ => Err(ApiError::new(
                 ErrorCode::DuplicateResource,
                 "A user credential cannot be altered twice in the same request",
             )),
@@ -61,25 +61,25 @@ pub(super) fn alter(
     Decision { records, response: AlterUserScramCredentialsResponse { results, ..Default::default() } }
 }
 
-fn decide(context: &mut Context<'_>, user: &str, change: &Change<'_>) -> Result<MetadataRecord, Rejection> {
+fn decide(context: &mut Context<'_>, user: &str, change: &Change<'_>) -> Result<MetadataRecord, ApiError> {
     if context.image().feature(METADATA_VERSION) < LEVEL_SCRAM {
         let why = "The current metadata.version does not support SCRAM";
-        return Err(Rejection::new(ErrorCode::UnsupportedVersion, why));
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, why));
     }
-    let unacceptable = |why: &str| Rejection::new(ErrorCode::UnacceptableCredential, why);
+    let unacceptable = |why: &str| ApiError::new(ErrorCode::UnacceptableCredential, why);
     if user.is_empty() {
         return Err(unacceptable("Username must not be empty"));
     }
     let hash = |mechanism| {
         Hash::from_id(mechanism)
-            .ok_or_else(|| Rejection::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism"))
+            .ok_or_else(|| ApiError::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism"))
     };
     let record: MetadataRecord = match change {
         Change::Delete(deletion) => {
             hash(deletion.mechanism)?;
             if context.image().scram_credential(deletion.mechanism, user).is_none() {
                 let why = "Attempt to delete a user credential that does not exist";
-                return Err(Rejection::new(ErrorCode::ResourceNotFound, why));
+                return Err(ApiError::new(ErrorCode::ResourceNotFound, why));
             }
             let (name, mechanism) = (deletion.name.clone(), deletion.mechanism);
             RemoveUserScramCredentialRecord { name, mechanism, ..Default::default() }.into()
@@ -116,7 +116,7 @@ fn decide(context: &mut Context<'_>, user: &str, change: &Change<'_>) -> Result<
 }
 
 impl DecisionResponse for AlterUserScramCredentialsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         for result in self.results.iter_mut().filter(|result| result.error_code == 0) {
             (result.error_code, result.error_message) = rejection.fields();
         }

@@ -165,7 +165,7 @@ pub(super) fn opening(context: &mut Context<'_>, features: &[MetadataRecord]) ->
     match context.apply(&records) {
         Ok(()) => records,
         Err(rejection) => {
-            tracing::error!(why = rejection.message, "the new cluster's features are invalid");
+            tracing::error!(why = rejection.description(), "the new cluster's features are invalid");
             Vec::new()
         }
     }

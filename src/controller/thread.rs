@@ -8,11 +8,11 @@ use std::thread::JoinHandle;
 use arc_swap::ArcSwap;
 use klamm_metadata::Image;
 use klamm_metadata::snapshot::SnapshotId;
+use klamm_protocol::ApiError;
 use klamm_types::Offset;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
-use super::decision::Rejection;
 use super::error::ControllerError;
 use super::job::Job;
 use super::metrics::ControllerMetrics;
@@ -38,7 +38,7 @@ pub(super) struct Shared {
     /// False while the node is standalone.
     pub is_member: watch::Sender<bool>,
     /// Set when the metadata log fails; nothing is decided after that.
-    pub failure: OnceLock<Rejection>,
+    pub failure: OnceLock<ApiError>,
 }
 
 impl Shared {

@@ -11,12 +11,12 @@ use klamm_protocol::messages::expire_delegation_token_response::ExpireDelegation
 use klamm_protocol::messages::remove_delegation_token_record::RemoveDelegationTokenRecord;
 use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
 use klamm_protocol::messages::renew_delegation_token_response::RenewDelegationTokenResponse;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_security::principal::USER;
 use klamm_security::{Principal, TokenKey};
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection, SETTINGS_BYTES_MAX, check_text};
+use super::decision::{Context, Decision, DecisionResponse, SETTINGS_BYTES_MAX, check_text};
 
 /// The first `metadata.version` with delegation token records: 3.6-IV2.
 const LEVEL_TOKENS: i16 = 14;
@@ -35,8 +35,8 @@ pub(super) struct Requester<'a> {
     pub now_ms: i64,
 }
 
-fn rejection(code: ErrorCode) -> Rejection {
-    Rejection::new(code, code.message())
+fn rejection(code: ErrorCode) -> ApiError {
+    ApiError::new(code, code.message())
 }
 
 /// Creates a token for the requester, or for a user on whom the requester has CreateTokens.
@@ -79,7 +79,7 @@ fn new_token(
     request: &CreateDelegationTokenRequest,
     owner: &Principal,
     caller: Requester<'_>,
-) -> Result<(DelegationTokenRecord, Vec<u8>), Rejection> {
+) -> Result<(DelegationTokenRecord, Vec<u8>), ApiError> {
     if !caller.principal.allows_token_requests() {
         return Err(rejection(ErrorCode::DelegationTokenRequestNotAllowed));
     }
@@ -93,13 +93,13 @@ fn new_token(
         check_kind(&renewer.principal_type)?;
         Ok(Str::from(format!("{}:{}", renewer.principal_type.as_str(), renewer.principal_name.as_str())))
     });
-    let renewers = renewers.collect::<Result<Vec<_>, Rejection>>()?;
+    let renewers = renewers.collect::<Result<Vec<_>, ApiError>>()?;
     let key = key(context)?;
     for name in renewers.iter().map(|renewer| &**renewer).chain([&*owner]) {
         check_text("The principal", name)?;
     }
     if renewers.iter().map(|renewer| renewer.len()).sum::<usize>() > SETTINGS_BYTES_MAX {
-        return Err(Rejection::new(ErrorCode::InvalidRequest, "The token has too many renewers."));
+        return Err(ApiError::new(ErrorCode::InvalidRequest, "The token has too many renewers."));
     }
     let settings = &context.config.tokens;
     let lifetime_ms = match request.max_lifetime_ms {
@@ -124,7 +124,7 @@ fn new_token(
     if tokens.chain([&token]).map(size_bytes).sum::<usize>() > REQUESTER_BYTES_MAX {
         let why =
             format!("{} has requested too many delegation tokens: expire unused ones.", token.requester);
-        return Err(Rejection::new(ErrorCode::PolicyViolation, why));
+        return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
     Ok((token, hmac))
 }
@@ -134,12 +134,12 @@ fn size_bytes(token: &DelegationTokenRecord) -> usize {
     size_of_val(token) + texts.map(|text| size_of_val(text) + text.len()).sum::<usize>()
 }
 
-fn check_kind(principal_type: &str) -> Result<(), Rejection> {
+fn check_kind(principal_type: &str) -> Result<(), ApiError> {
     if principal_type == USER { Ok(()) } else { Err(rejection(ErrorCode::InvalidPrincipalType)) }
 }
 
 /// The signing key. Fails if tokens are disabled or unsupported.
-fn key(context: &Context<'_>) -> Result<TokenKey, Rejection> {
+fn key(context: &Context<'_>) -> Result<TokenKey, ApiError> {
     let key = context.config.tokens.secret_key.as_ref();
     let key = key.ok_or_else(|| rejection(ErrorCode::DelegationTokenAuthDisabled))?;
     if context.image().feature(METADATA_VERSION) < LEVEL_TOKENS {
@@ -153,7 +153,7 @@ fn find(
     context: &Context<'_>,
     hmac: &[u8],
     caller: Requester<'_>,
-) -> Result<DelegationTokenRecord, Rejection> {
+) -> Result<DelegationTokenRecord, ApiError> {
     if !caller.principal.allows_token_requests() {
         return Err(rejection(ErrorCode::DelegationTokenRequestNotAllowed));
     }
@@ -163,14 +163,14 @@ fn find(
     token.cloned().ok_or_else(|| rejection(ErrorCode::DelegationTokenNotFound))
 }
 
-fn check_renewer(token: &DelegationTokenRecord, caller: Requester<'_>) -> Result<(), Rejection> {
+fn check_renewer(token: &DelegationTokenRecord, caller: Requester<'_>) -> Result<(), ApiError> {
     if may_renew(token, &caller.principal.to_string()) {
         return Ok(());
     }
     Err(rejection(ErrorCode::DelegationTokenOwnerMismatch))
 }
 
-fn check_age(token: &DelegationTokenRecord, caller: Requester<'_>) -> Result<(), Rejection> {
+fn check_age(token: &DelegationTokenRecord, caller: Requester<'_>) -> Result<(), ApiError> {
     if is_expired(token, caller.now_ms) { Err(rejection(ErrorCode::DelegationTokenExpired)) } else { Ok(()) }
 }
 
@@ -219,7 +219,7 @@ fn end_after(
     token: DelegationTokenRecord,
     period_ms: i64,
     caller: Requester<'_>,
-) -> Result<(Vec<MetadataRecord>, i64), Rejection> {
+) -> Result<(Vec<MetadataRecord>, i64), ApiError> {
     let expiration_timestamp = caller.now_ms.saturating_add(period_ms).min(token.max_timestamp);
     let token = DelegationTokenRecord { expiration_timestamp, ..token };
     Ok((write(context, token.into())?, expiration_timestamp))
@@ -229,14 +229,14 @@ fn removal(token: &DelegationTokenRecord) -> MetadataRecord {
     RemoveDelegationTokenRecord { token_id: token.token_id.clone(), ..Default::default() }.into()
 }
 
-fn write(context: &mut Context<'_>, record: MetadataRecord) -> Result<Vec<MetadataRecord>, Rejection> {
+fn write(context: &mut Context<'_>, record: MetadataRecord) -> Result<Vec<MetadataRecord>, ApiError> {
     let records = vec![record];
     context.apply(&records)?;
     Ok(records)
 }
 
 fn decision<A: DecisionResponse + Default>(
-    decided: Result<(Vec<MetadataRecord>, i64), Rejection>,
+    decided: Result<(Vec<MetadataRecord>, i64), ApiError>,
     response: impl FnOnce(i64) -> A,
 ) -> Decision<A> {
     match decided {
@@ -263,7 +263,7 @@ pub(super) fn remove_expired(context: &mut Context<'_>, now_ms: i64) -> Decision
 
 impl DecisionResponse for CreateDelegationTokenResponse {
     /// Clears the id and HMAC of the token that was not created.
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         if self.error_code == 0 {
             *self = Self {
                 error_code: rejection.code.code(),
@@ -285,7 +285,7 @@ impl DecisionResponse for CreateDelegationTokenResponse {
 macro_rules! reject_with_error_code {
     ($($response:ty,)*) => {$(
         impl DecisionResponse for $response {
-            fn reject(&mut self, rejection: &Rejection) {
+            fn reject(&mut self, rejection: &ApiError) {
                 if self.error_code == 0 {
                     (self.error_code, self.expiry_timestamp_ms) = (rejection.code.code(), NO_TIME);
                 }

@@ -10,11 +10,11 @@ use klamm_protocol::messages::create_partitions_response::{
 use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use klamm_protocol::messages::delete_topics_response::{DeletableTopicResult, DeleteTopicsResponse};
 use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::Uuid;
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection, repeated};
+use super::decision::{Context, Decision, DecisionResponse, repeated};
 use super::placement::{check_manual, place};
 use super::topics::{PARTITIONS_PER_REQUEST_MAX, new_partition};
 
@@ -61,9 +61,9 @@ fn delete_one(
     state: &DeleteTopicState,
     twice: &BTreeSet<Uuid>,
     may_all: bool,
-) -> Result<(Str, RemoveTopicRecord), Rejection> {
+) -> Result<(Str, RemoveTopicRecord), ApiError> {
     if !context.config.delete_topic_enable {
-        return Err(Rejection::new(ErrorCode::TopicDeletionDisabled, "Topic deletion is disabled."));
+        return Err(ApiError::new(ErrorCode::TopicDeletionDisabled, "Topic deletion is disabled."));
     }
     if let (Some(name), false) = (&state.name, may_all) {
         // Do not reveal to an unauthorized client whether the topic exists.
@@ -75,7 +75,7 @@ fn delete_one(
     }
     let (name, topic_id, partitions) = (topic.name.as_str().into(), topic.id, topic.partitions.len());
     if twice.contains(&topic_id) {
-        return Err(Rejection::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidRequest,
             "The topic appears more than once in the request.",
         ));
@@ -92,8 +92,8 @@ fn known_name(context: &Context<'_>, id: Uuid) -> Option<Str> {
     context.authorization.allows(Operation::Describe, (ResourceType::Topic, name)).then(|| name.into())
 }
 
-fn find_topic<'a>(image: &'a Image, state: &DeleteTopicState) -> Result<&'a Topic, Rejection> {
-    let reject = |code, message: &str| Rejection::new(code, message);
+fn find_topic<'a>(image: &'a Image, state: &DeleteTopicState) -> Result<&'a Topic, ApiError> {
+    let reject = |code, message: &str| ApiError::new(code, message);
     match (&state.name, state.topic_id.is_zero()) {
         (Some(_), false) => {
             Err(reject(ErrorCode::InvalidRequest, "You may not specify both topic name and topic id."))
@@ -107,8 +107,8 @@ fn find_topic<'a>(image: &'a Image, state: &DeleteTopicState) -> Result<&'a Topi
     }
 }
 
-fn unknown_topic() -> Rejection {
-    Rejection::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
+fn unknown_topic() -> ApiError {
+    ApiError::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
 }
 
 pub(super) fn create_partitions(
@@ -126,7 +126,7 @@ pub(super) fn create_partitions(
             if !answered.insert(topic.name.as_str()) {
                 continue;
             }
-            Err(Rejection::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
+            Err(ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
         } else {
             add_partitions(context, topic, &mut room, request.validate_only)
         };
@@ -148,12 +148,12 @@ fn add_partitions(
     requested: &CreatePartitionsTopic,
     room: &mut i64,
     validate_only: bool,
-) -> Result<Vec<MetadataRecord>, Rejection> {
+) -> Result<Vec<MetadataRecord>, ApiError> {
     context.authorization.topic(Operation::Alter, &requested.name)?;
     let topic = context.image().topic(&requested.name).cloned().ok_or_else(unknown_topic)?;
     super::mirror::check_writable(&topic)?;
     let has = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-    let reject = |message| Err(Rejection::new(ErrorCode::InvalidPartitions, message));
+    let reject = |message| Err(ApiError::new(ErrorCode::InvalidPartitions, message));
     if requested.count == has {
         return reject(format!("Topic already has {has} partition(s)."));
     }
@@ -166,7 +166,7 @@ fn add_partitions(
     let more = (requested.count - has).unsigned_abs() as usize;
     *room -= more as i64;
     if *room < 0 {
-        return Err(Rejection::new(
+        return Err(ApiError::new(
             ErrorCode::PolicyViolation,
             format!(
                 "Excessively large number of partitions per request: the limit is {PARTITIONS_PER_REQUEST_MAX}."
@@ -181,7 +181,7 @@ fn add_partitions(
                     "Attempted to add {more} additional partition(s), but only {} assignment(s) were specified.",
                     assignments.len()
                 );
-                return Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
+                return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
             }
             for (number, assignment) in (has..).zip(assignments) {
                 check_manual(context.image(), number, &assignment.broker_ids, Some(factor))?;
@@ -204,7 +204,7 @@ fn add_partitions(
 }
 
 impl DecisionResponse for DeleteTopicsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         for response in self.responses.iter_mut().filter(|response| response.error_code == 0) {
             (response.error_code, response.error_message) = rejection.fields();
         }
@@ -216,7 +216,7 @@ impl DecisionResponse for DeleteTopicsResponse {
 }
 
 impl DecisionResponse for CreatePartitionsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         for result in self.results.iter_mut().filter(|result| result.error_code == 0) {
             (result.error_code, result.error_message) = rejection.fields();
         }

@@ -11,13 +11,12 @@ use klamm_protocol::messages::create_topics_response::{
 };
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::{TopicName, Uuid};
 
-use super::decision::{
-    Context, Decision, DecisionResponse, Rejection, SETTINGS_BYTES_MAX, check_text, repeated,
-};
+use super::configs::invalid_config;
+use super::decision::{Context, Decision, DecisionResponse, SETTINGS_BYTES_MAX, check_text, repeated};
 use super::placement::{check_manual, default_directory, is_active, place};
 
 /// The most partitions that one request may create, because its records form one batch.
@@ -50,7 +49,7 @@ pub(super) fn create_as(
             // Duplicate entries share one result.
             (_, true) if !answered.insert(topic.name.as_str()) => continue,
             (_, true) => {
-                Err(Rejection::new(ErrorCode::InvalidRequest, "Found multiple entries for this topic."))
+                Err(ApiError::new(ErrorCode::InvalidRequest, "Found multiple entries for this topic."))
             }
             (Some(rejection), _) => Err(rejection.clone()),
             _ if may_all => create_one(context, topic, id, request.validate_only),
@@ -71,7 +70,7 @@ pub(super) fn create_as(
     Decision { records, response: CreateTopicsResponse { throttle_time_ms, topics, ..Default::default() } }
 }
 
-fn check_size(request: &CreateTopicsRequest, default_partitions: i32) -> Result<(), Rejection> {
+fn check_size(request: &CreateTopicsRequest, default_partitions: i32) -> Result<(), ApiError> {
     let mut partitions = 0;
     let mut bytes = 0;
     for topic in &request.topics {
@@ -84,7 +83,7 @@ fn check_size(request: &CreateTopicsRequest, default_partitions: i32) -> Result<
         bytes += topic.configs.iter().map(|config| config.name.len() + size(&config.value)).sum::<usize>();
     }
     if partitions > PARTITIONS_PER_REQUEST_MAX || bytes > SETTINGS_BYTES_MAX {
-        return Err(Rejection::new(
+        return Err(ApiError::new(
             ErrorCode::PolicyViolation,
             format!(
                 "Excessively large number of partitions per request: {partitions} with {bytes} bytes of settings; \
@@ -102,7 +101,7 @@ fn create_one(
     topic: &CreatableTopic,
     id: Option<Uuid>,
     validate_only: bool,
-) -> Result<CreatedTopic, Rejection> {
+) -> Result<CreatedTopic, ApiError> {
     let name = check_name(context.image(), &topic.name)?;
     let settings = check_settings(context, topic)?;
     let replicas = choose_replicas(context, topic)?;
@@ -137,20 +136,20 @@ fn create_one(
 }
 
 /// Checks that the name is valid, unused, and does not collide with another in metric names.
-fn check_name(image: &Image, name: &str) -> Result<TopicName, Rejection> {
+fn check_name(image: &Image, name: &str) -> Result<TopicName, ApiError> {
     let name = TopicName::new(name)
-        .map_err(|error| Rejection::new(ErrorCode::InvalidTopicException, error.to_string()))?;
+        .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))?;
     if name.as_str() == METADATA_TOPIC {
         let message = format!("Creation of internal topic {METADATA_TOPIC} is prohibited.");
-        return Err(Rejection::new(ErrorCode::InvalidRequest, message));
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
     if image.topic(name.as_str()).is_some() {
         let message = format!("Topic '{name}' already exists.");
-        return Err(Rejection::new(ErrorCode::TopicAlreadyExists, message));
+        return Err(ApiError::new(ErrorCode::TopicAlreadyExists, message));
     }
     if let Some(other) = colliding(image, name.as_str()) {
         let message = format!("Topic '{name}' collides with existing topic: {other}");
-        return Err(Rejection::new(ErrorCode::InvalidTopicException, message));
+        return Err(ApiError::new(ErrorCode::InvalidTopicException, message));
     }
     Ok(name)
 }
@@ -169,21 +168,21 @@ fn colliding<'a>(image: &'a Image, name: &str) -> Option<&'a TopicName> {
 fn check_settings(
     context: &Context<'_>,
     topic: &CreatableTopic,
-) -> Result<BTreeMap<String, String>, Rejection> {
+) -> Result<BTreeMap<String, String>, ApiError> {
     let mut settings = BTreeMap::new();
     for config in &topic.configs {
         let Some(value) = &config.value else {
             let message = format!("Null value not supported for topic configs: {}", config.name);
-            return Err(Rejection::new(ErrorCode::InvalidConfig, message));
+            return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         };
         check_text(&config.name, value)?;
         settings.insert(config.name.to_string(), value.to_string());
     }
-    TopicConfig::check(context.config, &settings)?;
+    TopicConfig::check(context.config, &settings).map_err(invalid_config)?;
     Ok(settings)
 }
 
-fn choose_replicas(context: &mut Context<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<i32>>, Rejection> {
+fn choose_replicas(context: &mut Context<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<i32>>, ApiError> {
     if !topic.assignments.is_empty() {
         return manual_replicas(context.image(), topic);
     }
@@ -197,19 +196,19 @@ fn choose_replicas(context: &mut Context<'_>, topic: &CreatableTopic) -> Result<
     };
     if partitions <= 0 {
         let message = "Number of partitions was set to an invalid non-positive value.";
-        return Err(Rejection::new(ErrorCode::InvalidPartitions, message));
+        return Err(ApiError::new(ErrorCode::InvalidPartitions, message));
     }
     if factor <= 0 {
         let message = "Replication factor was set to an invalid non-positive value.";
-        return Err(Rejection::new(ErrorCode::InvalidReplicationFactor, message));
+        return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
     }
     let (partitions, factor) = (partitions.unsigned_abs() as usize, usize::from(factor.unsigned_abs()));
     place(context.builder.image(), partitions, factor, context.next_start)
 }
 
-fn manual_replicas(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<i32>>, Rejection> {
+fn manual_replicas(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<i32>>, ApiError> {
     if topic.replication_factor != -1 || topic.num_partitions != -1 {
-        return Err(Rejection::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidRequest,
             "A manual partition assignment was specified, but numPartitions and replicationFactor were not both \
              set to -1.",
@@ -224,12 +223,12 @@ fn manual_replicas(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<i32>
                 "Found multiple manual partition assignments for partition {}",
                 assignment.partition_index
             );
-            return Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
+            return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
         }
     }
     if !by_number.keys().copied().eq(0..topic.assignments.len() as i32) {
         let message = "partitions should be a consecutive 0-based integer sequence";
-        return Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
+        return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
     }
     Ok(by_number.into_values().cloned().collect())
 }
@@ -288,7 +287,7 @@ fn described(context: &Context<'_>, settings: &BTreeMap<String, String>) -> Vec<
     context.config.describe_topic(settings).into_iter().map(describe).collect()
 }
 
-pub(super) fn rejected(name: &Str, rejection: &Rejection) -> CreatableTopicResult {
+pub(super) fn rejected(name: &Str, rejection: &ApiError) -> CreatableTopicResult {
     let (error_code, error_message) = rejection.fields();
     CreatableTopicResult {
         name: name.clone(),
@@ -302,7 +301,7 @@ pub(super) fn rejected(name: &Str, rejection: &Rejection) -> CreatableTopicResul
 }
 
 impl DecisionResponse for CreateTopicsResponse {
-    fn reject(&mut self, rejection: &Rejection) {
+    fn reject(&mut self, rejection: &ApiError) {
         for topic in self.topics.iter_mut().filter(|topic| topic.error_code == 0) {
             *topic = rejected(&topic.name, rejection);
         }

@@ -4,11 +4,11 @@ use klamm_config::BrokerConfig;
 use klamm_metadata::{Authorization, ImageBuilder};
 use klamm_protocol::messages::alter_configs_request::{self, AlterConfigsRequest};
 use klamm_protocol::messages::incremental_alter_configs_request::{self, IncrementalAlterConfigsRequest};
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_types::random;
 
 use super::any_request::{AnyRequest, AnyResponse};
-use super::decision::{Context, DecisionResponse, QuorumFeatures, Rejection};
+use super::decision::{Context, DecisionResponse, QuorumFeatures};
 use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
 use super::{Controller, configs};
@@ -41,7 +41,7 @@ impl Controller {
     /// Builds an error response of the right shape by running the handler and failing every item.
     pub(super) fn reject(&self, request: &AnyRequest, code: ErrorCode, why: &str) -> AnyResponse {
         let (mut response, _) = self.try_out(|context| (request.decide)(context).response);
-        response.reject(&Rejection::new(code, why));
+        response.reject(&ApiError::new(code, why));
         response
     }
 
@@ -50,7 +50,7 @@ impl Controller {
     pub fn try_alter_configs(
         &self,
         resource: &alter_configs_request::AlterConfigsResource,
-    ) -> Result<BrokerConfig, Rejection> {
+    ) -> Result<BrokerConfig, ApiError> {
         let request = AlterConfigsRequest { resources: vec![resource.clone()], ..Default::default() };
         self.config_after(|context| {
             let result = configs::alter(context, &request).response.responses.pop()?;
@@ -62,7 +62,7 @@ impl Controller {
     pub fn try_incremental_alter_configs(
         &self,
         resource: &incremental_alter_configs_request::AlterConfigsResource,
-    ) -> Result<BrokerConfig, Rejection> {
+    ) -> Result<BrokerConfig, ApiError> {
         let request =
             IncrementalAlterConfigsRequest { resources: vec![resource.clone()], ..Default::default() };
         self.config_after(|context| {
@@ -75,11 +75,11 @@ impl Controller {
     fn config_after(
         &self,
         alter: impl FnOnce(&mut Context<'_>) -> Option<(i16, Option<Str>)>,
-    ) -> Result<BrokerConfig, Rejection> {
+    ) -> Result<BrokerConfig, ApiError> {
         let (result, builder) = self.try_out(alter);
         match result.filter(|(code, _)| *code != ErrorCode::None.code()) {
             Some((code, message)) => {
-                Err(Rejection::new(ErrorCode::from_wire(code), message.as_deref().unwrap_or_default()))
+                Err(ApiError::new(ErrorCode::from_wire(code), message.as_deref().unwrap_or_default()))
             }
             None => Ok(builder.image().broker_config(&self.config, self.node_id)),
         }

@@ -2,7 +2,6 @@
 //! request; a token links the two.
 
 use klamm_metadata::Authorization;
-use klamm_protocol::ErrorCode;
 use klamm_protocol::Str;
 use klamm_protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
 use klamm_protocol::messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse;
@@ -150,32 +149,5 @@ pub struct Effects {
 impl Effects {
     pub fn respond(&mut self, token: Token, response: Response) {
         self.responses.push((token, response));
-    }
-}
-
-/// The error of a request or of one item in it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ApiError {
-    pub code: ErrorCode,
-    /// Sent only if the response has an ErrorMessage field.
-    pub message: Option<Str>,
-}
-
-impl ApiError {
-    #[must_use]
-    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: Some(Str::from(message.into())) }
-    }
-
-    /// The ErrorCode and ErrorMessage fields of a response.
-    #[must_use]
-    pub fn fields(self) -> (i16, Option<Str>) {
-        (self.code.code(), self.message)
-    }
-}
-
-impl From<ErrorCode> for ApiError {
-    fn from(code: ErrorCode) -> Self {
-        Self { code, message: None }
     }
 }

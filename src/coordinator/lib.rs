@@ -37,7 +37,7 @@ mod timers;
 mod topic_changes;
 pub mod transactions;
 
-pub use api::{ApiError, Client, ClientRequest, Effects, Request, Response, Token, TransactionalCommit};
+pub use api::{Client, ClientRequest, Effects, Request, Response, Token, TransactionalCommit};
 pub use assignor::{Assignor, AssignorError, GroupSpec, Partitions, Subscriber};
 pub use group::offsets::CommittedOffset;
 pub use group::{

@@ -2,11 +2,11 @@
 //! responses out.
 
 use klamm_metadata::Authorization;
-use klamm_protocol::Str;
 use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::{ApiError, Str};
 use klamm_types::{Offset, ProducerId};
 
-use super::api::{ApiError, ClientRequest, Effects, Request, Response};
+use super::api::{ClientRequest, Effects, Request, Response};
 use super::assignor::Partitions;
 use super::group::offsets::CommittedOffset;
 use super::group::state::State;

@@ -10,6 +10,7 @@ use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::{LeaderEpoch, Offset, TopicName};
 use thiserror::Error;
 
@@ -25,6 +26,12 @@ pub struct ApplyError {
     /// The record's type.
     pub record: &'static str,
     pub why: String,
+}
+
+impl From<ApplyError> for ApiError {
+    fn from(error: ApplyError) -> Self {
+        Self::new(ErrorCode::UnknownServerError, error.to_string())
+    }
 }
 
 #[derive(Debug)]

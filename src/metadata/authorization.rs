@@ -9,7 +9,7 @@ use std::ops::Deref;
 use std::sync::{Arc, LazyLock};
 
 use klamm_config::AuthorizerConfig;
-use klamm_protocol::{ApiKey, ErrorCode};
+use klamm_protocol::{ApiError, ApiKey, ErrorCode};
 use klamm_security::Principal;
 use klamm_security::authorization::acl::{
     ANY, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType,
@@ -135,6 +135,13 @@ fn describe_resource(resource_type: ResourceType) -> &'static str {
         ResourceType::TransactionalId => "this transactional id",
         ResourceType::DelegationToken => "this delegation token",
         ResourceType::User => "this user",
+    }
+}
+
+impl From<AuthorizationError> for ApiError {
+    fn from(denied: AuthorizationError) -> Self {
+        let message = denied.to_string();
+        Self::new(denied.into(), message)
     }
 }
 

@@ -6,6 +6,7 @@
 //! or files here: records stored elsewhere are a gap in the encoded message ([`Records::Outside`],
 //! [`EncodedPiece::Gap`]), which the caller fills.
 
+mod api_error;
 pub mod codec;
 pub mod errors;
 pub mod frame;
@@ -16,6 +17,7 @@ pub mod programs;
 mod text;
 pub mod uncounted;
 
+pub use api_error::ApiError;
 pub use codec::{
     AnyMessage, DecodeError, DecodeFault, Decoder, EncodeError, EncodeFault, EncodedPiece, Encoder, Message,
     Records, UnknownTags, decode_whole, encode_to_bytes, schema,

@@ -5,6 +5,7 @@
 //! of its offsets are read under one lock. Consumers never see records at or above the high watermark.
 
 pub mod divergence;
+mod error_codes;
 pub mod fetch_session;
 mod fetcher;
 pub mod fetchers;

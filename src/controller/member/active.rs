@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::no_op_record::NoOpRecord;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::LeaderEpoch;
 
-use super::super::decision::{Context, Decision, DecisionResponse, QuorumFeatures, Rejection};
+use super::super::decision::{Context, Decision, DecisionResponse, QuorumFeatures};
 use super::super::job::{Job, Pending, decide_all, due};
 use super::super::quorum::{QuorumLog, RoleName};
 use super::super::sessions::BrokerSessions;
@@ -19,7 +19,7 @@ use super::Member;
 pub(super) type ActiveTerm = Term<Vec<Box<dyn Job>>>;
 
 /// Fails all waiting requests.
-pub(super) fn reject(active: ActiveTerm, rejection: &Rejection) {
+pub(super) fn reject(active: ActiveTerm, rejection: &ApiError) {
     for job in active.end().flatten() {
         job.respond(Some(rejection));
     }
@@ -27,7 +27,7 @@ pub(super) fn reject(active: ActiveTerm, rejection: &Rejection) {
 
 /// The response of internal jobs.
 impl DecisionResponse for () {
-    fn reject(&mut self, _: &Rejection) {}
+    fn reject(&mut self, _: &ApiError) {}
 }
 
 impl Member {
@@ -68,7 +68,7 @@ impl Member {
         if let Some(active) = self.active.take_if(is_over) {
             tracing::info!(epoch = active.epoch().0, "this node is no longer the active controller");
             self.uncommitted.forget();
-            reject(active, &Rejection::new(ErrorCode::NotController, "The controller has changed."));
+            reject(active, &ApiError::new(ErrorCode::NotController, "The controller has changed."));
         }
     }
 
@@ -141,7 +141,7 @@ impl Member {
             Ok(appends) => appends,
             Err(error) => {
                 // Nothing was written, and the decisions are discarded.
-                let rejection = Rejection::new(ErrorCode::InvalidRequest, error.to_string());
+                let rejection = ApiError::new(ErrorCode::InvalidRequest, error.to_string());
                 return group.into_iter().for_each(|job| job.respond(Some(&rejection)));
             }
         };

@@ -27,7 +27,7 @@ use active::ActiveTerm;
 use klamm_config::BrokerConfig;
 use klamm_metadata::snapshot::SnapshotId;
 use klamm_metadata::{Image, MetadataRecord, Replay};
-use klamm_protocol::ErrorCode;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_record::{Batch, BatchError};
 use klamm_types::{Clock, Offset, duration_of_ms};
 use log::ReplicaLog;
@@ -37,7 +37,6 @@ use peers::{Outgoing, Peers};
 pub use start::MemberOptions;
 use tokio::sync::oneshot;
 
-use super::decision::Rejection;
 use super::error::ControllerError;
 use super::job::{Job, level_of};
 use super::metrics::Uncommitted;
@@ -202,7 +201,7 @@ impl Member {
             why,
             "the metadata log failed; this node has left the quorum and rejects all metadata changes until it is restarted"
         );
-        let rejection = Rejection::new(
+        let rejection = ApiError::new(
             ErrorCode::KafkaStorageError,
             format!("The metadata log failed: {why}. Restart the node once its disk works."),
         );

@@ -5,12 +5,13 @@ use std::sync::atomic::Ordering;
 
 use klamm_metadata::MetadataRecord;
 use klamm_metadata::record::LEVEL_CONTROLLER_REGISTRATION;
+use klamm_protocol::ApiError;
 use tokio::sync::oneshot;
 
 use super::super::brokers::{
     NodeIdentity, elect_after_restart, fence, register_broker, register_controller, unfence,
 };
-use super::super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::super::decision::{Context, Decision, DecisionResponse};
 use super::super::error::ControllerError;
 use super::super::job::{Job, Pending, level_of};
 use super::Member;
@@ -18,8 +19,8 @@ use super::Member;
 /// Yields the records of one batch.
 type Step = Box<dyn Fn(&Context<'_>) -> Vec<MetadataRecord> + Send>;
 
-impl DecisionResponse for Result<(), Rejection> {
-    fn reject(&mut self, rejection: &Rejection) {
+impl DecisionResponse for Result<(), ApiError> {
+    fn reject(&mut self, rejection: &ApiError) {
         *self = Err(rejection.clone());
     }
 }
@@ -75,7 +76,7 @@ impl Member {
         self.shared
             .failure
             .get()
-            .map_or(Ok(()), |failure| Err(ControllerError::System(failure.message.clone())))
+            .map_or(Ok(()), |failure| Err(ControllerError::System(failure.description().to_owned())))
     }
 
     /// Appends the steps' records with one flush. A quorum of one has committed them when this returns.
@@ -85,7 +86,9 @@ impl Member {
         self.process_events();
         self.check_log()?;
         results.into_iter().try_for_each(|mut result| match result.try_recv() {
-            Ok(result) => result.map_err(|rejection| ControllerError::Record(rejection.message)),
+            Ok(result) => {
+                result.map_err(|rejection| ControllerError::Record(rejection.description().to_owned()))
+            }
             Err(_) => {
                 Err(ControllerError::System("the only voter is not the leader of its quorum".to_owned()))
             }
@@ -93,7 +96,7 @@ impl Member {
     }
 }
 
-fn job_of(step: Step) -> (Box<dyn Job>, oneshot::Receiver<Result<(), Rejection>>) {
+fn job_of(step: Step) -> (Box<dyn Job>, oneshot::Receiver<Result<(), ApiError>>) {
     let (reply, result) = oneshot::channel();
     let decide = move |context: &mut Context<'_>| {
         let records = step(context);

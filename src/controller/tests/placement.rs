@@ -63,11 +63,11 @@ fn fenced_brokers_come_last_and_never_first() {
     }
     let refused = place(&cluster.image, 1, 4, &mut 0).unwrap_err();
     assert_eq!(refused.code, ErrorCode::InvalidReplicationFactor);
-    assert!(refused.message.contains("3 broker(s)"));
+    assert!(refused.description().contains("3 broker(s)"));
     cluster.kill(2);
     cluster.kill(3);
     let refused = place(&cluster.image, 1, 1, &mut 0).unwrap_err();
-    assert!(refused.message.contains("fenced"));
+    assert!(refused.description().contains("fenced"));
 }
 
 #[test]

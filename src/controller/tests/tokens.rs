@@ -13,7 +13,6 @@ use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTok
 use klamm_security::Principal;
 
 use super::*;
-use crate::decision::Rejection;
 use crate::tokens::{self, Requester};
 
 const NOW: i64 = 1_700_000_000_000;
@@ -203,7 +202,7 @@ fn creating_a_token_for_another_user_requires_permission() {
 fn a_token_that_could_not_be_written_is_not_returned() {
     let mut made = signing().make(&Principal::user("anna"), &renewers(&[]));
     assert!(!made.hmac.is_empty() && !made.token_id.is_empty());
-    made.reject(&Rejection { code: ErrorCode::NotController, message: String::new() });
+    made.reject(&ErrorCode::NotController.into());
     assert_eq!(made.codes(), [ErrorCode::NotController.code()]);
     assert!(made.hmac.is_empty() && made.token_id.is_empty());
 }

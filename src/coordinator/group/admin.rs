@@ -4,11 +4,11 @@ use klamm_protocol::messages::delete_groups_response::DeletableGroupResult;
 use klamm_protocol::messages::describe_groups_response::DescribedGroup;
 use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
 use klamm_protocol::messages::list_groups_response::ListedGroup;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 
 use super::state::State;
 use super::{ClassicState, Group};
-use crate::api::{ApiError, Response, Token};
+use crate::api::{Response, Token};
 use crate::records::GroupRecord;
 use crate::step::Step;
 use crate::timers::Timer;
@@ -101,7 +101,7 @@ impl State {
 
 /// The DeleteGroups result for one group.
 pub(crate) fn deletion(group_id: &Str, error: Option<ApiError>) -> Response {
-    let (error_code, error_message) = error.map(ApiError::fields).unwrap_or_default();
+    let (error_code, error_message) = error.map(|error| error.fields()).unwrap_or_default();
     let group_id = group_id.clone();
     Response::DeleteGroup(DeletableGroupResult { group_id, error_code, error_message, ..Default::default() })
 }

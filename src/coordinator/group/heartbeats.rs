@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use klamm_config::MemberTimeouts;
 use klamm_metadata::{ConfigResource, ConfigResourceType};
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 
-use crate::api::ApiError;
 use crate::step::Step;
 use crate::timers::Timer;
 

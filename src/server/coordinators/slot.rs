@@ -18,7 +18,6 @@ use super::shard::{Effects, Shard, ShardContext, ShardRequest, Step};
 use super::{Coordinators, Outcome, PendingOutcome, load, now_of};
 use crate::core::Core;
 use crate::core::acknowledgement::until_durable;
-use crate::core::error_map;
 
 const NEVER_MS: i64 = i64::MAX;
 
@@ -183,7 +182,7 @@ impl<S: Shard> Slot<S> {
         let appended = self.partition.append_by(writer, batch, Acks::All, self.epoch.0, now_ms);
         let accepted = appended.map_err(|error| {
             self.core.note_failure(&self.partition, &error);
-            error_map::of_partition(&error)
+            error.code()
         })?;
         tell(&mut active.shard);
         active.end = accepted.durability.end_offset;
@@ -433,7 +432,7 @@ impl AppendFailure {
 
 /// Translates a partition error for a coordinator's client, as Kafka does.
 pub fn code_of(error: &PartitionError) -> ErrorCode {
-    match error_map::of_partition(error) {
+    match error.code() {
         ErrorCode::UnknownTopicOrPartition
         | ErrorCode::NotEnoughReplicas
         | ErrorCode::NotEnoughReplicasAfterAppend

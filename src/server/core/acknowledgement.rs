@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use klamm_protocol::ErrorCode;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_replication::{Durability, Partition, PartitionError, Waiter};
 
 use crate::core::Core;
-use crate::core::error_map::Failure;
 
 /// Waits until the log is flushed and replicated as far as `wanted` requires. Returns `false` if `deadline` passes
 /// first.
@@ -38,7 +37,7 @@ pub async fn until_safe(
     partition: &Partition,
     wanted: &Durability,
     deadline: Duration,
-) -> Result<(), Failure> {
+) -> Result<(), ApiError> {
     if !until_durable(core, partition, wanted, deadline).await? {
         return Err(ErrorCode::RequestTimedOut.into());
     }

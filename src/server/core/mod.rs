@@ -2,8 +2,8 @@
 //! log directories. [`Core`] names no feature, so a feature can hold it without reaching the others.
 
 pub(crate) mod acknowledgement;
-pub(crate) mod error_map;
 mod failures;
+pub(crate) mod validation;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -9,11 +9,10 @@ use klamm_protocol::messages::describe_client_quotas_request::{ComponentData, De
 use klamm_protocol::messages::describe_client_quotas_response::{
     DescribeClientQuotasResponse, EntityData, EntryData, ValueData,
 };
-use klamm_protocol::{DecodeError, ErrorCode};
+use klamm_protocol::{ApiError, DecodeError, ErrorCode};
 
 use crate::core::Core;
-use crate::core::error_map::Failure;
-use crate::request::call::{Call, text};
+use crate::request::call::Call;
 
 /// How a filter component matches an entity's name.
 enum Name<'a> {
@@ -28,7 +27,7 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
         Ok(filter) => matching(&core.image(), &filter, request.strict),
         Err(failure) => DescribeClientQuotasResponse {
             error_code: failure.code.code(),
-            error_message: failure.message.and_then(text),
+            error_message: failure.message,
             entries: None,
             ..Default::default()
         },
@@ -36,8 +35,8 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     Ok(call.reply(&answer))
 }
 
-fn filter(components: &[ComponentData]) -> Result<Vec<(&str, Name<'_>)>, Failure> {
-    let invalid = |message: String| Failure::new(ErrorCode::InvalidRequest, message);
+fn filter(components: &[ComponentData]) -> Result<Vec<(&str, Name<'_>)>, ApiError> {
+    let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
     let mut seen = BTreeSet::new();
     let mut filter = Vec::with_capacity(components.len());
     for component in components {
@@ -46,7 +45,7 @@ fn filter(components: &[ComponentData]) -> Result<Vec<(&str, Name<'_>)>, Failure
             let message = format!("unsupported quota entity type {kind:?}: expected user, client-id or ip");
             let code =
                 if kind.is_empty() { ErrorCode::InvalidRequest } else { ErrorCode::UnsupportedVersion };
-            return Err(Failure::new(code, message));
+            return Err(ApiError::new(code, message));
         }
         if !seen.insert(kind) {
             return Err(invalid(format!("duplicate entity type {kind} in the filter")));

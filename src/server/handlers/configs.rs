@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, CORDONED_LOG_DIRS, DescribedConfig, Synonym, describe_client_metrics};
-use klamm_controller::Rejection;
 use klamm_metadata::{Authorization, ConfigResource as Resource, ConfigResourceType, Image};
 use klamm_net::Reply;
 use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
@@ -17,14 +16,13 @@ use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlte
 use klamm_protocol::messages::incremental_alter_configs_response;
 use klamm_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
 use klamm_protocol::messages::list_config_resources_response::{ConfigResource, ListConfigResourcesResponse};
-use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_protocol::{ApiError, DecodeError, ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_types::TopicName;
 
 use super::decided;
 use crate::broker::Broker;
 use crate::core::Core;
-use crate::core::error_map::Failure;
 use crate::request::call::{Call, text};
 
 /// The node whose configuration is described.
@@ -64,7 +62,7 @@ fn describe_resource(
     };
     let allowed =
         authorization.configs(Operation::DescribeConfigs, resource.resource_type, &resource.resource_name);
-    match allowed.map_err(Failure::from).and_then(|()| settings_of(node, resource)) {
+    match allowed.map_err(ApiError::from).and_then(|()| settings_of(node, resource)) {
         Ok(described) => {
             let is_asked = |config: &DescribedConfig| match &resource.configuration_keys {
                 Some(keys) if !keys.is_empty() => keys.iter().any(|key| *key == config.name),
@@ -75,7 +73,7 @@ fn describe_resource(
         }
         Err(failure) => {
             result.error_code = failure.code.code();
-            result.error_message = failure.message.and_then(text);
+            result.error_message = failure.message;
         }
     }
     result
@@ -84,14 +82,14 @@ fn describe_resource(
 fn settings_of(
     node: &Described<'_>,
     resource: &DescribeConfigsResource,
-) -> Result<Vec<DescribedConfig>, Failure> {
+) -> Result<Vec<DescribedConfig>, ApiError> {
     let Described { node_id, image, config } = *node;
     let name = resource.resource_name.as_str();
-    let invalid = |message: String| Failure::new(ErrorCode::InvalidRequest, message);
+    let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
     match ConfigResourceType::from_id(resource.resource_type) {
         Some(ConfigResourceType::Topic) => {
             TopicName::new(name)
-                .map_err(|error| Failure::new(ErrorCode::InvalidTopicException, error.to_string()))?;
+                .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))?;
             if image.topic(name).is_none() {
                 return Err(ErrorCode::UnknownTopicOrPartition.into());
             }
@@ -149,7 +147,7 @@ pub fn alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeEr
             check(broker, &call, (resource.resource_type, &resource.resource_name), keys, trial).err()?;
         Some(alter_configs_response::AlterConfigsResourceResponse {
             error_code: failure.code.code(),
-            error_message: failure.message.and_then(text),
+            error_message: failure.message,
             resource_type: resource.resource_type,
             resource_name: resource.resource_name.clone(),
             ..Default::default()
@@ -169,7 +167,7 @@ pub fn incremental_alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Rep
             check(broker, &call, (resource.resource_type, &resource.resource_name), keys, trial).err()?;
         Some(incremental_alter_configs_response::AlterConfigsResourceResponse {
             error_code: failure.code.code(),
-            error_message: failure.message.and_then(text),
+            error_message: failure.message,
             resource_type: resource.resource_type,
             resource_name: resource.resource_name.clone(),
             ..Default::default()
@@ -187,20 +185,20 @@ fn check<'a>(
     call: &Call,
     (resource_type, name): (i8, &str),
     mut keys: impl Iterator<Item = &'a str> + Clone,
-    trial: impl FnOnce() -> Result<BrokerConfig, Rejection>,
-) -> Result<(), Failure> {
+    trial: impl FnOnce() -> Result<BrokerConfig, ApiError>,
+) -> Result<(), ApiError> {
     if ConfigResourceType::from_id(resource_type) != Some(ConfigResourceType::Broker) {
         return Ok(());
     }
     call.authorization.cluster(Operation::AlterConfigs)?;
-    let invalid = |message: String| Failure::new(ErrorCode::InvalidRequest, message);
+    let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
     let id = broker.core.id;
     if !name.is_empty() && name.parse() != Ok(id.0) {
         return Err(invalid(format!(
             "The configuration change for broker {name:?} was sent to broker {id}."
         )));
     }
-    let next = trial().map_err(|rejection| Failure::new(rejection.code, rejection.message))?;
+    let next = trial()?;
     if keys.clone().any(|key| key == CORDONED_LOG_DIRS) {
         next.check_cordoned_log_dirs().map_err(|error| invalid(error.to_string()))?;
     }

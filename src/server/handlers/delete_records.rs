@@ -16,7 +16,6 @@ use klamm_types::{Offset, TopicName, duration_of_ms};
 use tokio::task::spawn_blocking;
 
 use crate::core::Core;
-use crate::core::error_map;
 use crate::request::call::Call;
 
 /// The offset that stands for the high watermark.
@@ -72,7 +71,7 @@ impl Trimmed {
             // Register before checking, so that no change is missed in between.
             let waiter = Waiter::new(i64::MAX);
             self.partition.wait_for_low_watermark(&waiter);
-            let low = self.partition.low_watermark().map_err(|error| error_map::of_partition(&error))?;
+            let low = self.partition.low_watermark().map_err(|error| error.code())?;
             if let Some(low) = low.filter(|low| *low >= self.offset) {
                 return Ok(low);
             }
@@ -102,7 +101,7 @@ fn trim(
         Ok(start) => Ok(Trimmed { partition, offset: offset.unwrap_or(start) }),
         Err(error) => {
             core.note_failure(&partition, &error);
-            Err(error_map::of_partition(&error))
+            Err(error.code())
         }
     }
 }

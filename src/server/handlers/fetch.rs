@@ -34,7 +34,6 @@ use super::leader_hints::{LeaderHint, LeaderHints};
 use super::nearest_replica;
 use crate::access::client_quotas::Charge;
 use crate::broker::Broker;
-use crate::core::error_map;
 use crate::request::call::Call;
 use crate::request::session::Session;
 
@@ -195,7 +194,7 @@ impl Fetch {
         };
         let mut outcome = read.map_err(|error| {
             broker.core.note_failure(partition, &error);
-            error_map::of_partition(&error)
+            error.code()
         })?;
         if !outcome.is_empty() && (self.is_negative || item.partition_max_bytes < 0) {
             // As in Kafka. A negative limit would otherwise silently return one batch at a time.

@@ -16,7 +16,6 @@ use klamm_storage::{Log, TimestampOffset};
 use klamm_types::{LeaderEpoch, Offset};
 
 use crate::core::Core;
-use crate::core::error_map;
 use crate::inter_broker::end_offsets::LATEST;
 use crate::request::call::Call;
 
@@ -96,7 +95,7 @@ fn look_up(
         true => partition.with_log(asked.current_leader_epoch, look),
         false => partition.with_leader_log(asked.current_leader_epoch, look),
     };
-    let (found, is_behind) = found.map_err(|error| error_map::of_partition(&error))?;
+    let (found, is_behind) = found.map_err(|error| error.code())?;
     // A newly elected leader's high watermark may still be behind.
     let depends_on_end = asked.timestamp == LATEST || (asked.timestamp != EARLIEST && found.is_none());
     match is_behind && depends_on_end {

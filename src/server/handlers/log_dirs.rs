@@ -19,7 +19,7 @@ use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use klamm_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_protocol::{ApiError, DecodeError, ErrorCode, Str};
 use klamm_replication::{PartitionError, ReplicaLogDirs};
 use klamm_security::authorization::Operation;
 use klamm_storage::{LogDirectory, dir_name_for_future};
@@ -28,7 +28,6 @@ use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use crate::core::Core;
-use crate::core::error_map::Failure;
 use crate::request::call::Call;
 use crate::tasks::mover::Mover;
 
@@ -121,11 +120,11 @@ fn begin_moves(
     for dir in &request.dirs {
         for topic in &dir.topics {
             for &partition_index in &topic.partitions {
-                let allowed = authorization.topic(Operation::Alter, &topic.name).map_err(Failure::from);
+                let allowed = authorization.topic(Operation::Alter, &topic.name).map_err(ApiError::from);
                 let outcome =
                     allowed.and_then(|name| begin_move(core, mover, &dir.path, name, partition_index));
                 if let Err(failure) = &outcome {
-                    let why = failure.message.as_deref().unwrap_or(failure.code.message());
+                    let why = failure.description();
                     warn!(topic = %topic.name, partition_index, directory = %dir.path, "cannot move the replica: {why}");
                 }
                 results.entry(topic.name.clone()).or_default().push(AlterReplicaLogDirPartitionResult {
@@ -152,8 +151,8 @@ fn begin_move(
     path: &str,
     topic: AuthorizedTopic<'_>,
     index: i32,
-) -> Result<(), Failure> {
-    let failure = |code: ErrorCode, why: String| Failure::new(code, why);
+) -> Result<(), ApiError> {
+    let failure = |code: ErrorCode, why: String| ApiError::new(code, why);
     let id = TopicName::new(topic.name())
         .map_err(|error| failure(ErrorCode::InvalidTopicException, error.to_string()))
         .map(|name| TopicPartition::new(name, index))?;

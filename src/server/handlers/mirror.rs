@@ -17,7 +17,7 @@ use klamm_protocol::messages::write_mirror_records_response::{
     AbortedMirrorTransaction, MirrorPartitionResult, OpenMirrorTransaction, WriteMirrorRecordsResponse,
 };
 use klamm_protocol::mirror::MirrorAction;
-use klamm_protocol::{DecodeError, ErrorCode, Records};
+use klamm_protocol::{ApiError, DecodeError, ErrorCode, Records};
 use klamm_record::{BatchHeader, DecompressionLimits, Scratch, batches, check_stored};
 use klamm_replication::{MirrorLog, Partition, PartitionError, VerbatimBatches};
 use klamm_security::authorization::Operation;
@@ -27,9 +27,8 @@ use tokio::task::spawn_blocking;
 
 use crate::core::Core;
 use crate::core::acknowledgement::until_safe;
-use crate::core::error_map::Failure;
 use crate::handlers::delete_records::Trimmed;
-use crate::request::call::{Call, text};
+use crate::request::call::Call;
 
 /// Keeps all arithmetic on offsets in range.
 const OFFSET_MAX: i64 = i64::MAX / 2;
@@ -47,9 +46,9 @@ struct Write {
 }
 
 /// An error, with the log end offset if that is what the client must learn.
-struct Refusal(Failure, Offset);
+struct Refusal(ApiError, Offset);
 
-impl<T: Into<Failure>> From<T> for Refusal {
+impl<T: Into<ApiError>> From<T> for Refusal {
     fn from(failure: T) -> Self {
         Self(failure.into(), Offset::UNKNOWN)
     }
@@ -89,7 +88,7 @@ fn find(core: &Core, authorization: &Authorization, data: &MirrorPartitionData) 
     let from = Some(Offset(data.from_offset)).filter(|from| from.0 >= 0);
     if (from.is_none() && !bytes.is_empty()) || data.log_start_offset > OFFSET_MAX {
         let message = "a write needs the expected log end offset, and a valid log start offset";
-        return Err(Failure::new(ErrorCode::InvalidRequest, message).into());
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
     }
     let source_start = Offset(data.log_start_offset);
     Ok(Write {
@@ -153,10 +152,10 @@ impl Write {
         self.partition.check_copying()?;
         let mut next = Offset::ZERO;
         for batch in batches(&self.bytes) {
-            let batch = batch?;
+            let batch = batch.map_err(|error| ApiError::new(ErrorCode::CorruptMessage, error.to_string()))?;
             let BatchHeader { base_offset, leader_epoch, producer_id, .. } = batch.header;
             let rejected =
-                |code, why: String| Failure::new(code, format!("the batch at offset {base_offset}: {why}"));
+                |code, why: String| ApiError::new(code, format!("the batch at offset {base_offset}: {why}"));
             if !(next.0..=OFFSET_MAX).contains(&base_offset.0) {
                 return Err(rejected(
                     ErrorCode::InvalidRecord,
@@ -197,7 +196,7 @@ impl Write {
             match error {
                 PartitionError::NotAtLogEnd { end, .. } => Refusal(error.into(), end),
                 PartitionError::Append(AppendError::UnexpectedOffset { .. }) => {
-                    Failure::new(ErrorCode::InvalidRecord, error.to_string()).into()
+                    ApiError::new(ErrorCode::InvalidRecord, error.to_string()).into()
                 }
                 _ => error.into(),
             }
@@ -233,7 +232,7 @@ async fn raise(core: &Core, parts: &mut Parts, deadline: Duration) {
         if code != ErrorCode::None {
             each(parts, |write| {
                 match write.partition.topic_id() == topic_id && write.is_ahead_of_metadata(core) {
-                    true => Err(Failure::new(code, message).into()),
+                    true => Err(ApiError::new(code, message).into()),
                     false => Ok(()),
                 }
             });
@@ -281,7 +280,7 @@ fn result_of(part: Result<Write, Refusal>) -> MirrorPartitionResult {
     let log = match part.and_then(|write| write.log.ok_or(ErrorCode::UnknownServerError.into())) {
         Ok(log) => log,
         Err(Refusal(failure, end)) => {
-            let (error_code, error_message) = (failure.code.code(), failure.message.and_then(text));
+            let (error_code, error_message) = (failure.code.code(), failure.message);
             return MirrorPartitionResult {
                 error_code,
                 error_message,

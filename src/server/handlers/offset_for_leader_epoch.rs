@@ -14,7 +14,6 @@ use klamm_storage::EpochEnd;
 use klamm_types::LeaderEpoch;
 
 use crate::core::Core;
-use crate::core::error_map;
 use crate::request::call::Call;
 
 /// For each partition, returns the largest epoch at or below the requested one, and its end offset.
@@ -59,5 +58,5 @@ fn find(
     let requested = LeaderEpoch(asked.leader_epoch);
     partition
         .with_leader_log(asked.current_leader_epoch, |log| Ok(log.epoch_end_offset(requested)))
-        .map_err(|error| error_map::of_partition(&error))
+        .map_err(|error| error.code())
 }

@@ -16,7 +16,6 @@ use klamm_storage::ActiveProducer;
 use klamm_types::{ProducerId, TopicName};
 
 use crate::core::Core;
-use crate::core::error_map;
 use crate::request::call::{Call, text};
 use crate::transactions::TransactionCoordinator;
 
@@ -79,7 +78,7 @@ fn describe_one(
     let partition = topic.and_then(|topic| core.partition(topic, partition_index));
     let producers = partition.and_then(|partition| {
         let listed = partition.with_log(-1, |log| Ok(log.active_producers().map(state_of).collect()));
-        listed.map_err(|error| error_map::of_partition(&error))
+        listed.map_err(|error| error.code())
     });
     match producers {
         Ok(producers) => response.active_producers = producers,

@@ -8,14 +8,14 @@ use klamm_protocol::messages::create_topics_request::{
 };
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klamm_protocol::messages::produce_response::ProduceResponse;
-use klamm_protocol::{ErrorCode, Records, Str};
+use klamm_protocol::{ApiError, ErrorCode, Records, Str};
 use klamm_record::{Rewrite, Scratch, rewrite, validate};
 use klamm_replication::Acks;
 use klamm_types::{Uuid, duration_of_ms};
 
 use crate::core::Core;
 use crate::core::acknowledgement::until_safe;
-use crate::core::error_map::{self, Failure};
+use crate::core::validation::code_of;
 use crate::inter_broker::channel::{Batched, BrokerChannels};
 
 #[derive(Default)]
@@ -39,17 +39,18 @@ impl InternalProducer {
     }
 }
 
-async fn write_here(core: &Core, topic: &str, index: i32, mut records: Bytes) -> Result<(), Failure> {
+async fn write_here(core: &Core, topic: &str, index: i32, mut records: Bytes) -> Result<(), ApiError> {
     let partition = core.partition_as_broker(topic, index)?;
     // Validate the batch as a remote leader would.
     let rules = partition.validation_rules(core.clock.now_ms());
-    let walked = validate(&records, &rules, &mut Scratch::default())?;
+    let invalid = |error| code_of(&error);
+    let walked = validate(&records, &rules, &mut Scratch::default()).map_err(invalid)?;
     if !matches!(walked.rewrite, Rewrite::None) {
-        records = rewrite(&records, &walked, &rules, &mut Scratch::default())?.into();
+        records = rewrite(&records, &walked, &rules, &mut Scratch::default()).map_err(invalid)?.into();
     }
     let accepted = partition.append(&records, Acks::All, -1, rules.now_ms).map_err(|error| {
         core.note_failure(&partition, &error);
-        error_map::of_partition(&error)
+        error.code()
     })?;
     let deadline = core.clock.elapsed() + duration_of_ms(core.config().request_timeout_ms);
     until_safe(core, &partition, &accepted.durability, deadline).await

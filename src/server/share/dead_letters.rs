@@ -12,14 +12,13 @@ use std::time::Duration;
 use klamm_config::{DEAD_LETTERS_ENABLE, TopicConfig};
 use klamm_coordinator::share::{Cause, DeadLetters, ShareLog as _};
 use klamm_metadata::ConfigResource;
-use klamm_protocol::ErrorCode;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, Compression, HeaderRef, Record};
 use tracing::{error, warn};
 
 use super::reader::{Reader, ResponseSpace};
 use super::sessions::SharePartitionManager;
 use super::slot::ShareSlot;
-use crate::core::error_map::Failure;
 use crate::inter_broker::internal_producer::ensure_topic;
 
 /// The backoff after a retriable error, and after one that an operator must fix.
@@ -86,9 +85,9 @@ impl<'a> DeadLetterWriter<'a> {
         shares: &'a SharePartitionManager,
         slot: &'a ShareSlot,
         topic: &'a str,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, ApiError> {
         let config = shares.core.config();
-        let refuse = |why: String| Err(Failure::new(ErrorCode::InvalidConfig, why));
+        let refuse = |why: String| Err(ApiError::new(ErrorCode::InvalidConfig, why));
         if topic.is_empty() {
             return refuse("the group no longer has a dead-letter topic".to_owned());
         }
@@ -132,7 +131,7 @@ impl<'a> DeadLetterWriter<'a> {
         })
     }
 
-    async fn write(mut self, all: &[DeadLetters], copies: bool) -> Result<(), Failure> {
+    async fn write(mut self, all: &[DeadLetters], copies: bool) -> Result<(), ApiError> {
         for letters in all {
             let (mut originals, mut read_to) = (BTreeMap::new(), -1);
             for offset in letters.offsets.clone() {
@@ -146,7 +145,7 @@ impl<'a> DeadLetterWriter<'a> {
     }
 
     /// The records from `first` to `last` in the next batch, and the last offset that this covers.
-    fn originals(&self, first: i64, last: i64) -> Result<(BTreeMap<i64, Record>, i64), Failure> {
+    fn originals(&self, first: i64, last: i64) -> Result<(BTreeMap<i64, Record>, i64), ApiError> {
         // On a new leader they become readable when the followers have fetched.
         if self.slot.with_log(|log| Ok((log.high_watermark().0..log.log_end_offset().0).contains(&first)))? {
             return Err(ErrorCode::OffsetNotAvailable.into());
@@ -178,7 +177,7 @@ impl<'a> DeadLetterWriter<'a> {
         letters: &DeadLetters,
         offset: i64,
         original: Option<Record>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         let headers = headers(self.slot, letters, offset);
         let header_bytes: usize =
             headers.iter().map(|(key, value)| key.len() + value.len() + HEADER_OVERHEAD).sum();
@@ -208,7 +207,7 @@ impl<'a> DeadLetterWriter<'a> {
         Ok(())
     }
 
-    async fn send(&mut self) -> Result<(), Failure> {
+    async fn send(&mut self) -> Result<(), ApiError> {
         let batch = self.batch.build().map_err(|_| ErrorCode::UnknownServerError)?;
         self.batch.clear();
         Ok(self.shares.producer.write(&self.shares.core, self.topic, self.index, batch).await?)

@@ -9,14 +9,13 @@ use std::time::Duration;
 
 use klamm_config::ShareOffsetReset;
 use klamm_coordinator::share::SharePartition;
-use klamm_protocol::ErrorCode;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::task;
 use tracing::warn;
 
 use super::dead_letters;
 use super::sessions::SharePartitionManager;
 use super::slot::ShareSlot;
-use crate::core::error_map::Failure;
 
 /// The backoff while the share coordinator is unavailable.
 const RETRY: Duration = Duration::from_millis(200);
@@ -44,7 +43,7 @@ struct SharePartitionTask {
 }
 
 impl SharePartitionTask {
-    async fn keep(&self) -> Result<(), Failure> {
+    async fn keep(&self) -> Result<(), ApiError> {
         let Self { shares, slot } = self;
         while slot.is_leader_in_epoch() && !self.is_retired() {
             self.expire_locks();
@@ -74,7 +73,7 @@ impl SharePartitionTask {
         may_be_unused && self.shares.retire(&self.slot)
     }
 
-    async fn load(&self) -> Result<(), Failure> {
+    async fn load(&self) -> Result<(), ApiError> {
         let Self { shares, slot } = self;
         let mut stored = shares.persister.read(&slot.key, slot.epoch.0).await.map_err(error_for_consumer)?;
         let settings = shares.delivery_settings(&slot.key.group);
@@ -102,7 +101,7 @@ impl SharePartitionTask {
         Ok(())
     }
 
-    fn first_offset(&self, reset: ShareOffsetReset) -> Result<i64, Failure> {
+    fn first_offset(&self, reset: ShareOffsetReset) -> Result<i64, ApiError> {
         self.slot.with_log(|log| {
             let end = log.high_watermark();
             let first = match reset {
@@ -119,7 +118,7 @@ impl SharePartitionTask {
         })
     }
 
-    async fn write(&self) -> Result<(), Failure> {
+    async fn write(&self) -> Result<(), ApiError> {
         let Self { shares, slot } = self;
         let (progress, receipts) = {
             let mut held = slot.lock();
@@ -191,16 +190,16 @@ impl SharePartitionTask {
 }
 
 /// Translates a share coordinator's error into a code that share consumers handle.
-fn error_for_consumer(code: ErrorCode) -> Failure {
+fn error_for_consumer(code: ErrorCode) -> ApiError {
     let known = match code {
         ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch => ErrorCode::NotLeaderOrFollower,
         ErrorCode::GroupIdNotFound | ErrorCode::UnknownTopicOrPartition => code,
         ErrorCode::InvalidRequest => {
             let message = "the share partition is not initialized; fetch only partitions that ShareGroupHeartbeat assigned";
-            return Failure::new(ErrorCode::UnknownServerError, message);
+            return ApiError::new(ErrorCode::UnknownServerError, message);
         }
         code if code.is_retriable() => ErrorCode::CoordinatorNotAvailable,
         _ => ErrorCode::UnknownServerError,
     };
-    Failure::new(known, format!("the share coordinator returned {}", code.name()))
+    ApiError::new(known, format!("the share coordinator returned {}", code.name()))
 }

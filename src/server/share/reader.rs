@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use klamm_coordinator::share::{Acquired, DelayedRecord, LogBatch, ShareLog};
 use klamm_net::backlog::wait_for_disk;
-use klamm_protocol::ErrorCode;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_record::{
     BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, DecompressionLimits, RecordRef, Scratch,
 };
@@ -19,7 +19,6 @@ use klamm_storage::{AbortedTransaction, Log, ReadSlice, ReadStart, Region};
 use klamm_types::Offset;
 
 use super::slot::ShareSlot;
-use crate::core::error_map::Failure;
 
 /// How much of a segment is requested from the log at a time.
 const STRETCH_BYTES: usize = 4 << 20;
@@ -56,7 +55,7 @@ pub(super) struct Reader<'a> {
     /// The batches found so far, by last offset.
     found: BTreeMap<i64, LocatedBatch>,
     sent: Vec<Region>,
-    failure: Option<Failure>,
+    failure: Option<ApiError>,
     scratch: Scratch,
 }
 
@@ -82,7 +81,7 @@ impl<'a> Reader<'a> {
         slot: &'a ShareSlot,
         reads_committed: bool,
         room: ResponseSpace,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, ApiError> {
         let (start_offset, end_offset) = slot.with_log(|log| {
             let end = if reads_committed { log.last_stable_offset() } else { log.high_watermark() };
             Ok((log.log_start_offset().0, end.0))
@@ -102,7 +101,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The batches to send. An error is returned only if there are none; otherwise the next fetch runs into it again.
-    pub fn finish(mut self) -> Result<Region, Failure> {
+    pub fn finish(mut self) -> Result<Region, ApiError> {
         if self.sent.len() > 1 {
             let pieces: io::Result<Vec<Bytes>> = self.sent.iter().map(read).collect();
             return Ok(Region::Bytes(pieces.map_err(|error| unreadable(&error))?.concat().into()));
@@ -114,7 +113,7 @@ impl<'a> Reader<'a> {
     }
 
     /// How many bytes there are from `offset` on, up to `bytes_max` and the end of a segment.
-    pub fn bytes_from(&self, offset: i64, bytes_max: usize) -> Result<usize, Failure> {
+    pub fn bytes_from(&self, offset: i64, bytes_max: usize) -> Result<usize, ApiError> {
         self.with_slice(offset, bytes_max, |_, slice| Ok(slice.region.len() + slice.left_out))
     }
 
@@ -124,7 +123,7 @@ impl<'a> Reader<'a> {
         batch: LogBatch,
         (first, last): (i64, i64),
         look: &mut dyn FnMut(&RecordRef<'_>),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         let region = self.cut(batch, &[first..=last]).unwrap_or(Region::empty());
         let bytes = read(&region).map_err(|error| unreadable(&error))?;
         let mut show = || {
@@ -145,7 +144,7 @@ impl<'a> Reader<'a> {
         excerpt.or_else(|| Some(region.clone()))
     }
 
-    fn find(&mut self, offset: i64) -> Result<Option<LocatedBatch>, Failure> {
+    fn find(&mut self, offset: i64) -> Result<Option<LocatedBatch>, ApiError> {
         if let Some(stretch) = self.stretch.as_mut().filter(|stretch| stretch.next_offset == offset)
             && let Some(found) = stretch.next_batch()?
         {
@@ -162,7 +161,7 @@ impl<'a> Reader<'a> {
         offset: i64,
         bytes_max: usize,
         look: impl Fn(&Log, ReadSlice) -> Result<T, PartitionError>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, ApiError> {
         let end = Offset(self.end_offset);
         let from = |log: &Log| Offset(offset).min(end).max(log.log_start_offset());
         let show = |log: &Log, start: ReadStart| look(log, log.read(start, end, bytes_max, true)?);
@@ -176,7 +175,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn stretch_from(&self, offset: i64) -> Result<Stretch, Failure> {
+    fn stretch_from(&self, offset: i64) -> Result<Stretch, ApiError> {
         self.with_slice(offset, STRETCH_BYTES, |log, slice| {
             let aborted = match self.reads_committed {
                 true => log.aborted_transactions(Offset(offset), slice.upper_bound)?,
@@ -192,7 +191,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn unless_failed<T>(&mut self, outcome: Result<T, Failure>) -> Option<T> {
+    fn unless_failed<T>(&mut self, outcome: Result<T, ApiError>) -> Option<T> {
         outcome.map_err(|failure| self.failure = Some(failure)).ok()
     }
 }
@@ -245,7 +244,7 @@ impl ShareLog for Reader<'_> {
 
 impl Stretch {
     /// `None` if no complete batch is left.
-    fn next_batch(&mut self) -> Result<Option<LocatedBatch>, Failure> {
+    fn next_batch(&mut self) -> Result<Option<LocatedBatch>, ApiError> {
         if self.rest.len() < BATCH_HEADER_SIZE {
             return Ok(None);
         }
@@ -282,10 +281,10 @@ pub(super) fn read(region: &Region) -> io::Result<Bytes> {
     region.read_cached().unwrap_or_else(|| wait_for_disk(|| region.read()))
 }
 
-fn unreadable(error: &io::Error) -> Failure {
-    Failure::new(ErrorCode::KafkaStorageError, format!("the broker cannot read the segment: {error}"))
+fn unreadable(error: &io::Error) -> ApiError {
+    ApiError::new(ErrorCode::KafkaStorageError, format!("the broker cannot read the segment: {error}"))
 }
 
-fn damaged(offset: i64, error: &BatchError) -> Failure {
-    Failure::new(ErrorCode::CorruptMessage, format!("the batch at offset {offset} is damaged: {error}"))
+fn damaged(offset: i64, error: &BatchError) -> ApiError {
+    ApiError::new(ErrorCode::CorruptMessage, format!("the batch at offset {offset} is damaged: {error}"))
 }

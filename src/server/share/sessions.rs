@@ -15,7 +15,7 @@ use klamm_config::DeliverySettings;
 use klamm_coordinator::share::{InFlight, ShareKey};
 use klamm_metadata::authorization::AuthorizedGroup;
 use klamm_metadata::{ConfigResource, ConfigResourceType};
-use klamm_protocol::ErrorCode;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_replication::Partition;
 use klamm_types::{Uuid, task};
 use parking_lot::Mutex;
@@ -26,7 +26,6 @@ use super::keeper;
 use super::persister::Persister;
 use super::slot::ShareSlot;
 use crate::core::Core;
-use crate::core::error_map::Failure;
 use crate::inter_broker::internal_producer::InternalProducer;
 
 /// The epoch of the request that opens a session.
@@ -128,14 +127,14 @@ impl SharePartitionManager {
         self: &Arc<Self>,
         (group, member): (AuthorizedGroup<'_>, &str),
         connection: &mut Option<Arc<ShareConnection>>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         let mut groups = self.groups.lock();
         let is_new = groups.get(group.name()).is_none_or(|group| !group.sessions.contains_key(member));
         let max = self.core.config().groups.share.sessions_max;
         if is_new && groups.values().map(|group| group.sessions.len()).sum::<usize>() >= max {
             let message =
                 format!("the broker has {max} share sessions; raise group.share.max.share.sessions");
-            return Err(Failure::new(ErrorCode::ShareSessionLimitReached, message));
+            return Err(ApiError::new(ErrorCode::ShareSessionLimitReached, message));
         }
         let connection = connection.get_or_insert_with(|| Arc::new(ShareConnection(Arc::downgrade(self))));
         let session = ShareSession {
@@ -154,7 +153,7 @@ impl SharePartitionManager {
         &self,
         (group, member): (AuthorizedGroup<'_>, &str),
         epoch: i32,
-    ) -> Result<SessionRequest, Failure> {
+    ) -> Result<SessionRequest, ApiError> {
         let settings = self.delivery_settings(group.name());
         let mut groups = self.groups.lock();
         let session = session_of(&mut groups, group.name(), member)?;
@@ -163,7 +162,7 @@ impl SharePartitionManager {
                 Some(expected) => format!("unexpected share session epoch {epoch}, expected {expected}"),
                 None => "the share session had too many unknown partitions: open a new one".to_owned(),
             };
-            return Err(Failure::new(ErrorCode::InvalidShareSessionEpoch, message));
+            return Err(ApiError::new(ErrorCode::InvalidShareSessionEpoch, message));
         }
         session.next_epoch = session.next_epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1));
         session.turns.send_replace(());
@@ -184,7 +183,7 @@ impl SharePartitionManager {
         turn: &SessionRequest,
         added: &[PartitionId],
         forgotten: &[PartitionId],
-    ) -> Result<Option<Vec<PartitionId>>, Failure> {
+    ) -> Result<Option<Vec<PartitionId>>, ApiError> {
         let image = self.core.image();
         let is_unknown = |(topic_id, index): &&PartitionId| {
             image.topic_by_id(*topic_id).is_none_or(|topic| !topic.partitions.contains_key(index))
@@ -206,7 +205,7 @@ impl SharePartitionManager {
         if is_full {
             let message =
                 format!("the share sessions of a broker can have at most {PARTITIONS_MAX} partitions");
-            return Err(Failure::new(ErrorCode::ShareSessionLimitReached, message));
+            return Err(ApiError::new(ErrorCode::ShareSessionLimitReached, message));
         }
         session.partitions.extend(&new);
         for id in forgotten {

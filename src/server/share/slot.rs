@@ -8,7 +8,7 @@ use klamm_coordinator::share::{
     Acknowledgement, AcquireRequest, Acquisition, ShareContext, ShareKey, SharePartition,
 };
 use klamm_net::backlog::wait_for_disk;
-use klamm_protocol::ErrorCode;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_replication::waiters::Waiters;
 use klamm_replication::{Partition, PartitionError, Waiter};
 use klamm_storage::{Log, Region};
@@ -21,7 +21,6 @@ use super::reader::{Reader, ResponseSpace};
 use super::sessions::SessionRequest;
 use crate::coordinators::now_of;
 use crate::core::Core;
-use crate::core::error_map::Failure;
 
 /// One group's share partition, for one leader epoch.
 pub struct ShareSlot {
@@ -42,12 +41,12 @@ pub(super) struct SlotState {
     /// `None` while loading and after the share partition has stopped.
     pub share: Option<SharePartition>,
     /// Why the share partition has stopped.
-    pub end: Option<Failure>,
+    pub end: Option<ApiError>,
     /// The share coordinator accepted the last write, and no member has joined since. Records are acquired only while
     /// this is true.
     pub is_confirmed: bool,
     /// Acknowledgements that wait for the next write.
-    pub receipts: Vec<oneshot::Sender<Result<(), Failure>>>,
+    pub receipts: Vec<oneshot::Sender<Result<(), ApiError>>>,
     /// When the task next checks for expired locks, on the monotonic clock.
     pub expiry_ms: Option<i64>,
     pub is_writing_dead_letters: bool,
@@ -64,10 +63,10 @@ impl SlotState {
 
 /// Resolves when acknowledgements are persisted.
 #[derive(Default)]
-pub struct Receipt(Option<oneshot::Receiver<Result<(), Failure>>>);
+pub struct Receipt(Option<oneshot::Receiver<Result<(), ApiError>>>);
 
 impl Receipt {
-    pub async fn outcome(self) -> Result<(), Failure> {
+    pub async fn outcome(self) -> Result<(), ApiError> {
         match self.0 {
             None => Ok(()),
             Some(write) => write.await.unwrap_or_else(|_| Err(ErrorCode::NotLeaderOrFollower.into())),
@@ -101,7 +100,7 @@ impl ShareSlot {
         turn: &SessionRequest,
         wanted: AcquireRequest<'_>,
         room: ResponseSpace,
-    ) -> Result<(Acquisition, Region), Failure> {
+    ) -> Result<(Acquisition, Region), ApiError> {
         let mut guard = self.lock();
         let held = &mut *guard;
         held.end.clone().map_or(Ok(()), Err)?;
@@ -144,15 +143,15 @@ impl ShareSlot {
         &self,
         turn: &SessionRequest,
         acknowledgements: &[Acknowledgement],
-    ) -> Result<Receipt, Failure> {
+    ) -> Result<Receipt, ApiError> {
         let mut held = self.lock();
         held.end.clone().map_or(Ok(()), Err)?;
         let lost = || {
-            Failure::new(ErrorCode::InvalidRecordState, "the acquisition locks were lost in a leader change")
+            ApiError::new(ErrorCode::InvalidRecordState, "the acquisition locks were lost in a leader change")
         };
         let share = held.share.as_mut().ok_or_else(lost)?;
         let outcome = share.acknowledge(&turn.member, acknowledgements, self.terms(&turn.settings));
-        outcome.map_err(|error| Failure::new(error.code(), error.to_string()))?;
+        outcome.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
         if share.is_written() {
             return Ok(Receipt::default());
         }
@@ -225,7 +224,7 @@ impl ShareSlot {
     pub(super) fn with_log<T>(
         &self,
         ask: impl FnOnce(&Log) -> Result<T, PartitionError>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, ApiError> {
         let outcome = self.partition.with_log(self.epoch.0, |log| {
             let outcome = ask(log);
             log.limit_open_files();

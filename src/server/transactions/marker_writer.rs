@@ -14,7 +14,6 @@ use klamm_types::{ProducerEpoch, ProducerId, duration_of_ms};
 
 use crate::core::Core;
 use crate::core::acknowledgement::until_safe;
-use crate::core::error_map;
 use crate::groups::{EndOfTransaction, GroupCoordinator, OFFSETS_TOPIC};
 
 /// The result of appending a marker to one partition.
@@ -87,7 +86,7 @@ fn append(
     let appended = partition.append_by(end.writer, &end.batch, Acks::All, -1, core.clock.now_ms());
     let accepted = appended.map_err(|error| {
         core.note_failure(&partition, &error);
-        error_map::of_partition(&error)
+        error.code()
     })?;
     Ok((partition, accepted))
 }

@@ -8,12 +8,12 @@ use klamm_protocol::messages::join_group_request::JoinGroupRequest;
 use klamm_protocol::messages::join_group_response::JoinGroupResponse;
 use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 
 use super::heartbeat::{MemberLookup, check_instance};
 use super::member::{ClassicMetadata, Member, MemberState};
 use super::{ConsumerGroup, consumer_protocol};
-use crate::api::{ApiError, Client};
+use crate::api::Client;
 use crate::group::ClassicProtocol;
 use crate::group::heartbeats::{check_record_size, sorted};
 use crate::group::state::State;

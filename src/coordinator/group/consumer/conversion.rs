@@ -10,12 +10,12 @@ use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
 use klamm_protocol::messages::group_metadata_value::GroupMetadataValue;
 use klamm_protocol::messages::join_group_response::JoinGroupResponse;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 
 use super::member::{ClassicMetadata, Member};
 use super::owned::AssignedPartitions;
 use super::{ConsumerGroup, consumer_protocol, metadata_hash, records};
-use crate::api::{ApiError, Response, Token};
+use crate::api::{Response, Token};
 use crate::assignor::Partitions;
 use crate::group::heartbeats::{cancel_timers, sorted};
 use crate::group::state::State;

@@ -8,14 +8,14 @@ use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHea
 use klamm_protocol::messages::consumer_group_heartbeat_response::{
     Assignment, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 
 use super::member::{Member, MemberState};
 use super::owned::AssignedPartitions;
 use super::reconcile::Reconciliation;
 use super::regex_refresh::PatternChange;
 use super::{ConsumerGroup, records, regex};
-use crate::api::{ApiError, Client};
+use crate::api::Client;
 use crate::assignor::Partitions;
 use crate::group::Group;
 use crate::group::heartbeats::{

@@ -17,11 +17,10 @@ use klamm_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use klamm_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_types::Uuid;
 
 use super::CommittedOffset;
-use crate::api::ApiError;
 use crate::group::state::State;
 use crate::group::{ClassicState, Group};
 use crate::partition::is_group_id;

@@ -7,10 +7,10 @@ use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeat
 use klamm_protocol::messages::share_group_heartbeat_response::{
     Assignment, ShareGroupHeartbeatResponse, TopicPartitions,
 };
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 
 use super::{CurrentAssignment, MemberMetadata, ShareGroup, records};
-use crate::api::{ApiError, Client};
+use crate::api::Client;
 use crate::assignor::Partitions;
 use crate::group::heartbeats::{
     LEAVE, LENGTH_BYTES_MAX, check_record_size, sorted, unknown_member, until_next_target_ms,

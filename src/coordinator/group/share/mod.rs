@@ -31,14 +31,13 @@ mod tests;
 use std::collections::BTreeMap;
 
 use klamm_config::MemberTimeouts;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use partition_metadata::PartitionMetadata;
 use state_tasks::{PendingTask, Retry};
 
 use super::counts::Counts;
 use super::heartbeats::group_overrides;
 use super::{Group, metadata_hash};
-use crate::api::ApiError;
 use crate::assignor::Partitions;
 use crate::group::state::State;
 use crate::step::Step;

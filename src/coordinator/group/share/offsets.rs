@@ -15,12 +15,12 @@ use klamm_protocol::messages::delete_share_group_offsets_request::DeleteShareGro
 use klamm_protocol::messages::delete_share_group_offsets_response::{
     DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic,
 };
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_types::Uuid;
 
 use super::ShareGroup;
-use crate::api::{ApiError, Response, Token};
+use crate::api::{Response, Token};
 use crate::group::admin::{deletion, has_members};
 use crate::group::state::State;
 use crate::partition::is_group_id;
@@ -208,7 +208,7 @@ fn alter_topic(
     let topic = readable(step, &requested.topic_name);
     let partitions = requested.partitions.iter().map(|partition| {
         let altered = topic.clone().and_then(|topic| alter_partition(topic, partition, changes));
-        let (error_code, error_message) = altered.err().map(ApiError::fields).unwrap_or_default();
+        let (error_code, error_message) = altered.err().map(|error| error.fields()).unwrap_or_default();
         let partition_index = partition.partition_index;
         AlterShareGroupOffsetsResponsePartition {
             partition_index,

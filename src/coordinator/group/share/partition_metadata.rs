@@ -12,10 +12,9 @@ use klamm_metadata::{Image, Topic};
 use klamm_protocol::messages::share_group_state_partition_metadata_value::{
     ShareGroupStatePartitionMetadataValue, TopicInfo, TopicPartitionsInfo,
 };
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_types::Uuid;
 
-use crate::api::ApiError;
 use crate::assignor::Partitions;
 use crate::step::Step;
 

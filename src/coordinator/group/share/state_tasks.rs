@@ -7,13 +7,13 @@
 
 use std::collections::BTreeSet;
 
-use klamm_protocol::ErrorCode;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::Uuid;
 use tracing::warn;
 
 use super::ShareGroup;
 use super::offsets::PendingResponse;
-use crate::api::{ApiError, Token};
+use crate::api::Token;
 use crate::group::state::State;
 use crate::state_task::{Changes, StateChange, StateReport, StateTask};
 use crate::step::Step;

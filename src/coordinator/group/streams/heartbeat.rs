@@ -2,7 +2,6 @@
 //! (-2, static members only). Heartbeats drive the group's rebalance.
 
 use klamm_config::StreamsGroupSettings;
-use klamm_protocol::Str;
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_protocol::messages::streams_group_heartbeat_request::StreamsGroupHeartbeatRequest;
 use klamm_protocol::messages::streams_group_heartbeat_response::StreamsGroupHeartbeatResponse;
@@ -12,6 +11,7 @@ use klamm_protocol::messages::streams_group_member_metadata_value::{
 use klamm_protocol::messages::streams_group_metadata_value::{
     LastAssignmentConfig, StreamsGroupMetadataValue,
 };
+use klamm_protocol::{ApiError, Str};
 
 use super::assignor::{TaskSpec, assign};
 use super::member::{Member, Progress};
@@ -20,7 +20,7 @@ use super::response::Outcome;
 use super::tasks::Tasks;
 use super::validation::{Accepted, Heartbeat};
 use super::{NOT_VALIDATED, StreamsGroup, records};
-use crate::api::{ApiError, Client, Response};
+use crate::api::{Client, Response};
 use crate::group::heartbeats::{LEAVE, LEAVE_STATIC, until_next_target_ms};
 use crate::group::state::State;
 use crate::group::{ClassicState, Group};

@@ -1,15 +1,14 @@
 //! Members that leave a streams group or are fenced by a timeout, and the group's timers.
 
 use klamm_config::StreamsGroupSettings;
-use klamm_protocol::Str;
 use klamm_protocol::messages::streams_group_heartbeat_request::StreamsGroupHeartbeatRequest;
 use klamm_protocol::messages::streams_group_heartbeat_response::StreamsGroupHeartbeatResponse;
 use klamm_protocol::messages::streams_group_metadata_value::StreamsGroupMetadataValue;
+use klamm_protocol::{ApiError, Str};
 
 use super::member::MemberState;
 use super::tasks::Tasks;
 use super::{StreamsGroup, records};
-use crate::api::ApiError;
 use crate::group::heartbeats::{LEAVE_STATIC, cancel_timers};
 use crate::step::Step;
 use crate::timers::Timer;

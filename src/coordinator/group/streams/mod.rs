@@ -45,7 +45,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use klamm_config::StreamsGroupSettings;
 use klamm_protocol::messages::streams_group_metadata_value::StreamsGroupMetadataValue;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use member::Member;
 use partition_counts::ConfiguredTopology;
 pub use response::{MISSING_INTERNAL_TOPICS, summarize};
@@ -54,7 +54,6 @@ use topology::Topology;
 
 use super::Group;
 use super::heartbeats::group_overrides;
-use crate::api::ApiError;
 use crate::group::state::State;
 use crate::step::Step;
 

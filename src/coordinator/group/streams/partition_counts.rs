@@ -4,16 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_metadata::Image;
-use klamm_protocol::Str;
 use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use klamm_protocol::messages::streams_group_heartbeat_response::Status;
 use klamm_protocol::messages::streams_group_topology_value::{Subtopology, TopicInfo};
+use klamm_protocol::{ApiError, Str};
 
 use super::response::{
     INCORRECTLY_PARTITIONED_TOPICS, MISSING_INTERNAL_TOPICS, MISSING_SOURCE_TOPICS, status, summarize,
 };
 use super::topology::{Topology, copartitioned, inputs, internal_topics, invalid_topology, names};
-use crate::api::ApiError;
 use crate::group::metadata_hash;
 
 /// A topology in the light of the cluster's topics.

@@ -6,10 +6,9 @@ use klamm_protocol::messages::streams_group_heartbeat_request as request;
 use klamm_protocol::messages::streams_group_topology_value::{
     CopartitionGroup, StreamsGroupTopologyValue, Subtopology, TopicConfig, TopicInfo,
 };
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 
 use super::records::detached;
-use crate::api::ApiError;
 use crate::partition::java_hash;
 
 #[derive(Debug, PartialEq)]

@@ -6,14 +6,13 @@ use klamm_protocol::messages::streams_group_heartbeat_request::{
     StreamsGroupHeartbeatRequest, TaskIds, TaskOffset,
 };
 use klamm_protocol::messages::streams_group_topology_value::StreamsGroupTopologyValue;
-use klamm_protocol::{ErrorCode, Str, encode_to_bytes};
+use klamm_protocol::{ApiError, ErrorCode, Str, encode_to_bytes};
 
 use super::StreamsGroup;
 use super::member::{MemberState, Progress, TaskOffsets};
 use super::partition_counts::ConfiguredTopology;
 use super::tasks::Tasks;
 use super::topology::{self, Topology};
-use crate::api::ApiError;
 use crate::group::heartbeats::{
     LEAVE_STATIC, LENGTH_BYTES_MAX, check_epoch, check_ids, check_instance_holder, check_record_size,
     check_size, invalid_request, unknown_member, unknown_state, unreleased_instance,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use klamm_coordinator::{ApiError, Request, Response};
+use klamm_coordinator::{Request, Response};
 use klamm_metadata::Authorization;
 use klamm_metadata::authorization::AuthorizationError;
 use klamm_net::Reply;
@@ -12,7 +12,7 @@ use klamm_protocol::messages::consumer_group_describe_response::{
 };
 use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
-use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_protocol::{ApiError, DecodeError, ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
 
 use super::admin::each;

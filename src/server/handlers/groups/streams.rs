@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_coordinator::{ApiError, MISSING_INTERNAL_TOPICS, Request, Response, summarize};
+use klamm_coordinator::{MISSING_INTERNAL_TOPICS, Request, Response, summarize};
 use klamm_metadata::Authorization;
 use klamm_net::Reply;
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
@@ -16,7 +16,7 @@ use klamm_protocol::messages::streams_group_heartbeat_request::StreamsGroupHeart
 use klamm_protocol::messages::streams_group_heartbeat_response::StreamsGroupHeartbeatResponse;
 use klamm_protocol::messages::streams_group_topology_description_update_request::StreamsGroupTopologyDescriptionUpdateRequest;
 use klamm_protocol::messages::streams_group_topology_description_update_response::StreamsGroupTopologyDescriptionUpdateResponse;
-use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_protocol::{ApiError, DecodeError, ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::TopicName;
 

@@ -6,8 +6,8 @@ use std::cell::RefCell;
 use klamm_record::{BatchHeader, Rewrite, Scratch, ValidationRules, rewrite, validate};
 use klamm_replication::Partition;
 
+use super::error::ProduceError;
 use super::{counted, objections, schemas};
-use crate::core::error_map::Failure;
 use crate::schema_check::SchemaCheck;
 
 /// The first version that allows zstd.
@@ -51,12 +51,12 @@ impl<'a> Check<'a> {
     }
 
     /// Validates a batch, and rewrites it if the topic's settings require that.
-    pub(super) fn batch<'b>(&self, bytes: &'b [u8]) -> Result<Checked<'b>, Failure> {
+    pub(super) fn batch<'b>(&self, bytes: &'b [u8]) -> Result<Checked<'b>, ProduceError> {
         let checked = SCRATCH.with_borrow_mut(|scratch| self.with(bytes, scratch));
         checked.map_err(|failure| counted(self.partition, failure))
     }
 
-    fn with<'b>(&self, bytes: &'b [u8], scratch: &mut Scratch) -> Result<Checked<'b>, Failure> {
+    fn with<'b>(&self, bytes: &'b [u8], scratch: &mut Scratch) -> Result<Checked<'b>, ProduceError> {
         let walked = validate(bytes, &self.rules, scratch)?;
         let bytes = match walked.rewrite {
             Rewrite::None => Cow::Borrowed(&bytes[..walked.header.size()]),

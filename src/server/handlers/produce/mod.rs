@@ -9,6 +9,7 @@
 //! the connection's order meanwhile. Most single-batch requests take the fast path in `run`.
 
 mod check;
+mod error;
 mod objections;
 pub(crate) mod run;
 mod schemas;
@@ -34,11 +35,11 @@ use klamm_storage::{AppendError, VerificationGuard, VerificationRequest};
 use klamm_types::{TopicName, Uuid, duration_of_ms};
 
 use self::check::Check;
+use self::error::ProduceError;
 use super::leader_hints::{LeaderHint, LeaderHints};
 use crate::broker::Broker;
 use crate::core::Absence;
 use crate::core::acknowledgement::until_safe;
-use crate::core::error_map::Failure;
 use crate::request::call::{Call, text};
 use crate::request::intake::{PartitionKey, Turn, Wait};
 use crate::request::session::Session;
@@ -100,7 +101,7 @@ struct Part {
 }
 
 enum State {
-    Refused(Failure),
+    Refused(ProduceError),
     /// Assigned to this broker, but its log is still being created.
     Expected(Bytes),
     Ready(Batch),
@@ -136,7 +137,7 @@ impl Job {
         job
     }
 
-    fn take_topic(&mut self, broker: &Broker, data: &TopicProduceData, refused: Option<&Failure>) {
+    fn take_topic(&mut self, broker: &Broker, data: &TopicProduceData, refused: Option<&ProduceError>) {
         let topic = self.find_topic(broker, data);
         let name = topic.as_ref().map_or_else(|_| data.name.detached(), |topic| topic.name.clone());
         let at = self.topics.len();
@@ -150,7 +151,7 @@ impl Job {
         }
     }
 
-    fn find_topic(&self, broker: &Broker, data: &TopicProduceData) -> Result<TopicLookup, Failure> {
+    fn find_topic(&self, broker: &Broker, data: &TopicProduceData) -> Result<TopicLookup, ProduceError> {
         let (authorization, partitions) = (&self.call.authorization, data.partition_data.len());
         let (here, name) = if self.call.version < TOPIC_IDS_FROM {
             let name = authorization.topic_with(Operation::Write, &data.name, partitions)?;
@@ -169,14 +170,14 @@ impl Job {
         };
         if is_internal(&name) && !self.call.from_admin_client {
             let message = format!("cannot append to internal topic {name}");
-            return Err(Failure::new(ErrorCode::InvalidTopicException, message));
+            return Err(ProduceError::new(ErrorCode::InvalidTopicException, message));
         }
         Ok(TopicLookup { here, name })
     }
 
     fn take_partition(&self, broker: &Broker, topic: &TopicLookup, data: &PartitionProduceData) -> State {
         let Some(Records::Inline(batch)) = &data.records else {
-            return State::Refused(Failure::new(
+            return State::Refused(ProduceError::new(
                 ErrorCode::InvalidRecord,
                 "the request has no batch for the partition",
             ));
@@ -275,7 +276,7 @@ impl Job {
                     && let Err(failure) =
                         until_safe(&broker.core, partition, &accepted.durability, deadline).await
                 {
-                    part.state = State::Refused(failure);
+                    part.state = State::Refused(failure.into());
                 }
             }
             self.answer(&broker)
@@ -286,9 +287,9 @@ impl Job {
         if self.acks == 0 {
             return match self.parts.iter().find_map(|part| part.failure()) {
                 None => self.call.silence(),
-                Some(failure) => {
-                    Answer::Close { reason: format!("a produce request with acks=0 failed: {failure}") }
-                }
+                Some(failure) => Answer::Close {
+                    reason: format!("a produce request with acks=0 failed: {}", failure.error),
+                },
             };
         }
         let mut responses: Vec<TopicProduceResponse> = Vec::with_capacity(self.topics.len());
@@ -321,7 +322,7 @@ impl Job {
 }
 
 impl Part {
-    fn failure(&self) -> Option<&Failure> {
+    fn failure(&self) -> Option<&ProduceError> {
         if let State::Refused(failure) = &self.state { Some(failure) } else { None }
     }
 
@@ -335,9 +336,9 @@ impl Part {
                 response.log_start_offset = accepted.log_start_offset.0;
             }
             State::Refused(failure) => {
-                response.error_code = failure.code.code();
+                response.error_code = failure.error.code.code();
                 response.base_offset = -1;
-                response.error_message = failure.message.clone().and_then(text);
+                response.error_message = failure.error.message.clone();
                 response.record_errors = failure
                     .record_errors
                     .iter()
@@ -364,8 +365,8 @@ impl From<LeaderHint> for LeaderIdAndEpoch {
 }
 
 /// Counts a failed produce request, unless the leader has merely changed.
-fn counted(partition: &Partition, failure: Failure) -> Failure {
-    if failure.code != ErrorCode::NotLeaderOrFollower {
+fn counted(partition: &Partition, failure: ProduceError) -> ProduceError {
+    if failure.error.code != ErrorCode::NotLeaderOrFollower {
         partition.traffic().record_failed_produce();
     }
     failure
@@ -394,7 +395,7 @@ fn append_one(broker: &Broker, batch: &Batch, version: i16, acks: Acks) -> State
 }
 
 /// The error for a request that is rejected as a whole.
-fn refuse_whole(request: &ProduceRequest, authorization: &Authorization) -> Option<Failure> {
+fn refuse_whole(request: &ProduceRequest, authorization: &Authorization) -> Option<ProduceError> {
     // The batch's own transactional flag decides, not the request's transactional id.
     let is_transactional = |data: &PartitionProduceData| match &data.records {
         Some(Records::Inline(batch)) => BatchHeader::parse(batch).is_ok_and(|it| it.is_transactional()),
@@ -403,7 +404,7 @@ fn refuse_whole(request: &ProduceRequest, authorization: &Authorization) -> Opti
     if request.topic_data.iter().flat_map(|topic| &topic.partition_data).any(is_transactional) {
         let Some(id) = &request.transactional_id else {
             let message = "the request has a transactional batch but no transactional id";
-            return Some(Failure::new(ErrorCode::TransactionalIdAuthorizationFailed, message));
+            return Some(ProduceError::new(ErrorCode::TransactionalIdAuthorizationFailed, message));
         };
         if let Err(denied) = authorization.transactional_id(Operation::Write, id) {
             return Some(denied.into());
@@ -411,7 +412,7 @@ fn refuse_whole(request: &ProduceRequest, authorization: &Authorization) -> Opti
     }
     (!(-1..=1).contains(&request.acks)).then(|| {
         let message = format!("acks={} is invalid: it must be -1, 0 or 1", request.acks);
-        Failure::new(ErrorCode::InvalidRequiredAcks, message)
+        ProduceError::new(ErrorCode::InvalidRequiredAcks, message)
     })
 }
 

@@ -5,11 +5,11 @@ use klamm_record::{
     BatchRef, DecompressionLimits, InvalidNotBefore, RECORD_ERRORS_MAX, RecordError, RecordRef, Scratch,
 };
 
-use crate::core::error_map::Failure;
+use super::error::ProduceError;
 
 /// For a topic with delayed delivery: rejects a batch in which a record has an unparsable delivery time, because it
 /// would be delivered too early.
-pub(super) fn check_delays(batch: &[u8], scratch: &mut Scratch) -> Option<Failure> {
+pub(super) fn check_delays(batch: &[u8], scratch: &mut Scratch) -> Option<ProduceError> {
     check(batch, scratch, &InvalidNotBefore, &|record| {
         record.not_before_ms().err().map(|error| error.to_string())
     })
@@ -21,7 +21,7 @@ pub(super) fn check(
     scratch: &mut Scratch,
     message: &dyn ToString,
     objection: &dyn Fn(&RecordRef<'_>) -> Option<String>,
-) -> Option<Failure> {
+) -> Option<ProduceError> {
     let mut record_errors = Vec::new();
     // The batch has been validated, so it can be read.
     let mut records = BatchRef::first(batch).ok()?.records(&DecompressionLimits::default(), scratch).ok()?;
@@ -37,5 +37,5 @@ pub(super) fn check(
     if record_errors.is_empty() {
         return None;
     }
-    Some(Failure { record_errors, ..Failure::new(ErrorCode::InvalidRecord, message.to_string()) })
+    Some(ProduceError { record_errors, ..ProduceError::new(ErrorCode::InvalidRecord, message.to_string()) })
 }

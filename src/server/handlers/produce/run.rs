@@ -21,11 +21,11 @@ use klamm_security::authorization::Operation;
 use klamm_types::{Uuid, duration_of_ms};
 
 use super::check::Check;
+use super::error::ProduceError;
 use super::{ANY_EPOCH, Job, Part, State, TOPIC_IDS_FROM, acks_of, counted, handle_decoded};
 use crate::broker::Broker;
 use crate::core::UncheckedTopic;
 use crate::core::acknowledgement::until_safe;
-use crate::core::error_map::Failure;
 use crate::request::call::{Call, is_admin_client};
 use crate::request::session::Session;
 
@@ -60,7 +60,7 @@ struct Run {
     target: Target,
     partition: Arc<Partition>,
     /// Correlation id and result, in request order.
-    outcomes: Vec<(i32, Result<Accepted, Failure>)>,
+    outcomes: Vec<(i32, Result<Accepted, ProduceError>)>,
 }
 
 /// Handles the Produce requests at the front of `frames`. Returns `None`, having done nothing, if the first frame needs
@@ -167,7 +167,7 @@ impl Target {
 
 impl Run {
     /// Authorizes the first request.
-    fn begin(call: &Call, topic: UncheckedTopic, target: &Target) -> Result<Self, Failure> {
+    fn begin(call: &Call, topic: UncheckedTopic, target: &Target) -> Result<Self, ProduceError> {
         let topic = topic.for_client(&call.authorization, Operation::Write, 1)?;
         let partition = Arc::clone(topic.partition(target.partition).ok_or(ErrorCode::NotLeaderOrFollower)?);
         // The name is a slice of the frame, which a waiting run must not keep alive.
@@ -186,7 +186,7 @@ impl Run {
                 authorization.topic(Operation::Write, &self.target.topic)?;
             }
             batches.push(check.batch(&request.batch)?.0);
-            Ok::<_, Failure>(())
+            Ok::<_, ProduceError>(())
         });
         let outcomes = self.append(broker, &batches, now_ms).into_iter().chain(refusal.err().map(Err));
         self.outcomes = requests.iter().map(|request| request.correlation_id).zip(outcomes).collect();
@@ -197,11 +197,11 @@ impl Run {
         broker: &Broker,
         batches: &[Cow<'_, [u8]>],
         now_ms: i64,
-    ) -> Vec<Result<Accepted, Failure>> {
+    ) -> Vec<Result<Accepted, ProduceError>> {
         let (partition, acks) = (&*self.partition, acks_of(self.target.acks));
         let failed = |error: PartitionError| {
             broker.core.note_failure(partition, &error);
-            Failure::from(error)
+            ProduceError::from(error)
         };
         let joined =
             if batches.len() > 1 { partition.append_joined(batches, acks, now_ms) } else { Ok(None) };
@@ -250,7 +250,7 @@ impl Run {
                 }
                 match until_safe(&broker.core, &self.partition, &durability, deadline).await {
                     Ok(()) => safe = Some(durability),
-                    Err(failure) => *outcome = Err(failure),
+                    Err(failure) => *outcome = Err(failure.into()),
                 }
             }
             self.answer(&broker)
@@ -269,7 +269,7 @@ impl Run {
         if pieces.is_empty() { Answer::Silence } else { Answer::Send(pieces) }
     }
 
-    fn job(&self, correlation_id: i32, outcome: &Result<Accepted, Failure>) -> Job {
+    fn job(&self, correlation_id: i32, outcome: &Result<Accepted, ProduceError>) -> Job {
         let state = match outcome {
             Ok(accepted) => State::Appended(Arc::clone(&self.partition), *accepted),
             Err(failure) => State::Refused(failure.clone()),

@@ -4,7 +4,7 @@ use klamm_protocol::ErrorCode;
 use klamm_record::{RecordRef, Scratch};
 use klamm_replication::Partition;
 
-use crate::core::error_map::Failure;
+use super::error::ProduceError;
 use crate::schema_check::{NamedSchema, SchemaCheck};
 
 /// The headers that identify a schema if the payload does not.
@@ -17,14 +17,17 @@ pub(super) fn check(
     wanted: [bool; 2],
     batch: &[u8],
     scratch: &mut Scratch,
-) -> Option<Failure> {
+) -> Option<ProduceError> {
     let Some(known) = schemas.known.get() else {
         if schemas.is_awaited() {
             // Producers retry after this code; after INVALID_RECORD they would drop their records.
-            return Some(Failure::new(ErrorCode::LeaderNotAvailable, "the broker is still loading schemas"));
+            return Some(ProduceError::new(
+                ErrorCode::LeaderNotAvailable,
+                "the broker is still loading schemas",
+            ));
         }
         let message = "the topic requires schema validation, but this broker has no schema registry: start it with --registry";
-        return Some(Failure::new(ErrorCode::InvalidRecord, message));
+        return Some(ProduceError::new(ErrorCode::InvalidRecord, message));
     };
     let topic = partition.id().topic.as_str();
     let objection = |record: &RecordRef<'_>| {

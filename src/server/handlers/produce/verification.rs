@@ -10,9 +10,9 @@ use klamm_record::BatchHeader;
 use klamm_storage::VerificationRequest;
 use klamm_types::duration_of_ms;
 
+use super::error::ProduceError;
 use super::{Batch, Job, State};
 use crate::broker::Broker;
-use crate::core::error_map::Failure;
 use crate::transactions::verifier::{TransactionSupport, VerificationQuery};
 
 impl Job {
@@ -32,7 +32,7 @@ impl Job {
             return;
         }
         let message = "the request has transactional batches of more than one producer";
-        let failure = Failure::new(ErrorCode::InvalidProducerIdMapping, message);
+        let failure = ProduceError::new(ErrorCode::InvalidProducerIdMapping, message);
         for part in &mut self.parts {
             part.state = State::Refused(failure.clone());
         }
@@ -114,7 +114,7 @@ pub(super) fn is_due(broker: &Broker, version: i16) -> bool {
 
 /// The error for the producer. Old producers do not retry a Produce after coordinator errors, but they do after
 /// NOT_ENOUGH_REPLICAS.
-fn refusal(code: ErrorCode, support: TransactionSupport) -> Failure {
+fn refusal(code: ErrorCode, support: TransactionSupport) -> ProduceError {
     let is_passing = match code {
         ErrorCode::NetworkException
         | ErrorCode::CoordinatorLoadInProgress
@@ -125,5 +125,5 @@ fn refusal(code: ErrorCode, support: TransactionSupport) -> Failure {
     };
     let told = if is_passing { ErrorCode::NotEnoughReplicas } else { code };
     let message = format!("the transaction coordinator did not verify the partition: {}", code.name());
-    Failure::new(told, message)
+    ProduceError::new(told, message)
 }

@@ -8,10 +8,9 @@ use klamm_protocol::messages::share_acknowledge_request::ShareAcknowledgeRequest
 use klamm_protocol::messages::share_acknowledge_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
-use klamm_protocol::{DecodeError, ErrorCode, uncounted};
+use klamm_protocol::{ApiError, DecodeError, ErrorCode, uncounted};
 
 use super::{Outcomes, PartitionAcknowledgements, code_and_message, hint, identify, settle};
-use crate::core::error_map::Failure;
 use crate::handlers::leader_hints::LeaderHints;
 use crate::request::call::Call;
 use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, SessionRequest, SharePartitionManager};
@@ -43,10 +42,10 @@ fn begin(
     shares: &SharePartitionManager,
     call: &Call,
     request: &ShareAcknowledgeRequest,
-) -> Result<SessionRequest, Failure> {
+) -> Result<SessionRequest, ApiError> {
     let who = identify(shares, call, request.group_id.as_deref(), request.member_id.as_deref())?;
     if request.share_session_epoch == OPENING_EPOCH {
-        return Err(Failure::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidShareSessionEpoch,
             "only ShareFetch can open a share session",
         ));

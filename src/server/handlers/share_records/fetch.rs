@@ -15,14 +15,13 @@ use klamm_protocol::messages::share_fetch_response::{
     AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchResponse,
     ShareFetchableTopicResponse,
 };
-use klamm_protocol::{DecodeError, ErrorCode, Records};
+use klamm_protocol::{ApiError, DecodeError, ErrorCode, Records};
 use klamm_replication::Waiter;
 use klamm_storage::Region;
 use klamm_types::duration_of_ms;
 
 use super::{Outcomes, PartitionAcknowledgements, code_and_message, find, hint, identify, invalid, settle};
 use crate::access::client_quotas::Charge;
-use crate::core::error_map::Failure;
 use crate::handlers::leader_hints::LeaderHints;
 use crate::request::call::Call;
 use crate::request::session::Session;
@@ -59,7 +58,7 @@ pub fn fetch(
 async fn refuse(
     shares: Arc<SharePartitionManager>,
     call: Call,
-    failure: Failure,
+    failure: ApiError,
     deadline: Duration,
 ) -> Answer {
     if failure.code == ErrorCode::ShareSessionLimitReached {
@@ -106,8 +105,8 @@ struct Fetch {
 struct Part {
     acquired: Vec<Acquired>,
     batches: Option<Region>,
-    failure: Option<Failure>,
-    acknowledge_failure: Option<Failure>,
+    failure: Option<ApiError>,
+    acknowledge_failure: Option<ApiError>,
 }
 
 impl Fetch {
@@ -117,7 +116,7 @@ impl Fetch {
         call: &Call,
         request: &ShareFetchRequest,
         acknowledges: bool,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, ApiError> {
         let who = identify(shares, call, request.group_id.as_deref(), request.member_id.as_deref())?;
         let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
         if request.is_renew_ack && limits != [0; 4] {
@@ -157,7 +156,7 @@ impl Fetch {
         shares: &Arc<SharePartitionManager>,
         call: &Call,
         request: &ShareFetchRequest,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         let (mut added, mut forgotten) = (Vec::new(), Vec::new());
         for topic in &request.topics {
             added

@@ -13,11 +13,10 @@ pub use acknowledge::acknowledge;
 pub use fetch::fetch;
 use klamm_coordinator::share::{AcknowledgeError, Acknowledgement};
 use klamm_metadata::authorization::AuthorizedGroup;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::Operation;
 
 use super::leader_hints::{LeaderHint, LeaderHints};
-use crate::core::error_map::Failure;
 use crate::request::call::Call;
 use crate::share::{
     CLOSING_EPOCH, DISABLED_MESSAGE, PartitionId, Receipt, SessionRequest, SharePartitionManager, ShareSlot,
@@ -31,7 +30,7 @@ const MEMBER_ID_MAX: usize = 36;
 type PartitionAcknowledgements = (PartitionId, Result<Vec<Acknowledgement>, AcknowledgeError>);
 
 /// The results of the acknowledgements, by partition.
-type Outcomes = BTreeMap<PartitionId, Result<(), Failure>>;
+type Outcomes = BTreeMap<PartitionId, Result<(), ApiError>>;
 
 /// Validates the group id and member id, and authorizes the group.
 fn identify<'a>(
@@ -39,9 +38,9 @@ fn identify<'a>(
     call: &Call,
     group: Option<&'a str>,
     member: Option<&'a str>,
-) -> Result<(AuthorizedGroup<'a>, &'a str), Failure> {
+) -> Result<(AuthorizedGroup<'a>, &'a str), ApiError> {
     if !is_enabled(&shares.core) {
-        return Err(Failure::new(ErrorCode::UnsupportedVersion, DISABLED_MESSAGE));
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, DISABLED_MESSAGE));
     }
     let group =
         group.filter(|group| !group.is_empty()).ok_or_else(|| invalid("the request has no group id"))?;
@@ -50,8 +49,8 @@ fn identify<'a>(
     Ok((group, member.ok_or_else(|| invalid("the member id must have 1 to 36 characters"))?))
 }
 
-fn invalid(message: &str) -> Failure {
-    Failure::new(ErrorCode::InvalidRequest, message)
+fn invalid(message: &str) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 /// The group's share partition, if the client is authorized to read the topic.
@@ -60,7 +59,7 @@ fn find(
     call: &Call,
     turn: &SessionRequest,
     (topic_id, index): PartitionId,
-) -> Result<Arc<ShareSlot>, Failure> {
+) -> Result<Arc<ShareSlot>, ApiError> {
     let image = shares.core.image();
     let topic = image.topic_by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
     // No message: an unauthorized client must not learn the topic's name.
@@ -80,9 +79,9 @@ fn settle(
     (turn, epoch): (&SessionRequest, i32),
     acknowledgements: Vec<PartitionAcknowledgements>,
 ) -> impl Future<Output = Outcomes> + Send + use<> {
-    let take = |(id, acknowledgements): PartitionAcknowledgements| -> Result<Receipt, Failure> {
+    let take = |(id, acknowledgements): PartitionAcknowledgements| -> Result<Receipt, ApiError> {
         let acknowledgements =
-            acknowledgements.map_err(|error| Failure::new(error.code(), error.to_string()))?;
+            acknowledgements.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
         let slot = find(shares, call, turn, id)?;
         if acknowledgements.is_empty() {
             Ok(Receipt::default())
@@ -112,10 +111,8 @@ fn settle(
 }
 
 /// The ErrorCode and ErrorMessage fields of a response.
-fn code_and_message(failure: Option<Failure>) -> (i16, Option<Str>) {
-    failure.map_or((0, None), |Failure { code, message, .. }| {
-        (code.code(), Some(message.map_or_else(|| code.message().into(), Str::from)))
-    })
+fn code_and_message(failure: Option<ApiError>) -> (i16, Option<Str>) {
+    failure.map_or((0, None), |error| (error.code.code(), Some(error.description().into())))
 }
 
 /// The current leader, if one of `codes` is NOT_LEADER_OR_FOLLOWER. Otherwise zeros, as in Kafka.
