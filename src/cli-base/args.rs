@@ -184,7 +184,6 @@ pub enum Target {
 
 impl Connection {
     /// For commands that declare `-b` themselves.
-    #[must_use]
     pub fn to_cluster(bootstrap: &str, timeout: Duration, properties: &ClientProperties) -> Self {
         Self {
             bootstrap: Some(bootstrap.to_owned()),

@@ -30,7 +30,6 @@ pub enum Exit {
 }
 
 impl Exit {
-    #[must_use]
     pub fn code(self) -> u8 {
         match self {
             Self::Done => 0,
@@ -42,7 +41,6 @@ impl Exit {
         }
     }
 
-    #[must_use]
     pub fn failed_if(any: bool) -> Self {
         if any { Self::Failed } else { Self::Done }
     }

@@ -16,7 +16,6 @@ pub struct JavaOptions {
 }
 
 impl JavaOptions {
-    #[must_use]
     pub fn from_environment() -> Self {
         Self::parse(&std::env::var("KAFKA_OPTS").unwrap_or_default())
     }
@@ -36,7 +35,6 @@ impl JavaOptions {
     }
 
     /// Java also takes a `file:` URL, and a second `=` to exclude its other JAAS files.
-    #[must_use]
     pub fn jaas_path(&self) -> Option<&Path> {
         let value = self.property("java.security.auth.login.config")?.trim_start_matches('=');
         Some(Path::new(value.strip_prefix("file:").unwrap_or(value)))

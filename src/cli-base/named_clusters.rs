@@ -82,7 +82,6 @@ impl NamedCluster {
 }
 
 /// The names of all clusters, sorted.
-#[must_use]
 pub fn names() -> Vec<String> {
     folder(&variable).map(|folder| names_in(&folder)).unwrap_or_default()
 }

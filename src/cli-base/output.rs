@@ -66,7 +66,6 @@ pub struct ReaderProgress {
 }
 
 impl Output {
-    #[must_use]
     pub fn new() -> Self {
         let stdout = io::stdout();
         let is_terminal = stdout.is_terminal();
@@ -82,24 +81,20 @@ impl Output {
         Self { sink, is_terminal, is_pipe, is_socket, accepted_bytes: 0 }
     }
 
-    #[must_use]
     pub fn discard() -> Self {
         Self { sink: Sink::Discard, is_terminal: false, is_pipe: false, is_socket: false, accepted_bytes: 0 }
     }
 
     /// Data bytes written so far. They reach stdout with [`Output::flush_all`].
-    #[must_use]
     pub fn accepted_bytes(&self) -> u64 {
         self.accepted_bytes
     }
 
     /// The reader of a pipe may exit without consuming what it contains.
-    #[must_use]
     pub fn is_pipe(&self) -> bool {
         self.is_pipe
     }
 
-    #[must_use]
     pub fn reader(&self) -> ReaderProgress {
         let all = ReaderProgress { taken_bytes: self.accepted_bytes, is_gone: false };
         let Sink::Stdout(stdout) = &self.sink else { return all };
@@ -131,7 +126,6 @@ impl Output {
     }
 
     /// On a terminal, live output should be flushed line by line.
-    #[must_use]
     pub fn is_terminal(&self) -> bool {
         self.is_terminal
     }
@@ -176,7 +170,6 @@ impl Output {
     }
 
     /// A progress bar of `total` steps on stderr; hidden if stderr is not a terminal.
-    #[must_use]
     pub fn progress(&self, total: u64, what: &str) -> ProgressBar {
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr_with_hz(10));
         let template = "{msg} {wide_bar} {pos}/{len} {eta}";
@@ -187,7 +180,6 @@ impl Output {
     }
 
     /// Like [`Output::progress`], counting bytes.
-    #[must_use]
     pub fn progress_bytes(&self, total: u64, what: &str) -> ProgressBar {
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr_with_hz(10));
         let template = "{msg} {wide_bar} {bytes}/{total_bytes} {bytes_per_sec} {eta}";
@@ -198,13 +190,11 @@ impl Output {
     }
 
     /// A stack of progress bars on stderr; hidden if stderr is not a terminal.
-    #[must_use]
     pub fn progress_lines(&self) -> MultiProgress {
         MultiProgress::with_draw_target(ProgressDrawTarget::stderr_with_hz(10))
     }
 
     /// A bar for [`Output::progress_lines`], which draws it.
-    #[must_use]
     pub fn bar_of(template: &str, what: &str) -> ProgressBar {
         let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
         ProgressBar::hidden().with_style(style).with_message(printable(what).into_owned())
@@ -335,7 +325,6 @@ pub struct Table {
 
 impl Table {
     /// A heading that begins with `>` marks a right-aligned column.
-    #[must_use]
     pub fn new<'a>(headings: impl IntoIterator<Item = &'a str>) -> Self {
         Self { headings: headings.into_iter().map(str::to_owned).collect(), rows: Vec::new() }
     }

@@ -20,13 +20,11 @@ pub struct Partitions {
 
 impl Partitions {
     /// Whether all partitions of the topic are selected.
-    #[must_use]
     pub fn is_whole(&self) -> bool {
         self.ranges.is_empty()
     }
 
     /// Whether this partition is selected.
-    #[must_use]
     pub fn names(&self, topic: &str, partition: i32) -> bool {
         let in_range = |&(first, last): &(i32, i32)| (first..=last).contains(&partition);
         self.topic.as_str() == topic && (self.ranges.is_empty() || self.ranges.iter().any(in_range))
@@ -50,13 +48,11 @@ impl FromStr for Partitions {
     }
 }
 
-#[must_use]
 pub fn no_such_topic(name: &str) -> String {
     format!("topic {name} does not exist; 'klamm topics list' shows the existing topics")
 }
 
 /// The error for a topic that the client is not authorized to describe.
-#[must_use]
 pub fn hidden_topic(cluster: &Cluster, name: &str) -> String {
     let denial = not_authorized_message(cluster.options(), "describe", &format!("topic:{name}"));
     format!("cannot access topic {name}, which may or may not exist: {denial}")
@@ -140,7 +136,6 @@ pub async fn expand_in_cluster<'a>(
 }
 
 /// Formats partitions as they are typed: `orders:0,2-4 returns:1`.
-#[must_use]
 pub fn format_partitions(partitions: &BTreeMap<String, Vec<i32>>) -> String {
     let topic = |(topic, partitions): (&String, &Vec<i32>)| {
         let mut sorted = partitions.clone();

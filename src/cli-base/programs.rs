@@ -27,12 +27,10 @@ pub enum Program {
 
 impl Program {
     /// `klamm` or `kafka`.
-    #[must_use]
     pub fn name(&self) -> &'static str {
         if *self == Self::Kafka { "kafka" } else { "klamm" }
     }
 
-    #[must_use]
     pub fn version(&self) -> Option<&str> {
         match self {
             Self::Klamm(version) => version.as_deref(),

@@ -6,7 +6,6 @@ use crate::suggestions::{directory_flag, shell_word};
 impl Connection {
     /// The flag that selects the same cluster or directory for another command, with a leading space. A directory is
     /// named even if it comes from `KLAMM_DIR`, which `klamm transactions` does not read.
-    #[must_use]
     pub fn target_flag(&self) -> String {
         match (&self.bootstrap, self.target()) {
             (Some(bootstrap), _) => format!(" -b {}", shell_word(bootstrap)),

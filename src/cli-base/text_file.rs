@@ -19,7 +19,6 @@ pub enum ByteOrderMark {
 impl ByteOrderMark {
     const ALL: [Self; 3] = [Self::Utf8, Self::Utf16Little, Self::Utf16Big];
 
-    #[must_use]
     pub fn bytes(self) -> &'static [u8] {
         match self {
             Self::Utf8 => b"\xef\xbb\xbf",
@@ -29,20 +28,17 @@ impl ByteOrderMark {
     }
 
     /// The mark at the start of `text`.
-    #[must_use]
     pub fn of(text: &[u8]) -> Option<Self> {
         Self::ALL.into_iter().find(|mark| text.starts_with(mark.bytes()))
     }
 
     /// Whether `text` is a proper prefix of a mark, so that more input is needed.
-    #[must_use]
     pub fn may_follow(text: &[u8]) -> bool {
         Self::ALL.into_iter().any(|mark| text.len() < mark.bytes().len() && mark.bytes().starts_with(text))
     }
 }
 
 /// Detects UTF-16 without a mark by its alternating zero bytes, and returns the name that `iconv` uses for it.
-#[must_use]
 pub fn unmarked_utf16(text: &[u8]) -> Option<&'static str> {
     match text {
         [1..=0x7f, 0, 1..=0x7f, 0, ..] => Some("UTF-16LE"),
@@ -74,7 +70,6 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
 }
 
 /// Warns about leading or trailing whitespace, which editors do not show. The password is not trimmed.
-#[must_use]
 pub fn password_warning(password: &str) -> Option<&'static str> {
     (password.trim() != password).then_some(
         "the password begins or ends with whitespace, which is part of it; some clients, such as kcat, trim values in \

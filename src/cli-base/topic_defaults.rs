@@ -10,7 +10,6 @@ use klamm_storage::disk::read_small;
 
 /// Kafka's defaults, with the topic defaults that `dir` has recorded and the dynamic settings of `broker`, or else of
 /// the directory's node.
-#[must_use]
 pub fn broker_config(dir: &Path, image: &Image, broker: Option<i32>) -> BrokerConfig {
     // Whoever needs these files to write, or checks them, reports their damage.
     let read = |name: &str| read_small(&*RealDisk::new(), &dir.join(name)).ok().flatten();

@@ -43,21 +43,18 @@ pub struct PartitionView {
 
 impl TopicView {
     /// Taken from the first partition.
-    #[must_use]
     pub fn replication_factor(&self) -> usize {
         self.partitions.first().map_or(0, |partition| partition.replicas.len())
     }
 }
 
 impl PartitionView {
-    #[must_use]
     pub fn is_under_replicated(&self) -> bool {
         self.isr.len() < self.replicas.len()
     }
 }
 
 /// All topics, with only the fields that a Metadata response has.
-#[must_use]
 pub fn outline(metadata: &ClusterMetadata) -> Vec<TopicView> {
     metadata.topics.values().map(|topic| outline_topic(topic)).collect()
 }

@@ -77,7 +77,6 @@ pub(crate) struct Bucket {
 
 impl Bucket {
     /// An upper bound on the number of records.
-    #[must_use]
     pub(crate) fn size(&self) -> u64 {
         self.count.saturating_add(self.unknown)
     }

@@ -137,7 +137,6 @@ impl Command {
 }
 
 /// The whole tree, unbuilt: what the manual pages and completions are made from.
-#[must_use]
 pub fn command() -> clap::Command {
     let command = NEED_A_CLUSTER.iter().fold(Cli::command(), |command, path| without_dir(command, path));
     // Not `mut_subcommand`, which moves the command to the end of the list.

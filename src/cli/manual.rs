@@ -92,7 +92,6 @@ fn page(command: &Command) -> io::Result<Vec<u8>> {
 }
 
 /// The page `klamm.properties(5)`, generated from the table of configuration keys.
-#[must_use]
 pub fn settings_page() -> Vec<u8> {
     let mut page = Roff::new();
     page.control("TH", [SETTINGS, "5"]);

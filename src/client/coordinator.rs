@@ -84,12 +84,10 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
-    #[must_use]
     pub fn of_transactions(cluster: &Cluster, transactional_id: &str) -> Self {
         Self::new(cluster, Kind::Transaction, transactional_id)
     }
 
-    #[must_use]
     pub fn of_group(cluster: &Cluster, group: &str) -> Self {
         Self::new(cluster, Kind::Group, group)
     }

@@ -92,7 +92,6 @@ impl ClientError {
     }
 
     /// Whether a retry may succeed.
-    #[must_use]
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::NoBroker { .. } => true,
@@ -104,13 +103,11 @@ impl ClientError {
     }
 
     /// Whether no request to this cluster can succeed, as after an authentication failure.
-    #[must_use]
     pub fn is_fatal(&self) -> bool {
         matches!(self, Self::Connection(error) if !error.is_retriable())
     }
 
     /// Whether the broker has certainly not processed the request.
-    #[must_use]
     pub(crate) fn is_before_sending(&self) -> bool {
         match self {
             Self::NoBroker { .. } | Self::NoSuchBroker(_) | Self::Offline { .. } => true,
@@ -120,7 +117,6 @@ impl ClientError {
     }
 
     /// The Kafka error code, if there is one.
-    #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Self::Broker(error) => Some(error.code),

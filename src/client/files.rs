@@ -66,7 +66,6 @@ pub struct ClientFilesError {
 
 impl ClientFiles {
     /// The files of the first client have no `name` in theirs.
-    #[must_use]
     pub fn of(folder: &Path, name: Option<&str>) -> Self {
         let name = name.map(|name| format!("-{name}")).unwrap_or_default();
         Self {
@@ -76,7 +75,6 @@ impl ClientFiles {
     }
 
     /// The files of `user`: those without a name if they hold that user's credentials.
-    #[must_use]
     pub fn of_user(folder: &Path, user: &str) -> Self {
         let first = Self::of(folder, None);
         if first.login().is_some_and(|login| login.user == user) {
@@ -87,13 +85,11 @@ impl ClientFiles {
     }
 
     /// Whether all clients read this user name or password from the files unchanged.
-    #[must_use]
     pub fn can_hold(text: &str) -> bool {
         text.trim() == text && !text.contains(|c: char| c.is_control() || c == '\\')
     }
 
     /// The credentials in the Java file.
-    #[must_use]
     pub fn login(&self) -> Option<ClientLogin> {
         let pairs = properties::parse(&fs::read_to_string(&self.java).ok()?).ok()?;
         let (_, line) = pairs.into_iter().rfind(|(name, _)| name == "sasl.jaas.config")?;
@@ -103,7 +99,6 @@ impl ClientFiles {
     }
 
     /// Whether the files configure a client certificate.
-    #[must_use]
     pub fn have_certificate(&self) -> bool {
         fs::read_to_string(&self.java).is_ok_and(|text| text.lines().any(|line| line.starts_with(KEY_STORE)))
     }

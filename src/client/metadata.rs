@@ -86,7 +86,6 @@ pub struct PartitionMetadata {
 }
 
 impl ClusterMetadata {
-    #[must_use]
     pub fn new(response: &MetadataResponse) -> Self {
         let brokers = response.brokers.iter().map(|broker| {
             let metadata = BrokerMetadata {
@@ -135,7 +134,6 @@ impl TopicMetadata {
         })
     }
 
-    #[must_use]
     pub fn partition(&self, partition: i32) -> Option<&PartitionMetadata> {
         let at = self.partitions.binary_search_by_key(&partition, |p| p.partition).ok()?;
         self.partitions.get(at)

@@ -97,7 +97,6 @@ pub struct MirrorWrite {
 
 impl MirrorWrite {
     /// A write that changes nothing, and only returns the state of the log.
-    #[must_use]
     pub fn nothing(partition: TopicPartition, topic_id: Uuid) -> Self {
         Self { partition, topic_id, from: None, batches: Bytes::new(), log_start_offset: None }
     }
@@ -167,7 +166,6 @@ type Fenced = (MirrorWrite, LeaderEpoch);
 type Outcome = Result<MirrorPartitionResult, ClientError>;
 
 impl Mirrors {
-    #[must_use]
     pub fn new(cluster: Cluster) -> Self {
         Self { cluster }
     }

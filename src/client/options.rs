@@ -80,7 +80,6 @@ impl ClientOptions {
     }
 
     /// How long to retry a call that fails with `error`.
-    #[must_use]
     pub fn timeout_after(&self, error: &ClientError) -> Duration {
         match error.code() {
             Some(ErrorCode::LeaderNotAvailable) => {
@@ -91,7 +90,6 @@ impl ClientOptions {
     }
 
     /// The options for one connection.
-    #[must_use]
     pub fn connection_options(&self) -> ConnectionOptions {
         ConnectionOptions {
             client_id: self.client_id.as_str().into(),
@@ -133,7 +131,6 @@ impl Default for Backoff {
 
 impl Backoff {
     /// The delay after `failures` consecutive failures, counted from 1.
-    #[must_use]
     pub fn after(&self, failures: u32) -> Duration {
         let doublings = failures.saturating_sub(1).min(20);
         self.first.saturating_mul(1 << doublings).min(self.max.max(self.first))

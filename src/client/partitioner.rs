@@ -21,7 +21,6 @@ impl Partitioner {
     pub const NAMES: [&'static str; 4] = ["murmur2", "crc32", "random", "round-robin"];
 
     /// The partition of `key` among `count`, which must be positive; `None` if this partitioner ignores keys.
-    #[must_use]
     pub fn partition_of(self, key: &[u8], count: usize) -> Option<usize> {
         match self {
             Self::Murmur2 => Some((murmur2(key) & 0x7fff_ffff) as usize % count),
@@ -124,7 +123,6 @@ impl Random {
 }
 
 /// Kafka's murmur2: 32 bits, seed 0x9747b28c.
-#[must_use]
 pub fn murmur2(bytes: &[u8]) -> i32 {
     const M: u32 = 0x5bd1_e995;
     let mut hash = 0x9747_b28c ^ bytes.len() as u32;

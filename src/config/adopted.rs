@@ -35,7 +35,6 @@ impl BrokerLayers {
 impl BrokerConfig {
     /// This configuration with the standard authorizer, for a cluster that has ACLs. `None` if a file was given or
     /// `authorizer.class.name` is set.
-    #[must_use]
     pub fn with_unknown_authorizer(&self) -> Option<Self> {
         let mut layers = self.layers().clone();
         if layers.has_file || layers.fixed.contains_key(CLASS) {
@@ -46,19 +45,16 @@ impl BrokerConfig {
     }
 
     /// Whether a `server.properties` was given.
-    #[must_use]
     pub fn has_file(&self) -> bool {
         self.layers().has_file
     }
 
     /// Like [`Self::without_builtin_retention`], but changes nothing if a file was given.
-    #[must_use]
     pub fn with_unknown_file(self) -> (Self, Vec<&'static str>) {
         if self.has_file() { (self, Vec::new()) } else { self.without_builtin_retention() }
     }
 
     /// This configuration with deletion by default disabled, and the keys that were changed.
-    #[must_use]
     pub fn without_builtin_retention(self) -> (Self, Vec<&'static str>) {
         let mut layers = self.layers().clone();
         let changed = layers.disable_builtin_retention();

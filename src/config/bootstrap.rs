@@ -83,7 +83,6 @@ pub(super) fn add_users(
 
 impl BrokerConfig {
     /// Whether the inter-broker listener requires SASL and no credentials are configured.
-    #[must_use]
     pub fn lacks_inter_broker_credentials(&self) -> bool {
         self.inter_broker_credentials().is_some_and(|(_, has_line)| !has_line)
     }

@@ -195,7 +195,6 @@ impl BrokerConfig {
     }
 
     /// Whether the configuration names no other node, so that only the metadata can show if there are any.
-    #[must_use]
     pub fn may_run_alone(&self) -> bool {
         self.quorum.is_none() || self.layers().accepts_nodes
     }
@@ -209,7 +208,6 @@ impl BrokerConfig {
     }
 
     /// The effective value of any key as text; `None` if it is unset or unknown.
-    #[must_use]
     pub fn text(&self, name: &str) -> Option<String> {
         self.layers.text(name).ok().flatten()
     }

@@ -17,7 +17,6 @@ fn names(entry: &str, directory: &Path) -> bool {
 
 impl BrokerConfig {
     /// The entries of `log.dirs` that are cordoned.
-    #[must_use]
     pub fn cordoned_log_dirs(&self) -> Vec<PathBuf> {
         let entries = self.layers().list(CORDONED_LOG_DIRS).unwrap_or_default();
         let is_cordoned = |directory: &&PathBuf| entries.iter().any(|it| it == ALL || names(it, directory));

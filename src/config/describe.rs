@@ -53,7 +53,6 @@ const SHOWN_ONLY_IF_SET: &[&str] = &[
 
 impl BrokerConfig {
     /// Every documented key of this broker.
-    #[must_use]
     pub fn describe(&self) -> Vec<DescribedConfig> {
         let is_shown = |key: &&ConfigKey| {
             !key.internal && (self.layers().set(key.name).is_some() || !SHOWN_ONLY_IF_SET.contains(&key.name))
@@ -63,7 +62,6 @@ impl BrokerConfig {
     }
 
     /// The dynamic defaults for all brokers.
-    #[must_use]
     pub fn describe_cluster_default(&self) -> Vec<DescribedConfig> {
         let cluster = ConfigSource::DynamicDefaultBrokerConfig;
         let only_cluster = |key: &'static ConfigKey| {
@@ -78,7 +76,6 @@ impl BrokerConfig {
     }
 
     /// Every documented key of a topic with these overrides.
-    #[must_use]
     pub fn describe_topic(&self, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
         let view = View { layers: self.layers(), overrides };
         let describe = |key: &'static ConfigKey| {
@@ -107,7 +104,6 @@ impl BrokerConfig {
     }
 
     /// Every key of a group with these overrides. The default is the broker's `group.` key of the same name.
-    #[must_use]
     pub fn describe_group(&self, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
         let describe = |key: &'static ConfigKey| {
             let of_broker = format!("group.{}", key.name);
@@ -171,7 +167,6 @@ impl BrokerConfig {
 }
 
 /// Every key of a subscription to client metrics with these settings.
-#[must_use]
 pub fn describe_client_metrics(overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let own = ConfigSource::DynamicClientMetricsConfig;
     let describe = |key| describe_over(key, own, overrides, default_of(key));

@@ -37,7 +37,6 @@ const RENAMED: &[(Scope, &str, &str, &[&str])] = &[
 const CLASS_LISTS: &[&str] = &["group.share.assignors", "kafka.metrics.reporters", "metric.reporters"];
 
 /// Whether the setting has an effect that only klamm provides.
-#[must_use]
 pub fn is_klamm_only(scope: Scope, name: &str, value: &str) -> bool {
     let is_own = OWN.contains(&(scope, name));
     is_own && table::find(scope, name).is_some_and(|key| key.parse(value).is_ok() && !key.is_default(value))
@@ -45,7 +44,6 @@ pub fn is_klamm_only(scope: Scope, name: &str, value: &str) -> bool {
 
 /// The keys that must be set for a setting of Kafka 3 to keep its effect; none if it has no such successors, or if
 /// `is_set` holds for all of them.
-#[must_use]
 pub fn missing_successors(
     scope: Scope,
     (name, value): (&str, &str),
@@ -56,7 +54,6 @@ pub fn missing_successors(
 }
 
 /// Whether a broker setting that klamm ignores names a Java class which is not part of Apache Kafka.
-#[must_use]
 pub fn is_ignored_plugin(name: &str, value: &str) -> bool {
     let is_ignored = broker_key(name).is_some_and(|key| {
         matches!(key.effect, Effect::NoEffect(_))

@@ -46,7 +46,6 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    #[must_use]
     pub fn key(&self) -> Option<&str> {
         match self {
             Self::UnknownKey { name, .. }
@@ -90,7 +89,6 @@ fn instead(name: &str) -> String {
 }
 
 /// Truncates a name or value for a message: a file passed by accident may be one line of megabytes.
-#[must_use]
 pub fn shortened(text: &str) -> Cow<'_, str> {
     const CHARACTERS_MAX: usize = 120;
     match text.char_indices().nth(CHARACTERS_MAX) {

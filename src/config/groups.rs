@@ -94,7 +94,6 @@ impl GroupSettings {
     }
 
     /// The effective timeouts of a consumer group with these overrides, clamped to the current bounds.
-    #[must_use]
     pub fn consumer_group(&self, overrides: &BTreeMap<String, String>) -> MemberTimeouts {
         self.consumer_times.of(overrides)
     }

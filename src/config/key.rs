@@ -148,13 +148,11 @@ pub enum Value {
 
 impl ConfigKey {
     /// The default in klamm.
-    #[must_use]
     pub fn fallback(&self) -> Fallback {
         self.ours.unwrap_or(self.default)
     }
 
     /// Whether a running broker applies a new value. Unlike Kafka, klamm cannot add or remove listeners dynamically.
-    #[must_use]
     pub fn is_dynamic(&self) -> bool {
         self.update != Update::ReadOnly
             && !STATIC_KEYS.contains(&self.name)
@@ -167,20 +165,17 @@ impl ConfigKey {
     }
 
     /// Whether a listener may override it as `listener.name.<listener>.<key>`.
-    #[must_use]
     pub fn is_per_listener(&self) -> bool {
         matches!(self.effect, Effect::AppliesToListeners(_))
             || ALSO_PER_LISTENER.contains(&self.name)
             || self.is_of_unused_mechanism()
     }
 
-    #[must_use]
     pub fn is_sensitive(&self) -> bool {
         self.kind == Kind::Password
     }
 
     /// The description, with a note on any difference from Kafka.
-    #[must_use]
     pub fn documentation(&self) -> String {
         match self.effect {
             Effect::Applies | Effect::AppliesToListeners(_) => self.doc.to_owned(),
@@ -281,7 +276,6 @@ impl ConfigKey {
         }
     }
 
-    #[must_use]
     pub fn default_value(&self) -> Option<Value> {
         match self.fallback() {
             Fallback::Value(text) => self.parse(text).ok(),
@@ -290,7 +284,6 @@ impl ConfigKey {
     }
 
     /// Whether `text` equals klamm's or Kafka's default.
-    #[must_use]
     pub fn is_default(&self, text: &str) -> bool {
         let Ok(value) = self.parse(text) else { return false };
         let same = |fallback: Fallback| match fallback {
@@ -355,7 +348,6 @@ fn check_offset_reset(text: &str) -> Result<(), String> {
 
 impl Kind {
     /// The ConfigType id in DescribeConfigs.
-    #[must_use]
     pub fn wire_type(self) -> i8 {
         match self {
             Kind::Boolean => 1,

@@ -21,7 +21,6 @@ pub enum ConfigSource {
 }
 
 impl ConfigSource {
-    #[must_use]
     pub fn id(self) -> i8 {
         match self {
             Self::DynamicTopicConfig => 1,
@@ -35,7 +34,6 @@ impl ConfigSource {
     }
 
     /// Kafka's name.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::DynamicTopicConfig => "DYNAMIC_TOPIC_CONFIG",
@@ -200,7 +198,6 @@ pub(super) fn listener_key(name: &str) -> Option<&'static ConfigKey> {
 }
 
 /// The row of a broker key or of a per-listener override.
-#[must_use]
 pub fn broker_key(name: &str) -> Option<&'static ConfigKey> {
     table::find(Scope::Broker, name).or_else(|| listener_key(name))
 }

@@ -54,7 +54,6 @@ pub struct AdvertisedListener {
 
 impl SecurityProtocol {
     /// Kafka's name.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Plaintext => "PLAINTEXT",
@@ -65,7 +64,6 @@ impl SecurityProtocol {
     }
 
     /// Kafka's number, as metadata records carry it.
-    #[must_use]
     pub fn id(self) -> i16 {
         match self {
             Self::Plaintext => 0,
@@ -75,17 +73,14 @@ impl SecurityProtocol {
         }
     }
 
-    #[must_use]
     pub fn has_tls(self) -> bool {
         matches!(self, Self::Ssl | Self::SaslSsl)
     }
 
-    #[must_use]
     pub fn has_sasl(self) -> bool {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
     }
 
-    #[must_use]
     pub fn with(tls: bool, sasl: bool) -> Self {
         match (tls, sasl) {
             (false, false) => Self::Plaintext,
@@ -96,7 +91,6 @@ impl SecurityProtocol {
     }
 
     /// Case-insensitive.
-    #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         [Self::Plaintext, Self::Ssl, Self::SaslPlaintext, Self::SaslSsl]
             .into_iter()
@@ -122,7 +116,6 @@ impl ListenAddress {
     }
 
     /// Whether it is reachable only from this machine.
-    #[must_use]
     pub fn is_local(&self) -> bool {
         match self {
             Self::Unix(_) => true,
@@ -134,7 +127,6 @@ impl ListenAddress {
     }
 
     /// Whether it binds all interfaces.
-    #[must_use]
     pub fn is_wildcard(&self) -> bool {
         matches!(self, Self::Tcp { host, .. } if matches!(host.as_str(), "" | "0.0.0.0" | "::" | "0:0:0:0:0:0:0:0"))
     }

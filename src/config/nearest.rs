@@ -1,7 +1,6 @@
 //! Suggests the known name that is closest to a mistyped one.
 
 /// The number of single-character insertions, deletions, substitutions and adjacent transpositions between two names.
-#[must_use]
 pub fn edit_distance(left: &str, right: &str) -> usize {
     let (left, right): (Vec<char>, Vec<char>) = (left.chars().collect(), right.chars().collect());
     let mut before_last: Vec<usize> = Vec::new();

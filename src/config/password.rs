@@ -11,7 +11,6 @@ impl Password {
         Self(text.into())
     }
 
-    #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0
     }

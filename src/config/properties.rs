@@ -48,7 +48,6 @@ pub fn parse_value(text: &str) -> Result<String, String> {
 }
 
 /// Escapes a value as ASCII, because Java does not read the file as UTF-8.
-#[must_use]
 pub fn escape(value: &str) -> String {
     let mut written = String::with_capacity(value.len());
     for c in value.chars() {

@@ -42,7 +42,6 @@ pub struct RecordedDefaults {
 
 impl RecordedDefaults {
     /// `None` if the file is damaged, or has settings that this version cannot apply.
-    #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let pairs = properties::parse(str::from_utf8(bytes).ok()?).ok()?;
         let mut settings: BTreeMap<String, String> = pairs.into_iter().collect();
@@ -56,7 +55,6 @@ impl RecordedDefaults {
         (settings.is_empty() || are_valid()).then_some(Self { settings, has_builtin_retention, is_complete })
     }
 
-    #[must_use]
     pub fn render(&self) -> String {
         let mut lines = vec![
             "# The topic defaults of the last 'klamm serve', which commands with -d apply. Every start replaces them."
@@ -69,7 +67,6 @@ impl RecordedDefaults {
     }
 
     /// The settings, as `key=value`, that may have kept records, and for which `config` has no value in any unit.
-    #[must_use]
     pub fn missing_from(&self, config: &BrokerConfig) -> Vec<String> {
         let view = View { layers: config.layers(), overrides: &BTreeMap::new() };
         let unset = KEEPING.into_iter().filter(|name| !view.is_set(name)).flat_map(broker_keys);
@@ -87,7 +84,6 @@ fn recorded_keys() -> BTreeSet<&'static str> {
 
 impl BrokerConfig {
     /// The static settings for [`RecordedDefaults::settings`].
-    #[must_use]
     pub fn settings_to_record(&self) -> BTreeMap<String, String> {
         let layers = BrokerLayers { fixed: self.layers().fixed.clone(), ..Default::default() };
         let set = recorded_keys().into_iter().filter(|name| layers.fixed.contains_key(*name));
@@ -104,7 +100,6 @@ impl BrokerConfig {
         self.rebuilt(layers).unwrap_or(self)
     }
 
-    #[must_use]
     pub fn is_command(&self) -> bool {
         self.layers().is_command
     }

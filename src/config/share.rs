@@ -108,12 +108,10 @@ impl ShareSettings {
         }
     }
 
-    #[must_use]
     pub fn member_timeouts(&self, overrides: &BTreeMap<String, String>) -> MemberTimeouts {
         self.times.of(overrides)
     }
 
-    #[must_use]
     pub fn delivery(&self, overrides: &BTreeMap<String, String>) -> DeliverySettings {
         let text = |key| override_value(overrides, key).map(|value| value.to_string());
         let is = |key, wanted| override_value(overrides, key) == Some(Value::Boolean(wanted));

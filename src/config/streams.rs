@@ -75,7 +75,6 @@ impl StreamsSettings {
         }
     }
 
-    #[must_use]
     pub fn of_group(&self, overrides: &BTreeMap<String, String>) -> StreamsGroupSettings {
         StreamsGroupSettings {
             times: self.times.of(overrides),

@@ -53,7 +53,6 @@ const SIMPLE: &str = "klamm has the assignor `simple`, and runs no Java classes"
 const THREADS: &str = "klamm sizes its thread pools automatically";
 const VERSIONS: &str = "ssl.enabled.protocols selects the versions";
 
-#[must_use]
 pub fn find(scope: Scope, name: &str) -> Option<&'static ConfigKey> {
     let at = KEYS.binary_search_by(|key| (key.scope, key.name).cmp(&(scope, name))).ok()?;
     Some(&KEYS[at])

@@ -24,7 +24,6 @@ impl ThrottledReplicas {
         Self::Listed(items.iter().filter_map(pair).collect())
     }
 
-    #[must_use]
     pub fn contains(&self, partition: i32, broker: i32) -> bool {
         match self {
             Self::None => false,

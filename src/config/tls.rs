@@ -144,7 +144,6 @@ impl TlsSettings {
     }
 
     /// The files that the settings refer to, without duplicates.
-    #[must_use]
     pub fn files(&self) -> Vec<PathBuf> {
         let of_keys = self.key_store.iter().flat_map(|store| [&store.certificates, &store.key]);
         let sources = of_keys.chain(self.trust_store.iter().map(|store| &store.certificates));

@@ -66,7 +66,6 @@ pub(super) const CLEANUP_POLICY: &str = "cleanup.policy";
 pub(super) const KEEPING_IN_COMPACTION: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
 
 /// The message suffix that says what klamm suspends while this broker setting is invalid.
-#[must_use]
 pub fn consequence_for_topics(error: &ConfigError) -> &'static str {
     let is_synonym_of = |keys: &[&str]| {
         let has_synonym = |key: &&str| broker_keys(key).iter().any(|(name, _)| Some(*name) == error.key());

@@ -12,13 +12,11 @@ use super::topic::{CLEANUP_POLICY, KEEPING_IN_COMPACTION, TopicConfig, View};
 impl TopicConfig {
     /// Resolves a topic's overrides. Unknown keys are ignored, because the directory may come from another version. An
     /// invalid value falls back to the next layer, but if it may have been meant to retain records, none are deleted.
-    #[must_use]
     pub fn resolve(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Self {
         Self::resolve_layers(broker.layers(), overrides)
     }
 
     /// The keys whose unknown defaults keep `broker` from applying the topic's retention or compaction.
-    #[must_use]
     pub fn unknown_defaults(
         broker: &BrokerConfig,
         overrides: &BTreeMap<String, String>,

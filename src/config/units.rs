@@ -19,7 +19,6 @@ const TIME_UNITS: [(&str, Duration); 6] = [
 const SIZE_ENDINGS: [&str; 3] = [".buffer.size", ".receive.size", ".throttled.rate"];
 
 /// `value` as a number in the unit of `key`. Any other value is returned unchanged, for the broker to validate.
-#[must_use]
 pub fn without_unit(key: &str, value: &str) -> String {
     let has_unit = value.trim_end().ends_with(char::is_alphabetic);
     let number = has_unit.then(|| duration(key, value).or_else(|| size(key, value))).flatten();

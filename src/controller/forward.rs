@@ -130,7 +130,6 @@ impl Controller {
     }
 
     /// Whether the request of this handle's Envelope has failed with NOT_CONTROLLER.
-    #[must_use]
     pub fn has_rejected_as_inactive(&self) -> bool {
         self.envelope.as_ref().is_some_and(|rejected| rejected.load(Ordering::Relaxed))
     }

@@ -18,7 +18,6 @@ const OWN: u8 = 0x80;
 const ADOPTED: u8 = 0x81;
 
 /// Turns a random UUID into a marked incarnation id.
-#[must_use]
 pub fn mark(random: Uuid, is_adopted: bool) -> Uuid {
     let mut bytes = random.0;
     bytes[MARK] = if is_adopted { ADOPTED } else { OWN };

@@ -227,7 +227,6 @@ impl Controller {
 
     /// Whether this node belongs to a cluster, and so is not standalone. A standalone node is a quorum of one whose
     /// controller registers its own broker.
-    #[must_use]
     pub fn is_member(&self) -> bool {
         *self.shared.is_member.borrow()
     }
@@ -240,31 +239,26 @@ impl Controller {
     }
 
     /// The committed metadata.
-    #[must_use]
     pub fn image(&self) -> Arc<Image> {
         self.shared.image.load_full()
     }
 
     /// The `kraft.version`: 0 with static voters, 1 with voters stored in the log.
-    #[must_use]
     pub fn kraft_version(&self) -> i16 {
         self.shared.kraft_version.load(Ordering::Relaxed)
     }
 
     /// The controller's counters for metrics.
-    #[must_use]
     pub fn tally(&self) -> &ControllerMetrics {
         &self.shared.tally
     }
 
     /// Subscribes to committed images. A slow receiver sees only the newest.
-    #[must_use]
     pub fn changes(&self) -> watch::Receiver<Arc<Image>> {
         self.shared.changes.subscribe()
     }
 
     /// Subscribes to the newest snapshot, which changes once a new one is on disk and retention has been applied.
-    #[must_use]
     pub fn snapshots(&self) -> watch::Receiver<Option<SnapshotId>> {
         self.shared.snapshot.subscribe()
     }
@@ -276,13 +270,11 @@ impl Controller {
 
     /// The epoch of this process's broker registration; -1 before it has one. The image has a later epoch if another
     /// process has registered with the same id.
-    #[must_use]
     pub fn broker_epoch(&self) -> i64 {
         self.shared.broker_epoch.load(Ordering::Relaxed)
     }
 
     /// The broker's configuration with the dynamic values of the current image.
-    #[must_use]
     pub fn broker_config(&self) -> Arc<BrokerConfig> {
         self.image().broker_config(&self.config, self.node_id).into()
     }
@@ -365,7 +357,6 @@ impl Controller {
     }
 
     /// The key that signs delegation tokens; `None` if tokens are disabled.
-    #[must_use]
     pub fn token_key(&self) -> Option<TokenKey> {
         self.config.tokens.secret_key.as_ref().map(|key| TokenKey::new(key.reveal()))
     }

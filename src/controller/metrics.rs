@@ -37,19 +37,16 @@ impl ControllerMetrics {
         self.commit_micros.fetch_add(micros, Ordering::Relaxed);
     }
 
-    #[must_use]
     pub fn unclean_elections(&self) -> u64 {
         self.unclean_elections.load(Ordering::Relaxed)
     }
 
     /// Records that this node has appended as the active controller.
-    #[must_use]
     pub fn appended(&self) -> u64 {
         self.appended.load(Ordering::Relaxed)
     }
 
     /// The number of committed appends and their total latency.
-    #[must_use]
     pub fn commits(&self) -> (u64, Duration) {
         let micros = Duration::from_micros(self.commit_micros.load(Ordering::Relaxed));
         (self.commits.load(Ordering::Relaxed), micros)

@@ -48,32 +48,27 @@ pub struct FoundMetadata {
 
 impl FoundMetadata {
     /// The metadata as replayed from disk.
-    #[must_use]
     pub fn image(&self) -> &Image {
         &self.replayed.image
     }
 
     /// Whether the topics were created under a Kafka `server.properties`, which is not stored in the directory: Kafka
     /// ran here last, or klamm took the directory over from it.
-    #[must_use]
     pub fn is_adopted(&self, node_id: i32) -> bool {
         is_adopted(&self.replayed.image, node_id)
     }
 
     /// Whether the voters are stored in the metadata (`kraft.version` 1).
-    #[must_use]
     pub fn has_dynamic_voters(&self) -> bool {
         self.replayed.voters.is_some()
     }
 
     /// Whether the directory was formatted with the features of a cluster.
-    #[must_use]
     pub fn has_bootstrap_records(&self) -> bool {
         self.bootstrap.is_some()
     }
 
     /// The offset after the last readable record.
-    #[must_use]
     pub fn end_offset(&self) -> Offset {
         self.replayed.end_offset
     }
@@ -94,7 +89,6 @@ impl FoundMetadata {
 
 impl Claimant {
     /// The metadata log directory.
-    #[must_use]
     pub fn folder(&self) -> PathBuf {
         self.metadata_dir.join(format!("{METADATA_TOPIC}-0"))
     }

@@ -5,13 +5,11 @@ use super::quorum::Membership;
 
 impl Controller {
     /// The ids of the quorum's voters, as far as this node knows them.
-    #[must_use]
     pub fn voter_ids(&self) -> Vec<i32> {
         self.shared.voter_ids.lock().clone()
     }
 
     /// The brokers and voters that are not known to run this klamm. A standalone node has none.
-    #[must_use]
     pub fn nodes_of_other_programs(&self) -> Vec<i32> {
         let mut nodes = self.image().nodes_of_other_programs(&self.voter_ids());
         // This node's own registration may be on its way.

@@ -30,7 +30,6 @@ struct BrokerSession {
 impl BrokerSessions {
     /// The sessions of a controller that becomes active at `now_ms`. `colocated` is the broker of a standalone node,
     /// which needs no heartbeats.
-    #[must_use]
     pub fn new(image: &Image, timeout_ms: i64, colocated: Option<i32>, now_ms: i64) -> Self {
         let contact = BrokerSession { last_ms: Some(now_ms), metadata_offset: -1, shutdown_offset: None };
         let contacts = image.brokers().keys().map(|broker| (*broker, contact)).collect();
@@ -38,7 +37,6 @@ impl BrokerSessions {
     }
 
     /// Whether this is a standalone node's own broker, which needs no heartbeats.
-    #[must_use]
     pub fn is_colocated(&self, broker: i32) -> bool {
         self.colocated == Some(broker)
     }
@@ -69,7 +67,6 @@ impl BrokerSessions {
     }
 
     /// Whether the broker has a valid session.
-    #[must_use]
     pub fn is_alive(&self, broker: i32, now_ms: i64) -> bool {
         self.is_colocated(broker) || self.deadline_ms(broker).is_some_and(|deadline_ms| now_ms < deadline_ms)
     }
@@ -87,7 +84,6 @@ impl BrokerSessions {
 
     /// The monotonic time of the next session expiry or periodic election, which may be in the past. `None` if nothing
     /// is scheduled.
-    #[must_use]
     pub fn next_deadline_ms(&self, image: &Image) -> Option<i64> {
         let watched =
             image.brokers().values().filter(|broker| !broker.fenced && !self.is_colocated(broker.id));

@@ -57,7 +57,6 @@ pub struct TermContext<'a> {
 
 impl<W> Term<W> {
     /// Starts the term of `epoch` from the committed image, with a fresh session for every broker.
-    #[must_use]
     pub fn begin(epoch: LeaderEpoch, image: Arc<Image>, session_timeout_ms: i64, elapsed_ms: i64) -> Self {
         let sessions = BrokerSessions::new(&image, session_timeout_ms, None, elapsed_ms);
         Self::with_sessions(epoch, image, sessions)
@@ -76,19 +75,16 @@ impl<W> Term<W> {
     }
 
     /// The quorum epoch of this term.
-    #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
     /// The image, including uncommitted decisions.
-    #[must_use]
     pub fn image(&self) -> &Arc<Image> {
         &self.image
     }
 
     /// Whether any decision is uncommitted.
-    #[must_use]
     pub fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
@@ -126,7 +122,6 @@ impl<W> Term<W> {
     }
 
     /// The monotonic time of the next timer; see [`BrokerSessions::next_deadline_ms`].
-    #[must_use]
     pub fn next_deadline_ms(&self) -> Option<i64> {
         self.sessions.next_deadline_ms(&self.image)
     }

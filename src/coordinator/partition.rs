@@ -1,13 +1,11 @@
 //! Maps a group id to its partition of `__consumer_offsets`.
 
 /// Kafka accepts any non-empty group id.
-#[must_use]
 pub fn is_group_id(group_id: &str) -> bool {
     !group_id.is_empty()
 }
 
 /// The absolute value of the id's Java `hashCode`, modulo the partition count.
-#[must_use]
 pub fn group_partition(group_id: &str, partitions: i32) -> i32 {
     // As in Kafka's `abs`, `i32::MIN` maps to 0.
     java_hash(group_id).checked_abs().unwrap_or(0) % partitions.max(1)

@@ -24,7 +24,6 @@ pub struct Shard {
 }
 
 impl Shard {
-    #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
@@ -72,7 +71,6 @@ impl Shard {
     }
 
     /// When [`Shard::tick`] is due next.
-    #[must_use]
     pub fn next_deadline_ms(&self) -> Option<i64> {
         self.timers.next_deadline_ms()
     }
@@ -116,12 +114,10 @@ impl Shard {
         self.step(context, |state, step| state.on_state_task_report(step, report))
     }
 
-    #[must_use]
     pub fn group_count(&self) -> usize {
         self.state.groups.len()
     }
 
-    #[must_use]
     pub fn group(&self, group_id: &str) -> Option<&Group> {
         self.state.groups.get(group_id)
     }
@@ -133,7 +129,6 @@ impl Shard {
     }
 
     /// All groups with their committed offsets.
-    #[must_use]
     pub fn group_summaries(&self) -> Vec<GroupSummary> {
         let mut group_summaries = Vec::with_capacity(self.state.groups.len());
         for (id, group) in &self.state.groups {
@@ -160,7 +155,6 @@ impl Shard {
         group_summaries
     }
 
-    #[must_use]
     pub fn committed(&self, group_id: &str, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         self.state.offsets.get(group_id, topic, partition)
     }

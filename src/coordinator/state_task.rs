@@ -39,7 +39,6 @@ pub struct StateReport {
 
 impl StateTask {
     /// The initial report, in which every change has failed.
-    #[must_use]
     pub fn report(&self) -> StateReport {
         let failures = self.changes.keys().map(|partition| (*partition, ErrorCode::CoordinatorNotAvailable));
         StateReport {

@@ -63,12 +63,10 @@ impl Timers {
         }
     }
 
-    #[must_use]
     pub fn deadline_ms(&self, group_id: &Str, timer: Timer) -> Option<i64> {
         self.deadlines.get(&TimerKey { group_id: group_id.clone(), timer }).copied()
     }
 
-    #[must_use]
     pub fn next_deadline_ms(&self) -> Option<i64> {
         self.queue.first().map(|(at_ms, _)| *at_ms)
     }
@@ -82,12 +80,10 @@ impl Timers {
         Some(key)
     }
 
-    #[must_use]
     pub fn len(&self) -> usize {
         self.deadlines.len()
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.deadlines.is_empty()
     }

@@ -15,7 +15,6 @@ pub struct TopicChanges {
 }
 
 impl TopicChanges {
-    #[must_use]
     pub fn between(before: &Image, after: &Image) -> Self {
         let is_same = |topic: &Arc<Topic>, twin: &Arc<Topic>| {
             Arc::ptr_eq(twin, topic) || twin.id == topic.id && twin.partitions.len() == topic.partitions.len()
@@ -30,7 +29,6 @@ impl TopicChanges {
         Self { changed: changed.into_iter().collect(), gone }
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.changed.is_empty()
     }

@@ -27,13 +27,11 @@ pub struct Description {
 }
 
 impl Description {
-    #[must_use]
     pub fn topic(&self, name: &str) -> Option<&Topic> {
         let at = self.topics.binary_search_by(|topic| topic.name.as_str().cmp(name)).ok()?;
         self.topics.get(at)
     }
 
-    #[must_use]
     pub fn bounds(&self, partition: &TopicPartition) -> Option<Bounds> {
         let topic = self.topic(partition.topic.as_str())?;
         *topic.partitions.get(usize::try_from(partition.partition).ok()?)?
@@ -94,14 +92,12 @@ impl Topic {
     }
 
     /// The topic's own value, or else the inherited one. `None` stands for Kafka's default.
-    #[must_use]
     pub fn setting(&self, key: &str) -> Option<&str> {
         let own = self.settings.as_ref().and_then(|settings| settings.get(key));
         own.or_else(|| self.inherited_settings.get(key)).map(String::as_str)
     }
 
     /// The settings that make a topic in another cluster behave like this one, if they could be read.
-    #[must_use]
     pub fn portable_settings(&self) -> Option<BTreeMap<String, String>> {
         let is_local = |key: &str| {
             LOCAL_SETTINGS.contains(&key)
@@ -151,7 +147,6 @@ pub struct GroupOffset {
 }
 
 impl GroupOffset {
-    #[must_use]
     pub fn topic_partition(&self) -> TopicPartition {
         TopicPartition::new(self.topic.clone(), self.partition)
     }
@@ -196,7 +191,6 @@ impl SkippedItem {
     }
 
     /// Whether it says that brokers list only the groups that the client may describe.
-    #[must_use]
     pub fn is_of_hidden_groups(&self) -> bool {
         self.kind == SkippedKind::Group && self.name.is_empty() && !self.is_failure
     }

@@ -50,7 +50,6 @@ pub struct PartitionReport {
 }
 
 impl PartitionReport {
-    #[must_use]
     pub fn topic_partition(&self) -> TopicPartition {
         TopicPartition::new(self.topic.clone(), self.partition)
     }

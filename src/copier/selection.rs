@@ -16,7 +16,6 @@ pub struct Selection {
 }
 
 impl Selection {
-    #[must_use]
     pub fn includes(&self, topic: &TopicName) -> bool {
         let name = topic.as_str();
         let is_selected = if self.topics.is_empty() {
@@ -27,7 +26,6 @@ impl Selection {
         is_selected && !topic.is_internal() && !self.excludes(topic)
     }
 
-    #[must_use]
     pub fn excludes(&self, topic: &TopicName) -> bool {
         self.exclude.iter().any(|pattern| matches(pattern, topic.as_str()))
     }
@@ -40,7 +38,6 @@ impl Selection {
     }
 
     /// Whether one of [`Self::topics`] matches.
-    #[must_use]
     pub fn names(&self, topic: &TopicName) -> bool {
         let is_reserved = topic.as_str().starts_with(RESERVED_PREFIX);
         let may_match = |pattern: &&String| !is_reserved || pattern.starts_with(RESERVED_PREFIX);

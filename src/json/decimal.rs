@@ -113,18 +113,15 @@ impl Decimal {
         }
     }
 
-    #[must_use]
     pub fn is_zero(&self) -> bool {
         self.digits.is_empty()
     }
 
-    #[must_use]
     pub fn is_integer(&self) -> bool {
         self.exponent >= 0
     }
 
     /// `None` for a number that has a fraction or does not fit.
-    #[must_use]
     pub fn to_i128(&self) -> Option<i128> {
         let magnitude = if self.is_zero() { 0 } else { self.digits.parse::<i128>().ok()? };
         let magnitude = magnitude.checked_mul(10_i128.checked_pow(self.exponent.try_into().ok()?)?)?;
@@ -132,7 +129,6 @@ impl Decimal {
     }
 
     /// The number times 10 to the power of `scale`, if that is an integer of at most `digits_max` digits.
-    #[must_use]
     pub fn unscaled(&self, scale: u32, digits_max: usize) -> Option<BigInt> {
         if self.is_zero() {
             return Some(BigInt::ZERO);
@@ -146,19 +142,16 @@ impl Decimal {
     }
 
     /// The number of significant digits.
-    #[must_use]
     pub fn digits(&self) -> usize {
         self.digits.len()
     }
 
     /// The number of digits after the point, without trailing zeros.
-    #[must_use]
     pub fn fraction_digits(&self) -> u64 {
         self.exponent.min(0).unsigned_abs()
     }
 
     /// The time is proportional to the product of both lengths, whatever the exponents.
-    #[must_use]
     pub fn is_multiple_of(&self, other: &Self) -> bool {
         let (Ok(divisor), Ok(zeros)) =
             (other.digits.parse::<BigUint>(), u64::try_from(self.exponent - other.exponent))

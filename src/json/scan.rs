@@ -6,7 +6,6 @@
 //! The functions that check one part of a text return what follows it.
 
 /// Whether `json` is one value, with arrays and objects nested at most `depth_max` deep.
-#[must_use]
 pub fn is_valid(json: &[u8], depth_max: usize) -> bool {
     value(skip_space(json), depth_max).is_some_and(|rest| skip_space(rest).is_empty())
 }
@@ -27,7 +26,6 @@ pub struct Key<'a> {
 
 /// The position of the first byte that a string must escape; 8 if there is none.
 #[inline]
-#[must_use]
 pub fn first_special(bytes: [u8; 8]) -> usize {
     const ONES: u64 = u64::from_le_bytes([1; 8]);
     let word = u64::from_le_bytes(bytes);

@@ -79,7 +79,6 @@ impl DirectoryReader {
         }
     }
 
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -121,7 +120,6 @@ impl DirectoryReader {
     }
 
     /// The recovery point as of the first call; `None` if the checkpoint has no entry.
-    #[must_use]
     pub fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
         let points =
             self.recovery_points.get_or_init(|| self.checkpoint(RECOVERY_POINT_FILE).unwrap_or_default());

@@ -30,12 +30,10 @@ impl PartialEq for Acls {
 }
 
 impl Acls {
-    #[must_use]
     pub fn count(&self) -> usize {
         self.records.len()
     }
 
-    #[must_use]
     pub fn records(&self) -> &BTreeMap<Uuid, AccessControlEntryRecord> {
         &self.records
     }
@@ -45,7 +43,6 @@ impl Acls {
         self.records.iter().filter_map(|(id, record)| Some((*id, entry_of(record)?)))
     }
 
-    #[must_use]
     pub fn index(&self) -> &Arc<AclIndex> {
         self.index.get_or_init(|| Arc::new(AclIndex::new(self.iter().map(|(_, acl)| acl))))
     }

@@ -40,7 +40,6 @@ pub struct ImageBuilder {
 }
 
 impl Image {
-    #[must_use]
     pub fn builder(&self) -> ImageBuilder {
         ImageBuilder { image: self.clone() }
     }
@@ -53,14 +52,12 @@ impl ImageBuilder {
         self.stage(record).map_err(|why| ApplyError { record: name, why })
     }
 
-    #[must_use]
     pub fn finish(mut self, end_offset: Offset, epoch: LeaderEpoch) -> Image {
         (self.image.end_offset, self.image.epoch) = (end_offset, epoch);
         self.image
     }
 
     /// The image so far, for decisions that depend on earlier ones.
-    #[must_use]
     pub fn image(&self) -> &Image {
         &self.image
     }
@@ -264,7 +261,6 @@ impl ImageBuilder {
 
 impl ConfigResource {
     /// `None` for an unknown resource type.
-    #[must_use]
     pub fn kind(&self) -> Option<ConfigResourceType> {
         ConfigResourceType::from_id(self.type_id)
     }

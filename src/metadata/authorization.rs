@@ -50,7 +50,6 @@ impl Origin {
     pub const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 }
 
-#[must_use]
 pub fn authorizer_of(config: &AuthorizerConfig) -> Arc<Authorizer> {
     Arc::new(Authorizer {
         super_users: config.super_users.iter().cloned().collect(),
@@ -104,7 +103,6 @@ impl<'a, K> Authorized<'a, K> {
         Self { name, kind: PhantomData }
     }
 
-    #[must_use]
     pub const fn name(&self) -> &'a str {
         self.name
     }
@@ -162,7 +160,6 @@ impl Authorization {
     /// For the broker's own requests, and for all requests if no authorizer is configured.
     pub const ALL: Self = Self(Policy::AllowAll);
 
-    #[must_use]
     pub fn new(authorizer: &Arc<Authorizer>, acls: &Arc<AclIndex>, origin: &Origin) -> Self {
         let requester = Requester { principal: origin.principal.to_string(), host: origin.host };
         let (authorizer, acls) = if origin.principal.is_directory_writer() {
@@ -194,7 +191,6 @@ impl Authorization {
     }
 
     /// Whether anything can be denied.
-    #[must_use]
     pub fn is_enforced(&self) -> bool {
         !matches!(self.0, Policy::AllowAll)
     }
@@ -254,18 +250,15 @@ impl Authorization {
     }
 
     /// A check whose denial is not logged as a failure, because another permission may suffice.
-    #[must_use]
     pub fn allows_on_cluster(&self, operation: Operation) -> bool {
         self.allows(operation, (ResourceType::Cluster, CLUSTER_NAME))
     }
 
     /// For filtering a response: checks a resource that the request did not name.
-    #[must_use]
     pub fn allows(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
         self.is_authorized(operation, resource, 1, Purpose::Filter)
     }
 
-    #[must_use]
     pub fn allows_any_topic(&self, operation: Operation) -> bool {
         let Policy::Acls(enforcement) = &self.0 else { return !self.is_enforced() };
         enforcement.authorizer.allows_any(
@@ -277,7 +270,6 @@ impl Authorization {
     }
 
     /// The AuthorizedOperations bit field of a response.
-    #[must_use]
     pub fn operations(&self, resource_type: ResourceType, name: &str) -> i32 {
         let allowed = resource_type
             .operations()

@@ -111,7 +111,6 @@ impl RequestedMetrics {
         wanted
     }
 
-    #[must_use]
     pub fn includes(&self, name: &str) -> bool {
         self.metrics.iter().any(|prefix| prefix == ALL_METRICS || name.starts_with(prefix))
     }

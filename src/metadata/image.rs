@@ -32,7 +32,6 @@ pub enum ConfigResourceType {
 
 impl ConfigResourceType {
     /// Kafka's number.
-    #[must_use]
     pub fn id(self) -> i8 {
         match self {
             Self::Topic => 2,
@@ -43,7 +42,6 @@ impl ConfigResourceType {
         }
     }
 
-    #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         [Self::Topic, Self::Broker, Self::BrokerLogger, Self::ClientMetrics, Self::Group]
             .into_iter()
@@ -61,23 +59,19 @@ pub struct ConfigResource {
 }
 
 impl ConfigResource {
-    #[must_use]
     pub fn new(kind: ConfigResourceType, name: impl Into<String>) -> Self {
         Self { type_id: kind.id(), name: name.into() }
     }
 
-    #[must_use]
     pub fn topic(name: &str) -> Self {
         Self::new(ConfigResourceType::Topic, name)
     }
 
-    #[must_use]
     pub fn broker(id: i32) -> Self {
         Self::new(ConfigResourceType::Broker, id.to_string())
     }
 
     /// The dynamic default for all brokers.
-    #[must_use]
     pub fn cluster_default() -> Self {
         Self::new(ConfigResourceType::Broker, "")
     }
@@ -109,74 +103,61 @@ pub struct Image {
 
 impl Image {
     /// The offset after the last record in the image.
-    #[must_use]
     pub fn end_offset(&self) -> Offset {
         self.end_offset
     }
 
     /// The quorum leader epoch of that record.
-    #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
     /// The finalized features by name.
-    #[must_use]
     pub fn features(&self) -> &BTreeMap<String, i16> {
         &self.features
     }
 
     /// 0 if the feature is not finalized.
-    #[must_use]
     pub fn feature(&self, name: &str) -> i16 {
         self.features.get(name).copied().unwrap_or(0)
     }
 
-    #[must_use]
     pub fn topics(&self) -> &Topics {
         &self.topics
     }
 
-    #[must_use]
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(name)
     }
 
-    #[must_use]
     pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
         self.topics.by_id(id)
     }
 
-    #[must_use]
     pub fn partition(&self, topic: &str, partition: i32) -> Option<&PartitionRegistration> {
         self.topics.get(topic)?.partitions.get(&partition)
     }
 
     /// The registered brokers by id, fenced ones included.
-    #[must_use]
     pub fn brokers(&self) -> &BTreeMap<i32, Arc<BrokerRegistration>> {
         &self.brokers
     }
 
-    #[must_use]
     pub fn broker(&self, id: i32) -> Option<&Arc<BrokerRegistration>> {
         self.brokers.get(&id)
     }
 
     /// The registered controllers by id.
-    #[must_use]
     pub fn controllers(&self) -> &BTreeMap<i32, RegisterControllerRecord> {
         &self.controllers
     }
 
     /// Empty if the resource has no settings.
-    #[must_use]
     pub fn configs(&self, resource: &ConfigResource) -> Arc<BTreeMap<String, String>> {
         self.configs.get(resource).cloned().unwrap_or_default()
     }
 
     /// `config` with the dynamic settings for all brokers and for `node_id` applied.
-    #[must_use]
     pub fn broker_config(&self, config: &BrokerConfig, node_id: impl Into<Option<i32>>) -> BrokerConfig {
         let cluster = self.configs(&ConfigResource::cluster_default());
         let own = node_id.into().map(|node_id| self.configs(&ConfigResource::broker(node_id)));
@@ -184,14 +165,12 @@ impl Image {
     }
 
     /// Whether [`Image::broker_config`] may give this broker another configuration than `before` did.
-    #[must_use]
     pub fn changes_broker_config(&self, before: &Self, node_id: i32) -> bool {
         let resources = [ConfigResource::cluster_default(), ConfigResource::broker(node_id)];
         resources.iter().any(|resource| before.configs(resource) != self.configs(resource))
     }
 
     /// A cheap check that no setting differs; `false` does not imply a difference.
-    #[must_use]
     pub fn shares_configs_with(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.configs, &other.configs)
     }
@@ -208,7 +187,6 @@ impl Image {
     }
 
     /// Whether some of a topic's records may exist only in remote storage.
-    #[must_use]
     pub fn is_tiered(&self, topic: &str) -> bool {
         let settings = self.configs.get(&ConfigResource::topic(topic));
         let value = settings.and_then(|settings| settings.get(REMOTE_STORAGE_ENABLE));
@@ -216,18 +194,15 @@ impl Image {
     }
 
     /// Successive images share the `Arc` while no quota changes.
-    #[must_use]
     pub fn client_quotas(&self) -> &Arc<BTreeMap<QuotaEntity, BTreeMap<String, f64>>> {
         &self.client_quotas
     }
 
     /// The first unallocated producer id.
-    #[must_use]
     pub fn next_producer_id(&self) -> i64 {
         self.producer_ids.as_ref().map_or(0, |record| record.next_producer_id)
     }
 
-    #[must_use]
     pub fn acls(&self) -> &Acls {
         &self.acls
     }
@@ -237,13 +212,11 @@ impl Image {
     }
 
     /// `mechanism` is Kafka's mechanism id.
-    #[must_use]
     pub fn scram_credential(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
         self.scram.get(&(mechanism, user.to_owned()))
     }
 
     /// The credential of the nearest other user with this mechanism: the model for an unknown user's mock credential.
-    #[must_use]
     pub fn scram_neighbor(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
         let place = (mechanism, user.to_owned());
         let after = self.scram.range((Bound::Excluded(&place), Bound::Unbounded)).next();
@@ -254,25 +227,21 @@ impl Image {
     }
 
     /// The delegation tokens by their ids, expired ones included until they are removed.
-    #[must_use]
     pub fn delegation_tokens(&self) -> &BTreeMap<String, DelegationTokenRecord> {
         &self.delegation_tokens
     }
 
     /// Whether a metadata transaction is open.
-    #[must_use]
     pub fn in_transaction(&self) -> bool {
         self.open_transaction.is_some()
     }
 
     /// Producer IDs below this may occur in a promoted topic, so brokers drop the blocks that they hold.
-    #[must_use]
     pub fn producer_id_floor(&self) -> i64 {
         self.producer_id_floor
     }
 
     /// A topic that only klamm can serve.
-    #[must_use]
     pub fn read_only_topic(&self) -> Option<&Arc<Topic>> {
         self.topics().iter().find(|topic| topic.mirror_state().is_read_only())
     }
@@ -280,7 +249,6 @@ impl Image {
 
 impl Topic {
     /// Whether this is a copy that was created after `image`. A topic with its ID there has been deleted since.
-    #[must_use]
     pub fn is_newer_than(&self, image: &Image) -> bool {
         self.mirror().is_some_and(|mirror| mirror.created_at >= image.end_offset().0)
     }

@@ -14,7 +14,6 @@ use super::record::MetadataRecord;
 impl Image {
     /// The records of a snapshot, between its header and footer. An open transaction is not included; snapshots are
     /// taken only when none is open.
-    #[must_use]
     pub fn to_records(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::with_capacity(64 + self.topics().len() + self.topics().partition_count());
         self.write_features(&mut records);

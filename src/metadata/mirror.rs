@@ -41,7 +41,6 @@ impl Mirror {
     }
 
     /// The tagged fields of its PartitionRecord.
-    #[must_use]
     pub fn to_tags(&self) -> UnknownTags {
         let mut tags = UnknownTags::default();
         // Encoding fails only for strings that are longer than a request can carry.
@@ -52,13 +51,11 @@ impl Mirror {
     }
 
     /// A state from a later version takes no writes.
-    #[must_use]
     pub fn state(&self) -> MirrorState {
         MirrorState::from_id(self.state).unwrap_or(MirrorState::Stopping)
     }
 
     /// The promotion that is in force.
-    #[must_use]
     pub fn promotion(&self) -> Option<&MirrorPromotion> {
         self.promotions.last().filter(|_| self.state() == MirrorState::Promoted)
     }

@@ -14,7 +14,6 @@ pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, 1);
 impl Image {
     /// Whether every registration of the node, as a broker and as a controller, has [`KLAMM_FEATURE`]. `None` if it has
     /// no registration: controllers register only from `metadata.version` 3.7.
-    #[must_use]
     pub fn runs_klamm(&self, node_id: i32) -> Option<bool> {
         let (name, ..) = KLAMM_FEATURE;
         let broker = self.broker(node_id).map(|broker| broker.features.contains_key(name));
@@ -26,7 +25,6 @@ impl Image {
     /// The registered brokers, fenced ones included, and the `voters` that are not known to run this klamm, in
     /// ascending order. They run Apache Kafka or an older klamm. The image does not hold the voters, and it keeps the
     /// registration of a controller that has left the quorum.
-    #[must_use]
     pub fn nodes_of_other_programs(&self, voters: &[i32]) -> Vec<i32> {
         let nodes: BTreeSet<i32> = self.brokers().keys().chain(voters).copied().collect();
         nodes.into_iter().filter(|&id| self.runs_klamm(id) != Some(true)).collect()

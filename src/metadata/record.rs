@@ -59,7 +59,6 @@ macro_rules! metadata_records {
 
         impl MetadataRecord {
             /// Kafka's name of the record's type.
-            #[must_use]
             pub fn name(&self) -> &'static str {
                 match self {
                     $(Self::$variant(_) => <messages::$module::$record as Message>::NAME,)*

@@ -36,7 +36,6 @@ pub enum ReplayError {
 
 impl ReplayError {
     /// Whether the cause is a newer Kafka's format rather than corruption.
-    #[must_use]
     pub fn is_newer_format(&self) -> bool {
         let is_newer = |error: &DecodeError| matches!(error.fault, DecodeFault::UnsupportedVersion);
         match self {
@@ -75,7 +74,6 @@ impl Default for Replay {
 
 impl Replay {
     /// Continues from the end of an image.
-    #[must_use]
     pub fn of(image: &Image) -> Self {
         Self {
             builder: image.builder(),
@@ -141,36 +139,30 @@ impl Replay {
     }
 
     /// The offset of the next batch.
-    #[must_use]
     pub fn end_offset(&self) -> Offset {
         self.end_offset
     }
 
     /// The highest epoch of any batch.
-    #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
     /// 0: the voters are static and stored in `quorum-state`; 1: they are stored in control records.
-    #[must_use]
     pub fn kraft_version(&self) -> i16 {
         self.kraft_version
     }
 
     /// The voters of a dynamic quorum.
-    #[must_use]
     pub fn voters(&self) -> Option<&VotersRecord> {
         self.voters.as_ref()
     }
 
     /// -1 if no batch was read.
-    #[must_use]
     pub fn last_timestamp_ms(&self) -> i64 {
         self.last_timestamp_ms
     }
 
-    #[must_use]
     pub fn finish(self) -> Image {
         self.builder.finish(self.end_offset, self.epoch)
     }

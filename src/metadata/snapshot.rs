@@ -43,19 +43,16 @@ impl SnapshotId {
     pub const BOOTSTRAP: Self = Self { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) };
 
     /// `<20 digits>-<10 digits>.checkpoint`
-    #[must_use]
     pub fn file_name(self) -> String {
         format!("{}.checkpoint", self.stem())
     }
 
     /// The name while it is written; `unique` distinguishes attempts.
-    #[must_use]
     pub fn part_name(self, unique: u64) -> String {
         format!("{}-{unique}.checkpoint.part", self.stem())
     }
 
     /// The name once it is marked for deletion.
-    #[must_use]
     pub fn deleted_name(self) -> String {
         format!("{}.checkpoint.deleted", self.stem())
     }
@@ -77,7 +74,6 @@ pub enum SnapshotName {
 
 impl SnapshotName {
     /// Reads a name; `None` for every other file, `bootstrap.checkpoint` among them.
-    #[must_use]
     pub fn parse(name: &str) -> Option<Self> {
         let (offset, rest) = name.split_at_checked(20)?;
         let (epoch, suffix) = rest.strip_prefix('-')?.split_at_checked(10)?;
@@ -193,7 +189,6 @@ impl SnapshotWriter {
 }
 
 /// Reads the last contained timestamp from a snapshot's header; `None` if these bytes have no header.
-#[must_use]
 pub fn last_contained_timestamp(first_bytes: &Bytes) -> Option<i64> {
     let batch = Batch::first(first_bytes).ok()?;
     let record = batch.records(&DecompressionLimits::default()).ok()?.next()?.ok()?;

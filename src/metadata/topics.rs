@@ -58,18 +58,15 @@ const NO_LEADER_CHANGE: i32 = -2;
 
 impl PartitionRegistration {
     /// [`BrokerId::NONE`] if there is no leader.
-    #[must_use]
     pub fn leader_id(&self) -> BrokerId {
         BrokerId(self.leader)
     }
 
-    #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         LeaderEpoch(self.leader_epoch)
     }
 
     /// All zeros if unknown.
-    #[must_use]
     pub fn directory_of(&self, broker: i32) -> Uuid {
         let at = self.replicas.iter().position(|replica| *replica == broker);
         at.and_then(|at| self.directories.get(at)).copied().unwrap_or_default()
@@ -92,7 +89,6 @@ impl PartitionRegistration {
         }
     }
 
-    #[must_use]
     pub fn to_record(&self, topic_id: Uuid, partition_id: i32) -> PartitionRecord {
         let some = |ids: &Vec<i32>| Some(ids.clone()).filter(|ids| !ids.is_empty());
         PartitionRecord {
@@ -139,7 +135,6 @@ impl PartitionRegistration {
         self.partition_epoch = self.partition_epoch.saturating_add(1);
     }
 
-    #[must_use]
     pub fn mirror_state(&self) -> MirrorState {
         self.mirror.as_ref().map_or(MirrorState::Ordinary, Mirror::state)
     }
@@ -159,12 +154,10 @@ pub struct Topic {
 
 impl Topic {
     /// All partitions change state together, but one that is added after a promotion has none.
-    #[must_use]
     pub fn mirror(&self) -> Option<&Mirror> {
         self.partitions.get(&0)?.mirror.as_ref()
     }
 
-    #[must_use]
     pub fn mirror_state(&self) -> MirrorState {
         self.mirror().map_or(MirrorState::Ordinary, Mirror::state)
     }
@@ -179,12 +172,10 @@ pub struct Topics {
 }
 
 impl Topics {
-    #[must_use]
     pub fn get(&self, name: &str) -> Option<&Arc<Topic>> {
         self.by_name.get(name)
     }
 
-    #[must_use]
     pub fn by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
         self.by_name.get(self.names.get(&id)?)
     }
@@ -194,17 +185,14 @@ impl Topics {
         self.by_name.values()
     }
 
-    #[must_use]
     pub fn len(&self) -> usize {
         self.by_name.len()
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_name.is_empty()
     }
 
-    #[must_use]
     pub fn partition_count(&self) -> usize {
         self.partitions
     }

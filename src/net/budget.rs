@@ -23,18 +23,15 @@ struct Shared {
 }
 
 impl Budget {
-    #[must_use]
     pub fn new(capacity: usize) -> Self {
         let shared = Shared { capacity, used: 0, overdrawn: false, waiting: Vec::new() };
         Self { shared: Arc::new(Mutex::new(shared)) }
     }
 
-    #[must_use]
     pub fn share(&self) -> Share {
         Share { budget: self.clone(), taken: 0, overdraws: false }
     }
 
-    #[must_use]
     pub fn used(&self) -> usize {
         self.shared.lock().used
     }

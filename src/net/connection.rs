@@ -54,7 +54,6 @@ pub enum Closed {
 
 impl Closed {
     /// Whether the cause deserves a warning in the log.
-    #[must_use]
     pub fn is_misbehavior(&self) -> bool {
         match self {
             Self::Handshake(error) => error.is_misbehavior(),

@@ -87,7 +87,6 @@ fn complete_frame_size(bytes: &[u8], size_max: usize) -> Option<usize> {
 
 impl FrameReader {
     /// A reader of frames up to `size_max` bytes.
-    #[must_use]
     pub fn new(size_max: usize) -> Self {
         Self { complete: Bytes::new(), buffer: BytesMut::new(), announced: None, size_max, allowed: None }
     }
@@ -186,20 +185,17 @@ impl FrameReader {
     }
 
     /// Bytes held for a large frame that is not whole: what the budgets count.
-    #[must_use]
     pub fn charged_bytes(&self) -> usize {
         let held = self.complete.len() + self.buffer.len();
         if held <= CHUNK_BYTES { 0 } else { held }
     }
 
     /// Whether a frame has begun and is not whole.
-    #[must_use]
     pub fn is_partial(&self) -> bool {
         self.announced.is_some() || !self.buffer.is_empty() || !self.complete.is_empty()
     }
 
     /// How long the frame in progress may take in all, given the grace period.
-    #[must_use]
     pub fn time_allowed(&self, grace: Duration) -> Duration {
         grace + Duration::from_secs(self.buffer.len() as u64 / SLOWEST_BYTES_PER_SECOND)
     }

@@ -49,7 +49,6 @@ pub enum Piece {
 }
 
 impl Piece {
-    #[must_use]
     pub fn len(&self) -> usize {
         match self {
             Self::Bytes(bytes) => bytes.len(),
@@ -57,7 +56,6 @@ impl Piece {
         }
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -139,7 +137,6 @@ pub struct Peer {
 }
 
 impl Peer {
-    #[must_use]
     pub fn new(listener: Arc<str>, address: Arc<str>, ip: Option<IpAddr>) -> Self {
         Self { listener, address, ip, principal: Arc::new(Principal::anonymous()) }
     }

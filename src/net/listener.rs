@@ -107,19 +107,16 @@ impl Listener {
         Self { tls, ..self }
     }
 
-    #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
     /// The address with the real port.
-    #[must_use]
     pub fn address(&self) -> &ListenAddress {
         &self.address
     }
 
     /// `None` for a Unix socket.
-    #[must_use]
     pub fn into_tcp(self) -> Option<TcpListener> {
         match self.inner {
             Inner::Tcp(listener) => Some(listener),
@@ -269,7 +266,6 @@ impl<S: Service> SocketServer<S> {
     }
 
     /// A handle for [`SocketServer::attach`] that tasks can own. It does not delay [`SocketServer::close`].
-    #[must_use]
     pub fn attacher(&self) -> Attacher {
         let shared = Arc::downgrade(&self.shared);
         Arc::new(move |socket, peer| {

@@ -33,7 +33,6 @@ pub enum Transfer {
 ///
 /// Below 4 KiB the second system call costs more than the copy that it spares; at 16 KiB sending takes little
 /// more than half of the processor time, and beyond 64 KiB four fifths.
-#[must_use]
 pub fn transfer(len: usize) -> Transfer {
     if len < 4 << 10 { Transfer::Copy } else { Transfer::SendFile }
 }
@@ -55,19 +54,16 @@ impl Outbox {
         }
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.pieces.is_empty()
     }
 
     /// Whether so many pieces are queued that no further request should be read.
-    #[must_use]
     pub fn is_crowded(&self) -> bool {
         self.pieces.len() > PIECES_MAX
     }
 
     /// The bytes of memory that wait to be sent.
-    #[must_use]
     pub fn memory_bytes(&self) -> usize {
         self.memory_bytes
     }

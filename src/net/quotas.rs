@@ -44,7 +44,6 @@ pub struct ConnectionLimits {
 }
 
 impl ConnectionLimits {
-    #[must_use]
     pub fn none() -> Self {
         Self {
             all: ConnectionLimit::NONE,
@@ -131,7 +130,6 @@ pub enum Rejected {
 }
 
 impl ConnectionQuotas {
-    #[must_use]
     pub fn new(clock: Arc<dyn Clock>, limits: ConnectionLimits, address_rates: AddressRates) -> Self {
         let state = State {
             limits,

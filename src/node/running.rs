@@ -90,7 +90,6 @@ pub(crate) struct BrokerNode {
 }
 
 impl RunningNode {
-    #[must_use]
     pub fn ready(&self) -> &Ready {
         &self.ready
     }
@@ -140,19 +139,16 @@ impl RunningNode {
     }
 
     /// Lets a task of this process attach connections to the broker. `None` on a controller-only node.
-    #[must_use]
     pub fn attacher(&self) -> Option<Attacher> {
         self.broker().map(RunningBroker::attacher)
     }
 
     /// The TLS context of a listener, which follows renewed certificates. `None` for a plaintext listener.
-    #[must_use]
     pub fn listener_tls(&self, name: &str) -> Option<Arc<TlsServer>> {
         self.certificates().of_listener(name)
     }
 
     /// The inter-broker addresses of all registered brokers, and how to connect to them. `None` outside a cluster.
-    #[must_use]
     pub fn inter_broker(&self) -> Option<(Vec<Address>, ConnectionOptions)> {
         let core = self.broker().map(RunningBroker::core).filter(|core| core.controller.is_member())?;
         let (config, image) = (core.config(), core.image());

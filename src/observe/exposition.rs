@@ -75,7 +75,6 @@ impl Exposition {
         Family { text: &mut self.text, name }
     }
 
-    #[must_use]
     pub fn into_text(self) -> String {
         self.text
     }

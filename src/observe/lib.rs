@@ -86,7 +86,6 @@ fn write_field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -
 }
 
 /// Escapes control characters (C0, DEL, C1), line and paragraph separators, and bidirectional controls.
-#[must_use]
 pub fn printable(text: &str) -> Cow<'_, str> {
     let Some(first) = text.find(acts) else { return Cow::Borrowed(text) };
     let (before, rest) = text.split_at(first);
@@ -102,7 +101,6 @@ pub fn printable(text: &str) -> Cow<'_, str> {
 }
 
 /// Whether [`printable`] escapes the character.
-#[must_use]
 pub fn acts(character: char) -> bool {
     character.is_control()
         || matches!(

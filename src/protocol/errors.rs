@@ -164,13 +164,11 @@ error_codes! {
 }
 
 impl ErrorCode {
-    #[must_use]
     pub const fn code(self) -> i16 {
         self as i16
     }
 
     /// Returns `None` for an unknown code.
-    #[must_use]
     pub fn from_code(code: i16) -> Option<Self> {
         // The table starts at -1 and has no gaps, which a test checks.
         let index = usize::try_from(code.checked_add(1)?).ok()?;
@@ -178,30 +176,25 @@ impl ErrorCode {
     }
 
     /// Maps an unknown code to UNKNOWN_SERVER_ERROR.
-    #[must_use]
     pub fn from_wire(code: i16) -> Self {
         Self::from_code(code).unwrap_or(Self::UnknownServerError)
     }
 
     /// Kafka's name: `OFFSET_OUT_OF_RANGE`.
-    #[must_use]
     pub fn name(self) -> &'static str {
         self.row().1
     }
 
     /// Whether a client may send the same request again.
-    #[must_use]
     pub fn is_retriable(self) -> bool {
         self.row().2
     }
 
     /// A one-sentence description.
-    #[must_use]
     pub fn message(self) -> &'static str {
         self.row().3
     }
 
-    #[must_use]
     pub fn is_ok(self) -> bool {
         self == Self::None
     }

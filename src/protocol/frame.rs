@@ -196,7 +196,6 @@ fn finish(
 }
 
 /// Concatenates the pieces, for tests and small clients; `None` if there is a gap.
-#[must_use]
 pub fn join(pieces: &[EncodedPiece]) -> Option<Bytes> {
     let mut whole = Vec::with_capacity(pieces.iter().map(EncodedPiece::len).sum());
     for piece in pieces {

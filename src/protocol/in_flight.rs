@@ -48,7 +48,6 @@ pub struct Unfinished {
 }
 
 /// Builds the request. It lists no topics, so a broker without the extension has nothing to do.
-#[must_use]
 pub fn request(group: &str) -> DescribeShareGroupOffsetsRequest {
     let group = DescribeShareGroupOffsetsRequestGroup {
         group_id: group.into(),
@@ -59,13 +58,11 @@ pub fn request(group: &str) -> DescribeShareGroupOffsetsRequest {
 }
 
 /// Whether a request uses the extension.
-#[must_use]
 pub fn is_requested(request: &DescribeShareGroupOffsetsRequest) -> bool {
     request.unknown_tags.iter().any(|(tag, _)| tag == TAG)
 }
 
 /// Encodes the tagged fields of a group in the response.
-#[must_use]
 pub fn encode(partitions: &[InFlight]) -> UnknownTags {
     let mut out = Encoder::new();
     out.structs(true, 0, partitions, |one, out, version| {
@@ -90,7 +87,6 @@ pub fn encode(partitions: &[InFlight]) -> UnknownTags {
 
 /// Decodes the tagged fields of a group. Returns nothing if they are malformed, since another broker may use the tag
 /// differently.
-#[must_use]
 pub fn decode(tags: &UnknownTags) -> Vec<InFlight> {
     let Some((_, bytes)) = tags.iter().find(|(tag, _)| *tag == TAG) else { return Vec::new() };
     let mut from = Decoder::new(bytes.clone());

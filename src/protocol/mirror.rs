@@ -20,7 +20,6 @@ pub enum MirrorState {
 }
 
 impl MirrorState {
-    #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         [Self::Ordinary, Self::Mirror, Self::Restore, Self::Stopping, Self::Promoted]
             .into_iter()
@@ -28,18 +27,15 @@ impl MirrorState {
     }
 
     /// Whether the topic takes verbatim writes.
-    #[must_use]
     pub fn is_copying(self) -> bool {
         matches!(self, Self::Mirror | Self::Restore)
     }
 
     /// Whether the topic refuses producers.
-    #[must_use]
     pub fn is_read_only(self) -> bool {
         self.is_copying() || self == Self::Stopping
     }
 
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Ordinary => "ordinary",
@@ -51,7 +47,6 @@ impl MirrorState {
     }
 
     /// What a read-only topic is, and how to make it writable.
-    #[must_use]
     pub fn remedy(self) -> &'static str {
         match self {
             Self::Restore => "is being restored; it is writable when `klamm restore` has finished",
@@ -82,7 +77,6 @@ pub enum MirrorAction {
 }
 
 impl MirrorAction {
-    #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         [Self::Create, Self::Demote, Self::Raise, Self::Cut, Self::Stop, Self::Promote]
             .into_iter()

@@ -25,33 +25,28 @@ fn value_of(tags: &UnknownTags) -> Option<&Bytes> {
 }
 
 /// The tagged fields of a request that uses the extension.
-#[must_use]
 pub fn request_tags() -> UnknownTags {
     tags_of(Bytes::new())
 }
 
 /// The tagged fields of the response to an ApiVersions request with the fields `request`.
-#[must_use]
 pub fn version_tags(request: &UnknownTags) -> UnknownTags {
     let version = Bytes::from_static(env!("CARGO_PKG_VERSION").as_bytes());
     value_of(request).map(|_| tags_of(version)).unwrap_or_default()
 }
 
 /// The version of klamm in an ApiVersions response.
-#[must_use]
 pub fn version_in(response: &UnknownTags) -> Option<String> {
     value_of(response).map(|value| String::from_utf8_lossy(value).into_owned())
 }
 
 /// The tagged fields of the response to a DescribeCluster request with the fields `request`.
-#[must_use]
 pub fn other_nodes_tags(request: &UnknownTags, nodes: impl FnOnce() -> Vec<i32>) -> UnknownTags {
     let encode = |_| tags_of(nodes().into_iter().flat_map(i32::to_be_bytes).collect());
     value_of(request).map(encode).unwrap_or_default()
 }
 
 /// The nodes in a DescribeCluster response that are not known to run klamm; `None` if the broker does not say.
-#[must_use]
 pub fn other_nodes_in(response: &UnknownTags) -> Option<Vec<i32>> {
     value_of(response).map(|value| value.as_chunks().0.iter().copied().map(i32::from_be_bytes).collect())
 }

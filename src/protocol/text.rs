@@ -14,28 +14,23 @@ use bytestring::ByteString;
 pub struct Str(ByteString);
 
 impl Str {
-    #[must_use]
     pub const fn empty() -> Self {
         Self(ByteString::new())
     }
 
-    #[must_use]
     pub const fn from_static(text: &'static str) -> Self {
         Self(ByteString::from_static(text))
     }
 
     /// Does not copy.
-    #[must_use]
     pub fn from_utf8(bytes: Bytes) -> Option<Self> {
         ByteString::try_from(bytes).ok().map(Self)
     }
 
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    #[must_use]
     pub fn as_bytes(&self) -> &Bytes {
         self.0.as_bytes()
     }

@@ -13,7 +13,6 @@ use crate::UnknownTags;
 const TAG: u32 = 10_000;
 
 /// The tagged fields of a request or response.
-#[must_use]
 pub fn tags(is_uncounted: bool) -> UnknownTags {
     let mut tags = UnknownTags::default();
     if is_uncounted {
@@ -23,7 +22,6 @@ pub fn tags(is_uncounted: bool) -> UnknownTags {
 }
 
 /// Whether a request uses the extension, or a response confirms it.
-#[must_use]
 pub fn is_in(tags: &UnknownTags) -> bool {
     tags.iter().any(|(tag, _)| tag == TAG)
 }

@@ -49,7 +49,6 @@ pub enum QueryError {
 
 impl QueryError {
     /// Whether the error concerns only this record, so that others can still be read.
-    #[must_use]
     pub fn is_of_record(self) -> bool {
         matches!(self, Self::NotJson | Self::TooDeep)
     }
@@ -261,7 +260,6 @@ impl Query {
     }
 
     /// Whether the query, as a condition, has `=` where `==` was probably meant.
-    #[must_use]
     pub fn tests_assignment(&self) -> bool {
         self.tests_assignment
     }
@@ -288,7 +286,6 @@ impl Query {
     }
 
     /// The error behind [`Outcome::Failed`]. It runs the query again, so that other failures need no formatting.
-    #[must_use]
     pub fn failure(&self, topic: &str, record: &RecordRef<'_>) -> Option<String> {
         self.run(record.value?, None, || variables(topic, record), failure).ok()?.0
     }

@@ -27,7 +27,6 @@ impl<'a> BatchRef<'a> {
         }
     }
 
-    #[must_use]
     pub fn computed_crc(&self) -> u32 {
         crate::crc32c(&self.bytes[CRC_FROM..])
     }
@@ -42,7 +41,6 @@ impl<'a> BatchRef<'a> {
     }
 
     /// The records, compressed or not.
-    #[must_use]
     pub fn payload(&self) -> &'a [u8] {
         &self.bytes[BATCH_HEADER_SIZE..]
     }
@@ -61,7 +59,6 @@ impl<'a> BatchRef<'a> {
     }
 
     /// A marker is always the only record of its batch.
-    #[must_use]
     pub fn is_abort_marker(&self) -> bool {
         let mut scratch = Scratch::new();
         let records = self.records(&DecompressionLimits::default(), &mut scratch).ok();
@@ -85,7 +82,6 @@ impl Batch {
         Ok(Self { header, bytes: bytes.slice(..exact.len()) })
     }
 
-    #[must_use]
     pub fn as_ref(&self) -> BatchRef<'_> {
         BatchRef { header: self.header, bytes: &self.bytes }
     }
@@ -99,7 +95,6 @@ impl Batch {
 
 /// Iterates over consecutive batches, and stops at the first error. A partial batch at the end is `Truncated`, which is
 /// normal in a fetch response and should be ignored there.
-#[must_use]
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { rest: bytes, failed: false }
 }
@@ -113,7 +108,6 @@ pub struct Batches<'a> {
 
 impl<'a> Batches<'a> {
     /// The unread bytes. After the iteration ends, these follow the last complete batch.
-    #[must_use]
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }

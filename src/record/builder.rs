@@ -55,7 +55,6 @@ pub struct BatchBuilder {
 
 impl BatchBuilder {
     /// Starts with base offset 0, leader epoch -1 and no producer, as a client sends it.
-    #[must_use]
     pub fn new(compression: Compression) -> Self {
         Self {
             compressor: Compressor::new(compression),
@@ -206,25 +205,21 @@ impl BatchBuilder {
         builder.build()
     }
 
-    #[must_use]
     pub fn record_count(&self) -> i32 {
         self.record_count
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.record_count == 0
     }
 
     /// The uncompressed size of the batch so far. Compression can exceed it only by the codec's framing.
-    #[must_use]
     pub fn size_estimate(&self) -> usize {
         self.plain.len()
     }
 
     /// An upper bound for the size of a record, excluding its headers.
     #[inline]
-    #[must_use]
     pub fn record_size_max(key: Option<&[u8]>, value: Option<&[u8]>) -> usize {
         const OVERHEAD_MAX: usize = 5 + 1 + 10 + 5 + 5;
         OVERHEAD_MAX + nullable_size(key) + nullable_size(value)

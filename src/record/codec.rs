@@ -19,19 +19,16 @@ impl Codec {
     /// Every codec, by id.
     pub const ALL: [Self; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
 
-    #[must_use]
     pub fn id(self) -> u8 {
         self as u8
     }
 
     /// Returns `None` for 5 and above.
-    #[must_use]
     pub fn from_id(id: u8) -> Option<Self> {
         Self::ALL.get(usize::from(id)).copied()
     }
 
     /// The name in configurations and in `kafka-dump-log`.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::None => "none",
@@ -42,7 +39,6 @@ impl Codec {
         }
     }
 
-    #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|codec| codec.name() == name)
     }

@@ -31,7 +31,6 @@ pub enum ControlType {
 }
 
 impl ControlType {
-    #[must_use]
     pub fn id(self) -> i16 {
         match self {
             Self::Abort => 0,
@@ -45,7 +44,6 @@ impl ControlType {
         }
     }
 
-    #[must_use]
     pub fn from_id(id: i16) -> Self {
         match id {
             0 => Self::Abort,
@@ -68,20 +66,17 @@ pub struct ControlKey {
 }
 
 impl ControlKey {
-    #[must_use]
     pub fn new(kind: ControlType) -> Self {
         Self { version: CONTROL_KEY_VERSION, kind }
     }
 
     /// Returns `None` for fewer than four bytes or a negative version.
-    #[must_use]
     pub fn parse(key: &[u8]) -> Option<Self> {
         let [v0, v1, t0, t1] = *key.first_chunk::<4>()?;
         let version = i16::from_be_bytes([v0, v1]);
         (version >= 0).then(|| Self { version, kind: ControlType::from_id(i16::from_be_bytes([t0, t1])) })
     }
 
-    #[must_use]
     pub fn to_bytes(self) -> [u8; 4] {
         let ([v0, v1], [t0, t1]) = (self.version.to_be_bytes(), self.kind.id().to_be_bytes());
         [v0, v1, t0, t1]
@@ -97,13 +92,11 @@ pub struct EndMarker {
 
 impl EndMarker {
     /// Returns `None` for fewer than six bytes or a negative version.
-    #[must_use]
     pub fn parse(value: &[u8]) -> Option<Self> {
         let [v0, v1, epoch @ ..] = *value.first_chunk::<6>()?;
         (i16::from_be_bytes([v0, v1]) >= 0).then(|| Self { coordinator_epoch: i32::from_be_bytes(epoch) })
     }
 
-    #[must_use]
     pub fn to_bytes(self) -> Bytes {
         let mut out = Vec::with_capacity(6);
         out.extend(END_MARKER_VERSION.to_be_bytes());

@@ -20,7 +20,6 @@ pub struct RecordPositions {
 
 impl RecordPositions {
     /// Returns `None` if the records are malformed.
-    #[must_use]
     pub fn of(records: &[u8]) -> Option<Self> {
         let (mut marks, mut rest) = (vec![(0, 0)], records);
         while !rest.is_empty() {
@@ -34,7 +33,6 @@ impl RecordPositions {
     }
 
     /// A range of whole records that includes all with these offset deltas.
-    #[must_use]
     pub fn around(&self, deltas: &RangeInclusive<i32>) -> Range<usize> {
         let behind = |wanted: &i32| self.marks.partition_point(|(delta, _)| delta <= wanted);
         let position = |at: usize| self.marks.get(at).map_or(self.end, |(_, position)| *position);
@@ -42,7 +40,6 @@ impl RecordPositions {
     }
 
     /// The memory used.
-    #[must_use]
     pub fn size(&self) -> usize {
         self.marks.capacity() * size_of::<(i32, usize)>()
     }
@@ -56,7 +53,6 @@ pub struct Excerpt {
 
 impl Excerpt {
     /// Starts an empty excerpt of the batch with this header.
-    #[must_use]
     pub fn of(header: &BatchHeader) -> Self {
         let header = BatchHeader { attributes: header.attributes & !CODEC_MASK, record_count: 0, ..*header };
         Self { header, bytes: vec![0; BATCH_HEADER_SIZE] }
@@ -72,7 +68,6 @@ impl Excerpt {
         }
     }
 
-    #[must_use]
     pub fn build(mut self) -> Vec<u8> {
         self.header.length = i32::try_from(self.bytes.len() - LOG_OVERHEAD).unwrap_or(i32::MAX);
         self.bytes[..BATCH_HEADER_SIZE].copy_from_slice(&self.header.to_bytes());

@@ -48,7 +48,6 @@ pub enum TimestampType {
 
 impl TimestampType {
     /// Kafka's name, as configurations and tools print it.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::CreateTime => "CreateTime",
@@ -92,7 +91,6 @@ impl BatchFrame {
     }
 
     /// The total size, including [`LOG_OVERHEAD`].
-    #[must_use]
     pub fn size(&self) -> usize {
         LOG_OVERHEAD + self.length.max(0) as usize
     }
@@ -155,7 +153,6 @@ impl BatchHeader {
     }
 
     /// Does not recompute the CRC.
-    #[must_use]
     pub fn to_bytes(&self) -> [u8; BATCH_HEADER_SIZE] {
         let mut out = [0; BATCH_HEADER_SIZE];
         out[0..8].copy_from_slice(&self.base_offset.0.to_be_bytes());
@@ -175,19 +172,16 @@ impl BatchHeader {
     }
 
     /// The total size of the batch.
-    #[must_use]
     pub fn size(&self) -> usize {
         LOG_OVERHEAD + self.length.max(0) as usize
     }
 
     /// The offset of the batch's original last record.
-    #[must_use]
     pub fn last_offset(&self) -> Offset {
         self.base_offset + i64::from(self.last_offset_delta)
     }
 
     /// The offset after this batch.
-    #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.last_offset().next()
     }
@@ -197,7 +191,6 @@ impl BatchHeader {
         Codec::from_id(id).ok_or(BatchError::UnknownCodec { id })
     }
 
-    #[must_use]
     pub fn timestamp_type(&self) -> TimestampType {
         if self.attributes & LOG_APPEND_TIME_BIT == 0 {
             TimestampType::CreateTime
@@ -206,30 +199,25 @@ impl BatchHeader {
         }
     }
 
-    #[must_use]
     pub fn is_transactional(&self) -> bool {
         self.attributes & TRANSACTIONAL_BIT != 0
     }
 
-    #[must_use]
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL_BIT != 0
     }
 
     /// When tombstones and markers in this batch may be removed, once the cleaner has set it.
-    #[must_use]
     pub fn delete_horizon_ms(&self) -> Option<i64> {
         (self.attributes & DELETE_HORIZON_BIT != 0).then_some(self.base_timestamp_ms)
     }
 
     /// Whether an idempotent producer wrote it.
-    #[must_use]
     pub fn has_producer(&self) -> bool {
         self.producer_id.0 > ProducerId::NONE.0
     }
 
     /// The sequence number of the last record, or -1. Wraps from `i32::MAX` to 0.
-    #[must_use]
     pub fn last_sequence(&self) -> i32 {
         if self.base_sequence == NO_SEQUENCE {
             return NO_SEQUENCE;
@@ -239,7 +227,6 @@ impl BatchHeader {
 }
 
 /// Adds `by` to a sequence number, wrapping from `i32::MAX` to 0.
-#[must_use]
 pub fn advance_sequence(sequence: i32, by: i32) -> i32 {
     ((i64::from(sequence) + i64::from(by)) & i64::from(i32::MAX)) as i32
 }

@@ -75,7 +75,6 @@ impl<'a> LegacyMessage<'a> {
         })
     }
 
-    #[must_use]
     pub fn is_valid(&self) -> bool {
         self.check_crc().is_ok()
     }
@@ -95,7 +94,6 @@ impl<'a> LegacyMessage<'a> {
     }
 
     /// `None` for magic 0, which has no timestamp.
-    #[must_use]
     pub fn timestamp_type(&self) -> Option<TimestampType> {
         let is_stamped = i16::from(self.attributes) & LOG_APPEND_TIME_BIT != 0;
         let kind = if is_stamped { TimestampType::LogAppendTime } else { TimestampType::CreateTime };

@@ -27,7 +27,6 @@ pub struct RecordRef<'a> {
 }
 
 impl RecordRef<'_> {
-    #[must_use]
     pub fn to_record(&self) -> Record {
         let copy = Bytes::copy_from_slice;
         Record {
@@ -61,17 +60,14 @@ pub struct Headers<'a> {
 }
 
 impl<'a> Headers<'a> {
-    #[must_use]
     pub fn len(&self) -> usize {
         self.count
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    #[must_use]
     pub fn iter(&self) -> HeadersIter<'a> {
         HeadersIter { left: self.count, rest: self.bytes }
     }
@@ -131,7 +127,6 @@ pub struct Header {
 }
 
 impl Header {
-    #[must_use]
     pub fn as_ref(&self) -> HeaderRef<'_> {
         HeaderRef { key: &self.key, value: self.value.as_deref() }
     }
@@ -231,7 +226,6 @@ impl<'s> RecordReader<'s> {
     }
 
     /// The number of unread records, according to the header.
-    #[must_use]
     pub fn remaining(&self) -> i32 {
         self.count - self.next_index
     }

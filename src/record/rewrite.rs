@@ -71,7 +71,6 @@ pub fn recompress(
 }
 
 /// An empty batch with the offsets, producer, epoch and max timestamp of `header`.
-#[must_use]
 pub fn empty_batch(header: &BatchHeader) -> [u8; BATCH_HEADER_SIZE] {
     let mut batch = BatchHeader {
         length: (BATCH_HEADER_SIZE - LOG_OVERHEAD) as i32,

@@ -44,7 +44,6 @@ pub enum StoredFault {
 
 impl StoredFault {
     /// Whether the header and the CRC are valid, so that the batch was written this way.
-    #[must_use]
     pub fn is_of_records(&self) -> bool {
         !matches!(
             self,

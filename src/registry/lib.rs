@@ -132,7 +132,6 @@ impl RunningRegistry {
         })
     }
 
-    #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }

@@ -21,7 +21,6 @@ pub enum Relation {
 
 /// Compares a log that ends at `fetch_offset`, in `last_fetched_epoch`, with the local log, where that epoch ends at
 /// `known`.
-#[must_use]
 pub fn relation(
     (fetch_offset, last_fetched_epoch): (Offset, LeaderEpoch),
     known: EpochEnd,
@@ -38,7 +37,6 @@ pub fn relation(
 
 /// The offset that a follower truncates to. `leaders` is the diverging epoch from the leader, and `own` is the end of
 /// that epoch in the follower's log.
-#[must_use]
 pub fn truncation_point(leaders: EpochEnd, own: EpochEnd, log_end_offset: Offset) -> Offset {
     let point = if own == EpochEnd::UNKNOWN {
         leaders.end_offset
@@ -63,7 +61,6 @@ pub enum Resume {
 }
 
 /// A replica that is ahead of its leader retains the records that both have (KAFKA-2143).
-#[must_use]
 pub fn resume(leader_start: Offset, leader_end: Offset, log_end_offset: Offset) -> Resume {
     if leader_end < log_end_offset {
         Resume::TruncateTo(leader_end)

@@ -132,7 +132,6 @@ enum Kind {
 
 impl SessionCache {
     /// `seed` makes session ids hard to guess.
-    #[must_use]
     pub fn new(slots: usize, seed: u64) -> Self {
         let inner = Inner {
             sessions: HashMap::new(),
@@ -143,12 +142,10 @@ impl SessionCache {
         Self { slots, inner: Mutex::new(inner) }
     }
 
-    #[must_use]
     pub fn len(&self) -> usize {
         self.inner.lock().sessions.len()
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

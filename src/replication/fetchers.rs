@@ -32,7 +32,6 @@ struct Worker {
 }
 
 impl Fetchers {
-    #[must_use]
     pub fn new(context: Arc<dyn FetcherContext>) -> Self {
         let throttle = Arc::new(Throttle::new(context.config().quota_windows.replication));
         Self { context, throttle, inner: Mutex::default() }

@@ -46,7 +46,6 @@ pub enum FollowerAppend {
 
 impl Partition {
     /// The current leader, if this broker is a follower.
-    #[must_use]
     pub fn following(&self) -> Option<Following> {
         match &self.lock().role {
             Role::Follower(following) if self.check_online().is_ok() => Some(*following),
@@ -55,7 +54,6 @@ impl Partition {
     }
 
     /// Returns `None` unless this broker follows a leader for this partition.
-    #[must_use]
     pub fn position(&self) -> Option<FetchPosition> {
         let locked = self.lock();
         let Role::Follower(Following { leader, epoch }) = locked.role else { return None };

@@ -22,7 +22,6 @@ pub struct Key {
 
 impl Key {
     /// Which of a leader's fetchers owns the partition.
-    #[must_use]
     pub fn slot(&self, fetchers: usize) -> usize {
         let topic =
             self.topic_id.0.iter().fold(0_usize, |sum, byte| sum.wrapping_mul(31) + usize::from(*byte));
@@ -30,7 +29,6 @@ impl Key {
     }
 }
 
-#[must_use]
 pub fn key_of(partition: &Partition) -> Key {
     Key { topic_id: partition.topic_id(), partition: partition.id().partition }
 }
@@ -80,7 +78,6 @@ impl Session {
         }
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.sent_positions.is_empty()
     }

@@ -161,7 +161,6 @@ pub struct Leader {
 
 impl Leader {
     /// Makes `node` the leader, with `epoch_start` as its log end offset.
-    #[must_use]
     pub fn new(node: i32, registration: &PartitionRegistration, epoch_start: Offset, now_ms: i64) -> Self {
         let mut leader = Self {
             node,
@@ -224,30 +223,25 @@ impl Leader {
         awaited.all(|id| *id == self.node || self.followers.iter().any(|it| it.id == *id && it.end >= offset))
     }
 
-    #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
-    #[must_use]
     pub fn partition_epoch(&self) -> i32 {
         self.partition_epoch
     }
 
     /// The log end offset when this leader epoch started.
-    #[must_use]
     pub fn epoch_start(&self) -> Offset {
         self.epoch_start
     }
 
     /// Whether the partition has no other replica.
-    #[must_use]
     pub fn is_alone(&self) -> bool {
         self.followers.is_empty()
     }
 
     /// The committed ISR.
-    #[must_use]
     pub fn isr(&self) -> &[i32] {
         &self.isr
     }
@@ -258,13 +252,11 @@ impl Leader {
     }
 
     /// Whether acks=all must be rejected with NOT_ENOUGH_REPLICAS.
-    #[must_use]
     pub fn is_under_min_isr(&self, isr_params: &IsrParams) -> bool {
         self.isr.len() < self.min_isr(isr_params)
     }
 
     /// Whether the maximal ISR is large enough to acknowledge committed records.
-    #[must_use]
     pub fn may_acknowledge(&self, isr_params: &IsrParams) -> bool {
         let joining =
             self.pending.iter().flat_map(|pending| &pending.isr).filter(|id| !self.isr.contains(id)).count();
@@ -303,7 +295,6 @@ impl Leader {
     }
 
     /// Computes the high watermark, which never decreases.
-    #[must_use]
     pub fn high_watermark(
         &self,
         offsets: &LogOffsets,
@@ -335,7 +326,6 @@ impl Leader {
     }
 
     /// The lowest log start offset of all live replicas, for DeleteRecords; `None` if one has not reported it.
-    #[must_use]
     pub fn low_watermark(&self, offsets: &LogOffsets, broker_statuses: BrokerStatuses<'_>) -> Option<Offset> {
         let alive = self.followers.iter().filter(|it| broker_statuses(it.id).is_some_and(|it| it.is_active));
         let lowest = alive.fold(offsets.start, |lowest, follower| lowest.min(follower.start));
@@ -400,7 +390,6 @@ impl Leader {
     }
 
     /// The pending ISR change, if any.
-    #[must_use]
     pub fn proposal(&self, broker_statuses: BrokerStatuses<'_>) -> Option<IsrProposal> {
         let pending = self.pending.as_ref()?;
         let epoch_of = |id: i32| {

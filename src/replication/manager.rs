@@ -174,18 +174,15 @@ impl Partitions {
         }
     }
 
-    #[must_use]
     pub fn topic(&self, name: &str) -> Option<Arc<Topic>> {
         self.map.read().by_name.get(name).cloned()
     }
 
-    #[must_use]
     pub fn topic_by_id(&self, id: Uuid) -> Option<Arc<Topic>> {
         self.map.read().by_id.get(&id).cloned()
     }
 
     /// Every partition whose log is open.
-    #[must_use]
     pub fn all(&self) -> Vec<Arc<Partition>> {
         self.map
             .read()
@@ -197,7 +194,6 @@ impl Partitions {
 
     /// All open partitions and the traffic counts of removed replicas, as one snapshot, so that no count is missed or
     /// doubled.
-    #[must_use]
     pub fn all_and_removed(&self) -> (Vec<Arc<Partition>>, RemovedCounts) {
         let map = self.map.read();
         let all = map
@@ -209,7 +205,6 @@ impl Partitions {
     }
 
     /// Whether any log needs `flush.ms` checks.
-    #[must_use]
     pub fn flushes_by_time(&self) -> bool {
         *self.flushes_by_time.borrow()
     }
@@ -221,7 +216,6 @@ impl Partitions {
     }
 
     /// Whether any log may need compaction.
-    #[must_use]
     pub fn compacts(&self) -> bool {
         self.compacts.load(Ordering::Relaxed)
     }
@@ -239,7 +233,6 @@ impl Partitions {
         std::mem::take(&mut *self.changed.lock())
     }
 
-    #[must_use]
     pub fn context(&self) -> &Arc<ReplicaContext> {
         &self.context
     }
@@ -275,7 +268,6 @@ impl Partitions {
     }
 
     /// Watches the end offset of the last applied image.
-    #[must_use]
     pub fn applied(&self) -> watch::Receiver<Offset> {
         self.applied.subscribe()
     }
@@ -337,7 +329,6 @@ impl Partitions {
 
     /// Closes all logs for a clean shutdown on `threads` threads, and returns their checkpoint entries. A log that
     /// fails to close leaves its directory unclean.
-    #[must_use]
     pub fn close(&self, threads: usize) -> Vec<LogCheckpoint> {
         let points = Mutex::new(Vec::new());
         // Closing a log takes several syncs in a row.
@@ -360,7 +351,6 @@ impl Partitions {
     }
 
     /// The current checkpoint entries of all logs.
-    #[must_use]
     pub fn points(&self) -> Vec<LogCheckpoint> {
         self.with_checkpoints(None, |points| points)
     }

@@ -49,7 +49,6 @@ impl Partition {
         slot.replace(Box::new(future))
     }
 
-    #[must_use]
     pub fn is_moving(&self) -> bool {
         self.future.lock().is_some()
     }
@@ -59,12 +58,10 @@ impl Partition {
         self.future.lock().take()
     }
 
-    #[must_use]
     pub fn future_directory(&self) -> Option<Arc<PathBuf>> {
         self.future.lock().as_ref().map(|future| future.directory())
     }
 
-    #[must_use]
     pub fn log_dirs(&self) -> ReplicaLogDirs {
         let future = self.future.lock();
         let locked = self.lock();
@@ -78,7 +75,6 @@ impl Partition {
     }
 
     /// The checkpoint entries of the future log.
-    #[must_use]
     pub fn future_checkpoint(&self) -> Option<LogCheckpoint> {
         self.future.lock().as_ref().map(|future| future.checkpoint())
     }

@@ -119,7 +119,6 @@ impl Partition {
     }
 
     /// The pending ISR change, if any.
-    #[must_use]
     pub fn proposal(&self) -> Option<IsrProposal> {
         let locked = self.lock();
         let Role::Leader(leader) = &locked.role else { return None };
@@ -166,7 +165,6 @@ impl Partition {
     }
 
     /// Whether a replica is in the ISR. Always `false` on a follower.
-    #[must_use]
     pub fn is_in_sync(&self, replica: i32) -> bool {
         match &self.lock().role {
             Role::Leader(leader) => leader.isr().contains(&replica),
@@ -174,13 +172,11 @@ impl Partition {
         }
     }
 
-    #[must_use]
     pub fn is_leader(&self) -> bool {
         matches!(self.lock().role, Role::Leader(_))
     }
 
     /// The start offset of this leader's epoch. Until the high watermark reaches it, the high watermark may be stale.
-    #[must_use]
     pub fn epoch_start(&self) -> Option<Offset> {
         match &self.lock().role {
             Role::Leader(leader) => Some(leader.epoch_start()),
@@ -189,7 +185,6 @@ impl Partition {
     }
 
     /// The followers that can serve a consumer at `fetch_offset`, and the leader's log end offset.
-    #[must_use]
     pub fn readable_replicas(&self, fetch_offset: Offset) -> (Vec<ReadableReplica>, Offset) {
         let locked = self.lock();
         let end = locked.log.log_end_offset();

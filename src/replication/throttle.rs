@@ -12,7 +12,6 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    #[must_use]
     pub fn new(window: RateWindow) -> Self {
         Self { window, rate: Mutex::default() }
     }
@@ -22,7 +21,6 @@ impl Throttle {
     }
 
     /// Whether the rate exceeds `limit` bytes per second.
-    #[must_use]
     pub fn is_exceeded(&self, now_ms: i64, limit: i64) -> bool {
         let Some((bytes, lasted_ms)) = self.rate.lock().recent(self.window, now_ms) else { return false };
         // Average over at least one sample, so that an initial burst does not count as a high rate.

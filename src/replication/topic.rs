@@ -27,7 +27,6 @@ pub(super) enum Slot {
 
 impl Topic {
     /// The partition, if it is here and its log is open.
-    #[must_use]
     pub fn partition(&self, index: i32) -> Option<&Arc<Partition>> {
         match self.slot(index)? {
             Slot::Online(partition) => Some(partition),
@@ -36,7 +35,6 @@ impl Topic {
     }
 
     /// Whether the partition is assigned to this broker, but its log is unusable.
-    #[must_use]
     pub fn is_offline(&self, index: i32) -> bool {
         matches!(self.slot(index), Some(Slot::Offline))
     }

@@ -30,7 +30,6 @@ const KINDS: usize = 7;
 pub struct Counts([u64; KINDS]);
 
 impl Counts {
-    #[must_use]
     pub fn of(&self, what: TrafficMetric) -> u64 {
         self.0[what as usize]
     }
@@ -77,7 +76,6 @@ impl Traffic {
         self.count(TrafficMetric::FailedFetchRequests, 1);
     }
 
-    #[must_use]
     pub fn counts(&self) -> Counts {
         Counts(std::array::from_fn(|at| self.0[at].load(Ordering::Relaxed)))
     }
@@ -105,7 +103,6 @@ impl RemovedTraffic {
         self.0.lock().1.remove(&topic);
     }
 
-    #[must_use]
     pub(super) fn counts(&self) -> RemovedCounts {
         self.0.lock().clone()
     }
@@ -129,12 +126,10 @@ impl IsrChanges {
         };
     }
 
-    #[must_use]
     pub fn shrinks(&self) -> u64 {
         self.shrinks.load(Ordering::Relaxed)
     }
 
-    #[must_use]
     pub fn expansions(&self) -> u64 {
         self.expansions.load(Ordering::Relaxed)
     }

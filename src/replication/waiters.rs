@@ -44,7 +44,6 @@ impl Signal {
 impl Waiter {
     /// Fires once `missing_bytes` have been appended to its partitions in total, or at the first
     /// [`Waiters::notify_all`].
-    #[must_use]
     pub fn new(missing_bytes: i64) -> Self {
         let signal = Signal {
             missing_bytes: AtomicI64::new(missing_bytes),

@@ -18,12 +18,10 @@ pub struct Difference {
 }
 
 impl Difference {
-    #[must_use]
     pub fn avro(kind: &'static str, description: String, info: String) -> Self {
         Self { kind, description, info: Some(info) }
     }
 
-    #[must_use]
     pub fn new(kind: &'static str, description: String) -> Self {
         Self { kind, description, info: None }
     }

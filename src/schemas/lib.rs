@@ -43,7 +43,6 @@ impl Kind {
     pub const ALL: [Self; 3] = [Self::Json, Self::Protobuf, Self::Avro];
 
     /// The `schemaType` of the registry's API.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Avro => "AVRO",
@@ -53,7 +52,6 @@ impl Kind {
     }
 
     /// Case-insensitive.
-    #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name))
     }

@@ -48,7 +48,6 @@ impl Parsed {
     }
 
     /// The text that is stored, independent of white space.
-    #[must_use]
     pub fn canonical(&self) -> String {
         match self {
             Self::Avro(document) => document.canonical(),
@@ -58,7 +57,6 @@ impl Parsed {
     }
 
     /// The canonical text, with everything sorted whose order has no meaning.
-    #[must_use]
     pub fn normalized(&self) -> String {
         match self {
             Self::Avro(document) => document.normalized(),
@@ -100,7 +98,6 @@ impl Parsed {
     }
 
     /// Why this schema cannot read data written with `writer`.
-    #[must_use]
     pub fn differences(&self, writer: &Self, sides: Sides) -> Vec<Difference> {
         self.differences_under(Policy::Strict, writer, sides)
     }

@@ -36,7 +36,6 @@ impl std::fmt::Display for SchemaId {
 }
 
 /// A GUID as registries write it.
-#[must_use]
 pub fn guid_text(guid: Uuid) -> String {
     let hex = format!("{:032x}", u128::from_be_bytes(guid.0));
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
@@ -49,7 +48,6 @@ pub(crate) fn guid_of_text(text: &str) -> Option<Uuid> {
 }
 
 /// The schema id at the start of `bytes`, and the rest.
-#[must_use]
 pub fn split(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
     match bytes.split_first()? {
         (&BY_ID, rest) => {
@@ -66,13 +64,11 @@ pub fn split(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
 }
 
 /// The prefix for schema `id`.
-#[must_use]
 pub fn of_id(id: i32) -> Vec<u8> {
     [&[BY_ID][..], &id.to_be_bytes()].concat()
 }
 
 /// The message indexes of a Protobuf record, and the rest.
-#[must_use]
 pub fn split_indexes(bytes: &[u8]) -> Option<(Vec<usize>, &[u8])> {
     let mut rest = bytes;
     let count = varint(&mut rest)?;
@@ -87,7 +83,6 @@ pub fn split_indexes(bytes: &[u8]) -> Option<(Vec<usize>, &[u8])> {
 }
 
 /// The bytes that name a message of a Protobuf file.
-#[must_use]
 pub fn of_indexes(indexes: &[usize]) -> Vec<u8> {
     if indexes == [0] {
         return vec![0];

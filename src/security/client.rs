@@ -34,7 +34,6 @@ pub enum Exchange {
 }
 
 impl ClientCredentials {
-    #[must_use]
     pub fn mechanism(&self) -> Mechanism {
         match self {
             Self::Plain(_) => Mechanism::Plain,
@@ -44,7 +43,6 @@ impl ClientCredentials {
     }
 
     /// Starts authentication and returns the initial response. `nonce` must be unique.
-    #[must_use]
     pub fn begin(&self, nonce: &str) -> (Exchange, Vec<u8>) {
         match self {
             Self::Plain(login) => (Exchange::Sent, login.message()),

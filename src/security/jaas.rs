@@ -61,13 +61,11 @@ impl Module {
 
 impl Entry {
     /// The last occurrence wins.
-    #[must_use]
     pub fn option(&self, name: &str) -> Option<&Secret> {
         self.options.iter().rev().find(|(known, _)| known == name).map(|(_, value)| value)
     }
 
     /// Whether the user name and password are a delegation token's: `tokenauth="true"`.
-    #[must_use]
     pub fn is_by_token(&self) -> bool {
         self.option("tokenauth").is_some_and(|value| value.reveal().eq_ignore_ascii_case("true"))
     }
@@ -78,7 +76,6 @@ impl Entry {
     }
 
     /// The entry as a value of `sasl.jaas.config`.
-    #[must_use]
     pub fn to_text(&self) -> String {
         let options =
             self.options.iter().map(|(name, value)| format!(" {}={}", quoted(name), quoted(value.reveal())));
@@ -95,7 +92,6 @@ impl Entry {
 }
 
 /// The JAAS configuration of a SCRAM client.
-#[must_use]
 pub fn scram_login(user: &str, password: &Secret) -> String {
     format!(
         "org.apache.kafka.common.security.scram.ScramLoginModule required username={} password={};",

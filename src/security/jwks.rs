@@ -72,7 +72,6 @@ impl Jwks {
     }
 
     /// Whether there is a key with this `kid`.
-    #[must_use]
     pub fn has(&self, id: &str) -> bool {
         self.keys.iter().any(|key| key.id.as_deref() == Some(id))
     }

@@ -54,7 +54,6 @@ impl MappingRules {
     }
 
     /// The principal name; `None` if no rule matches.
-    #[must_use]
     pub fn apply(&self, name: &str) -> Option<String> {
         self.0.iter().find_map(|rule| rule.apply(name))
     }

@@ -49,7 +49,6 @@ impl Bearer {
     }
 
     /// Builds a client's initial response.
-    #[must_use]
     pub fn message(token: &Secret, extensions: &[(String, String)]) -> Vec<u8> {
         let mut message = format!("n,,{SEPARATOR}auth=Bearer {}{SEPARATOR}", token.reveal());
         for (key, value) in extensions {

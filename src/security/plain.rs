@@ -29,7 +29,6 @@ impl Credentials {
     }
 
     /// Builds the client's message.
-    #[must_use]
     pub fn message(&self) -> Vec<u8> {
         format!("\0{}\0{}", self.user, self.password.reveal()).into_bytes()
     }

@@ -28,48 +28,40 @@ pub struct Principal {
 pub struct InvalidPrincipal(String);
 
 impl Principal {
-    #[must_use]
     pub fn user(name: &str) -> Self {
         Self { kind: USER.to_owned(), name: name.to_owned(), by_token: false }
     }
 
     /// An unauthenticated client.
-    #[must_use]
     pub fn anonymous() -> Self {
         Self::user("ANONYMOUS")
     }
 
     /// A process with this user id that has proved write access to the node's log directory.
-    #[must_use]
     pub fn directory_writer(uid: u32) -> Self {
         Self { kind: UID.to_owned(), name: uid.to_string(), by_token: false }
     }
 
-    #[must_use]
     pub fn is_directory_writer(&self) -> bool {
         self.kind == UID && !self.by_token
     }
 
     /// The schema registry that `klamm serve --registry` supervises.
-    #[must_use]
     pub fn schema_registry() -> Self {
         Self { kind: SERVICE.to_owned(), name: SCHEMA_REGISTRY.to_owned(), by_token: false }
     }
 
     /// False for a delegation token, whose owner can be given any principal type.
-    #[must_use]
     pub fn is_schema_registry(&self) -> bool {
         self.kind == SERVICE && self.name == SCHEMA_REGISTRY && !self.by_token
     }
 
     /// Compares type and name, ignoring `by_token`.
-    #[must_use]
     pub fn is_same_as(&self, other: &Self) -> bool {
         (&self.kind, &self.name) == (&other.kind, &other.name)
     }
 
     /// Delegation token requests require an authenticated principal that did not itself use a token.
-    #[must_use]
     pub fn allows_token_requests(&self) -> bool {
         !self.by_token && !self.is_same_as(&Self::anonymous())
     }

@@ -19,18 +19,15 @@ impl Secret {
     }
 
     /// The password for these random bytes: letters, digits, `-` and `_`.
-    #[must_use]
     pub fn generate(random: [u8; PASSWORD_BYTES]) -> Self {
         Self(URL_SAFE_NO_PAD.encode(random))
     }
 
-    #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0
     }
 
     /// Compares in constant time.
-    #[must_use]
     pub fn is(&self, given: &str) -> bool {
         constant_time_eq(self.0.as_bytes(), given.as_bytes())
     }
@@ -60,7 +57,6 @@ impl PartialEq for Secret {
 impl Eq for Secret {}
 
 /// Compares digests, so the time does not depend on where the inputs differ.
-#[must_use]
 pub fn constant_time_eq(left: &[u8], right: &[u8]) -> bool {
     let key = hmac::Key::new(hmac::HMAC_SHA256, b"klamm compares");
     hmac::verify(&key, right, hmac::sign(&key, left).as_ref()).is_ok()

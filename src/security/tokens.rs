@@ -16,32 +16,27 @@ pub struct TokenKey(hmac::Key);
 const SALT_BYTES: usize = 16;
 
 impl TokenKey {
-    #[must_use]
     pub fn new(text: &str) -> Self {
         Self(hmac::Key::new(hmac::HMAC_SHA512, text.as_bytes()))
     }
 
     /// The HMAC of a token.
-    #[must_use]
     pub fn sign(&self, token_id: &str) -> Vec<u8> {
         hmac::sign(&self.0, token_id.as_bytes()).as_ref().to_vec()
     }
 
     /// Verifies a token's HMAC in constant time.
-    #[must_use]
     pub fn has_signed(&self, token_id: &str, hmac: &[u8]) -> bool {
         hmac::verify(&self.0, token_id.as_bytes(), hmac).is_ok()
     }
 
     /// The SCRAM credential of a token. It takes milliseconds to compute.
-    #[must_use]
     pub fn credential(&self, hash: Hash, token_id: &str) -> Credential {
         let password = STANDARD.encode(self.sign(token_id));
         Credential::new(hash, &password, &self.mock_credential(hash, token_id).salt, *ITERATIONS.start())
     }
 
     /// The credential for an unknown token: it yields the same challenge, but no HMAC matches it.
-    #[must_use]
     pub fn mock_credential(&self, hash: Hash, token_id: &str) -> Credential {
         let like = Credential {
             salt: vec![0; SALT_BYTES],

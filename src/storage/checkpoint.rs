@@ -104,7 +104,6 @@ pub fn parse_offsets(bytes: &[u8]) -> Result<BTreeMap<TopicPartition, Offset>, C
     Ok(entries.into_iter().collect())
 }
 
-#[must_use]
 pub fn render_offsets<'a>(offsets: impl ExactSizeIterator<Item = (&'a TopicPartition, Offset)>) -> Vec<u8> {
     let mut out = format!("0\n{}\n", offsets.len());
     for (partition, offset) in offsets {
@@ -123,7 +122,6 @@ pub fn parse_epochs(bytes: &[u8]) -> Result<Vec<(LeaderEpoch, Offset)>, Checkpoi
     })
 }
 
-#[must_use]
 pub fn render_epochs(epochs: impl ExactSizeIterator<Item = (LeaderEpoch, Offset)>) -> Vec<u8> {
     let mut out = format!("0\n{}\n", epochs.len());
     for (epoch, start) in epochs {
@@ -181,7 +179,6 @@ impl MetaProperties {
     }
 
     /// Keys are written in alphabetical order.
-    #[must_use]
     pub fn render(&self) -> Vec<u8> {
         let mut out = String::new();
         let mut line = |key: &str, value: Option<String>| {
@@ -219,20 +216,17 @@ pub fn parse_partition_metadata(bytes: &[u8]) -> Result<Uuid, CheckpointError> {
 }
 
 /// Like Kafka, writes no trailing newline.
-#[must_use]
 pub fn render_partition_metadata(topic_id: Uuid) -> Vec<u8> {
     format!("version: 0\ntopic_id: {topic_id}").into_bytes()
 }
 
 /// Returns the broker epoch of the last run, or -1 if the file has none. Old brokers left the file empty; its presence
 /// alone marks a clean shutdown.
-#[must_use]
 pub fn parse_clean_shutdown(bytes: &[u8]) -> i64 {
     let json: Option<serde_json::Value> = serde_json::from_slice(bytes).ok();
     json.and_then(|value| value.get("brokerEpoch")?.as_i64()).unwrap_or(-1)
 }
 
-#[must_use]
 pub fn render_clean_shutdown(broker_epoch: i64) -> Vec<u8> {
     format!(r#"{{"version":0,"brokerEpoch":{broker_epoch}}}"#).into_bytes()
 }

@@ -50,7 +50,6 @@ impl Damage {
     }
 
     /// The message without the remedy.
-    #[must_use]
     pub fn description(&self) -> String {
         let position = self.position.map(|position| format!("position {position}: ")).unwrap_or_default();
         let state = if self.kind == DamageKind::Corrupt { "unreadable" } else { "missing" };

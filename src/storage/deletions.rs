@@ -65,17 +65,14 @@ impl DeletionQueue {
         self.pending.lock().push(PendingDeletion { path, is_dir: true, due_ms });
     }
 
-    #[must_use]
     pub fn len(&self) -> usize {
         self.pending.lock().len()
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    #[must_use]
     pub fn next_due_ms(&self) -> Option<i64> {
         self.pending.lock().iter().map(|pending| pending.due_ms).min()
     }

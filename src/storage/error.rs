@@ -49,7 +49,6 @@ pub enum StorageError {
 }
 
 /// The remedy to append to an ENOSPC or EDQUOT error; empty for other errors.
-#[must_use]
 pub fn disk_full_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {

@@ -25,7 +25,6 @@ pub fn new_marker(producer_id: ProducerId, epoch: ProducerEpoch, commits: bool) 
 }
 
 /// The batches for lost offsets: those of `markers` that are among them, and empty batches for the rest.
-#[must_use]
 pub fn fill_offsets(
     offsets: Range<Offset>,
     epochs: &[(LeaderEpoch, Offset)],

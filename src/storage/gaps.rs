@@ -41,7 +41,6 @@ pub enum State {
 
 impl State {
     /// The name in the summary.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Clean => "clean",

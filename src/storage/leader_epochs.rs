@@ -57,25 +57,21 @@ impl LeaderEpochs {
     }
 
     /// Each epoch with its start offset.
-    #[must_use]
     pub fn entries(&self) -> &[(LeaderEpoch, Offset)] {
         &self.entries
     }
 
-    #[must_use]
     pub fn latest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|(epoch, _)| *epoch)
     }
 
     /// The epoch that `offset` belongs to.
-    #[must_use]
     pub fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
         let after = self.entries.partition_point(|(_, start)| *start <= offset);
         after.checked_sub(1).map(|index| self.entries[index].0)
     }
 
     /// The largest known epoch at or below `requested`, and its end offset (KIP-279).
-    #[must_use]
     pub fn end_of(&self, requested: LeaderEpoch, log_end_offset: Offset) -> EpochEnd {
         if requested == LeaderEpoch::UNKNOWN {
             return EpochEnd::UNKNOWN;

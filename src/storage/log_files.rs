@@ -32,7 +32,6 @@ impl Suffix {
         [Self::Log, Self::OffsetIndex, Self::TimeIndex, Self::TransactionIndex, Self::Snapshot];
 
     /// Includes the dot.
-    #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Log => ".log",
@@ -45,13 +44,11 @@ impl Suffix {
 }
 
 /// The name of a partition's file: 20 digits and a suffix.
-#[must_use]
 pub fn file_name(offset: Offset, suffix: Suffix) -> String {
     format!("{:020}{}", offset.0, suffix.as_str())
 }
 
 /// The inverse of [`file_name`]; `None` for any other name.
-#[must_use]
 pub fn parse_file_name(name: &str) -> Option<(Offset, Suffix)> {
     let (digits, _) = name.split_at_checked(20)?;
     let suffix = Suffix::ALL.into_iter().find(|suffix| name[20..] == *suffix.as_str())?;

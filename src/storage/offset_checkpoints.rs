@@ -80,7 +80,6 @@ impl Checkpoint {
     pub const ALL: [Self; 4] =
         [Self::RecoveryPoint, Self::HighWatermark, Self::LogStartOffset, Self::Cleaner];
 
-    #[must_use]
     pub fn file_name(self) -> &'static str {
         match self {
             Self::RecoveryPoint => RECOVERY_POINT_FILE,

@@ -46,7 +46,6 @@ pub struct LogOptions {
 }
 
 impl LogOptions {
-    #[must_use]
     pub fn new(topic: &TopicConfig, producer_id_expiration_ms: i64) -> Self {
         Self {
             segment_bytes: topic.segment_bytes.into(),

@@ -28,7 +28,6 @@ pub struct PartitionDir {
 
 impl PartitionDir {
     /// Parses a name such as `t-0` or `t-0.<uuid>-delete`; `None` if it is not a partition directory.
-    #[must_use]
     pub fn parse(path: &Path) -> Option<Self> {
         let name = path.file_name()?.to_str()?;
         let kinds = [("-future", DirKind::Future), ("-delete", DirKind::Deleted), ("-stray", DirKind::Stray)];

@@ -32,7 +32,6 @@ pub struct SnapshotEntry {
     pub transaction_first_offset: Option<Offset>,
 }
 
-#[must_use]
 pub fn render(entries: impl ExactSizeIterator<Item = SnapshotEntry>) -> Vec<u8> {
     let mut out = Vec::with_capacity(HEADER_SIZE + entries.len() * ENTRY_SIZE);
     out.extend(VERSION.to_be_bytes());

@@ -50,7 +50,6 @@ pub struct Marker {
 
 impl Marker {
     /// Returns `None` if the batch has no marker: it was compacted away, or is a KRaft control batch.
-    #[must_use]
     pub fn read(batch: &BatchRef<'_>) -> Option<Self> {
         if !batch.header.is_control() {
             return None;

@@ -28,7 +28,6 @@ fn reserved_bytes(space: DiskSpace) -> u64 {
 
 impl DiskSpace {
     /// Whether only the reserve is left, so that records are rejected.
-    #[must_use]
     pub fn is_full(self) -> bool {
         // Less than a page would fit one small record at best.
         self.usable_bytes < reserved_bytes(self) + 4_096

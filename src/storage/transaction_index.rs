@@ -34,12 +34,10 @@ impl AbortedTransaction {
     ///
     /// A Kafka follower computes the last stable offset after it has read all batches of a fetch, and skips the entry's
     /// own producer. So it may store the start of a later transaction, even with one of this producer in between.
-    #[must_use]
     pub fn stable_below(&self) -> Offset {
         self.last_stable_offset.min(self.last_offset.next())
     }
 
-    #[must_use]
     pub fn to_bytes(&self) -> [u8; ENTRY_SIZE] {
         let mut out = [0; ENTRY_SIZE];
         out[..2].copy_from_slice(&VERSION.to_be_bytes());
@@ -51,7 +49,6 @@ impl AbortedTransaction {
     }
 
     /// Returns `None` for an unknown version.
-    #[must_use]
     pub fn from_bytes(entry: &[u8; ENTRY_SIZE]) -> Option<Self> {
         let field = |index: usize| {
             let mut bytes = [0; 8];
@@ -69,7 +66,6 @@ impl AbortedTransaction {
 
 /// Parses a whole `.txnindex`. Returns `None` for a torn or unknown entry, or for markers that are out of order or
 /// before `base`.
-#[must_use]
 pub fn parse(bytes: &[u8], base: Offset) -> Option<Vec<AbortedTransaction>> {
     let (entries, rest) = bytes.as_chunks::<ENTRY_SIZE>();
     let mut parsed: Vec<AbortedTransaction> = Vec::with_capacity(entries.len());

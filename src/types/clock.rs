@@ -35,7 +35,6 @@ pub struct SystemClock {
 }
 
 impl SystemClock {
-    #[must_use]
     pub fn new() -> Arc<Self> {
         Arc::new(Self { start: Instant::now() })
     }
@@ -66,7 +65,6 @@ pub struct ManualClock {
 }
 
 impl ManualClock {
-    #[must_use]
     pub fn new(now_ms: i64) -> Arc<Self> {
         Arc::new(Self { now_ms: Mutex::new(now_ms), elapsed: watch::Sender::new(Duration::ZERO) })
     }

@@ -3,7 +3,6 @@
 use std::fmt::Display;
 
 /// `count` and `noun`, which gets an `s` unless the count is 1.
-#[must_use]
 pub fn plural(count: impl Display, noun: &str) -> String {
     let count = count.to_string();
     let ending = if count == "1" { "" } else { "s" };

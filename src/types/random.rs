@@ -5,7 +5,6 @@
 
 use crate::Uuid;
 
-#[must_use]
 pub fn bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     assert!(getrandom::fill(&mut bytes).is_ok(), "cannot get random bytes from the operating system");
@@ -13,20 +12,17 @@ pub fn bytes<const N: usize>() -> [u8; N] {
 }
 
 /// A SCRAM nonce. It is hexadecimal, because a comma would end it.
-#[must_use]
 pub fn nonce() -> String {
     bytes::<16>().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// A seed for a pseudo-random generator.
-#[must_use]
 pub fn seed() -> u64 {
     u64::from_ne_bytes(bytes())
 }
 
 /// A new id by Kafka's rules: never a reserved one, and never starting with `-`, which would look like a command-line
 /// option.
-#[must_use]
 pub fn id() -> Uuid {
     loop {
         let id = Uuid::from_random_bytes(bytes());

@@ -12,19 +12,16 @@ pub struct RateWindow {
 }
 
 impl RateWindow {
-    #[must_use]
     pub fn length_ms(self) -> i64 {
         self.samples.saturating_mul(self.sample_ms)
     }
 
     /// The total for the whole window at `rate` per second.
-    #[must_use]
     pub fn amount(self, rate: f64) -> f64 {
         rate * self.length_ms() as f64 / 1_000.0
     }
 
     /// The largest burst after an idle period that does not exceed `rate` per second.
-    #[must_use]
     pub fn burst(self, rate: f64) -> f64 {
         Self { samples: self.samples - 1, ..self }.amount(rate)
     }
@@ -58,7 +55,6 @@ impl Rate {
     }
 
     /// The total of the current samples, and the milliseconds since the first one started.
-    #[must_use]
     pub fn recent(&self, window: RateWindow, now_ms: i64) -> Option<(f64, i64)> {
         let mut counts = self.samples.iter().filter(|sample| !sample.is_over(window, now_ms)).peekable();
         let lasted_ms = now_ms - counts.peek()?.begun_ms;
@@ -67,7 +63,6 @@ impl Rate {
 
     /// The throttle time: how many idle milliseconds bring the rate down to `limit` per second, or 0 if it is not
     /// above. As in Kafka, missing samples before the first count as empty, which allows an initial burst.
-    #[must_use]
     pub fn excess_ms(&self, window: RateWindow, now_ms: i64, limit: f64) -> i64 {
         let Some((amount, lasted_ms)) = self.recent(window, now_ms) else { return 0 };
         let missing = (window.samples - 1 - lasted_ms / window.sample_ms).max(0);

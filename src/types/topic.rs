@@ -45,13 +45,11 @@ impl TopicName {
         Ok(Self(name.into()))
     }
 
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
     /// Whether this is one of Kafka's internal topics.
-    #[must_use]
     pub fn is_internal(&self) -> bool {
         matches!(self.as_str(), "__consumer_offsets" | "__transaction_state" | "__share_group_state")
     }
@@ -84,13 +82,11 @@ pub struct TopicPartition {
 
 impl TopicPartition {
     /// Does not validate `partition`.
-    #[must_use]
     pub fn new(topic: TopicName, partition: i32) -> Self {
         Self { topic, partition }
     }
 
     /// Parses a directory name of the form `<topic>-<partition>`.
-    #[must_use]
     pub fn from_dir_name(name: &str) -> Option<Self> {
         let (topic, digits) = name.rsplit_once('-')?;
         if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {

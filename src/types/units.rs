@@ -104,7 +104,6 @@ pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
 }
 
 /// Prints a duration in the largest fitting unit, with at most one decimal: `250ms`, `1.5s`, `15m`.
-#[must_use]
 pub fn print_duration(duration: Duration) -> String {
     let seconds = duration.as_secs_f64();
     let (value, unit) = match seconds {
@@ -196,7 +195,6 @@ fn parse_time_of_day(text: &str, now_ms: i64) -> Option<i64> {
 }
 
 /// Converts the signed milliseconds of requests and configs. A negative value becomes zero.
-#[must_use]
 pub fn duration_of_ms(ms: impl Into<i64>) -> Duration {
     Duration::from_millis(ms.into().max(0).unsigned_abs())
 }

@@ -23,7 +23,6 @@ impl Uuid {
     pub const ONE: Self = Self([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
     /// A version 4 UUID from 16 random bytes. See [`crate::random::id`].
-    #[must_use]
     pub fn from_random_bytes(mut bytes: [u8; 16]) -> Self {
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
         bytes[8] = (bytes[8] & 0x3f) | 0x80;
@@ -31,12 +30,10 @@ impl Uuid {
     }
 
     /// Kafka reserves the ids below 100.
-    #[must_use]
     pub fn is_reserved(self) -> bool {
         self.0[..15].iter().all(|&b| b == 0) && self.0[15] < 100
     }
 
-    #[must_use]
     pub fn is_zero(self) -> bool {
         self == Self::ZERO
     }

@@ -33,14 +33,12 @@ impl Finding {
     }
 
     /// A key of Kafka 3 that lacks its successors.
-    #[must_use]
     pub fn renamed(step: &str, name: &str, successors: &[&str]) -> Self {
         let remedy = format!("give its value to {}, or remove it", successors.join(" and "));
         Self::failed(step, format!("klamm ignores the old key {name}"), Some(remedy))
     }
 
     /// A setting that names Java classes, which klamm accepts and does not load.
-    #[must_use]
     pub fn plugin(step: &str, name: &str, value: &str) -> Self {
         let remedy = "remove the class once nothing depends on it".to_owned();
         Self::failed(step, format!("klamm runs no Java classes, and ignores {name}={value}"), Some(remedy))

@@ -53,7 +53,6 @@ pub struct Resource {
 }
 
 impl Entity {
-    #[must_use]
     pub fn api(&self) -> ConfigApi<'_> {
         match self {
             Self::Quota(quota_entity) => ConfigApi::Quotas(quota_entity),
@@ -67,13 +66,11 @@ impl Entity {
         }
     }
 
-    #[must_use]
     pub fn name(&self) -> Option<&str> {
         if let Self::Resource(resource) = self { resource.name.as_deref() } else { None }
     }
 
     /// The broker that requests for this entity must be sent to.
-    #[must_use]
     pub fn broker(&self) -> Option<BrokerId> {
         match self {
             Self::Resource(Resource { kind: Kind::Broker | Kind::BrokerLogger, name }) => {
@@ -83,7 +80,6 @@ impl Entity {
         }
     }
 
-    #[must_use]
     pub fn topic(&self) -> Option<&str> {
         match self {
             Self::Resource(Resource { kind: Kind::Topic, name }) => name.as_deref(),

@@ -54,7 +54,6 @@ pub struct SynonymView {
 }
 
 /// Presents quotas as configuration entries.
-#[must_use]
 pub fn views_of_quotas(quotas: Quotas) -> Vec<ConfigView> {
     let views = quotas.into_iter().map(|(key, value)| ConfigView {
         key,

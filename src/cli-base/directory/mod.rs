@@ -123,19 +123,16 @@ impl Directory {
         Ok((directory, damage))
     }
 
-    #[must_use]
     pub fn path(&self) -> &Path {
         self.reader.path()
     }
 
     /// The node id in `meta.properties`.
-    #[must_use]
     pub fn node(&self) -> Option<BrokerId> {
         self.meta.as_ref()?.node_id.map(BrokerId)
     }
 
     /// `None` if the directory has no metadata log.
-    #[must_use]
     pub fn image(&self) -> Option<&Image> {
         self.image.as_ref()
     }
@@ -157,7 +154,6 @@ impl Directory {
         }))
     }
 
-    #[must_use]
     pub fn cleanup_policy(&self, topic: &TopicName) -> CleanupPolicy {
         let is_compacted = self.image.as_ref().map(|image| {
             match image.configs(&ConfigResource::topic(topic.as_str())).get("cleanup.policy") {
@@ -332,7 +328,6 @@ impl Directory {
     }
 
     /// `None` if the topic does not exist.
-    #[must_use]
     pub fn partitions_of(&self, topic: &str) -> Option<Vec<i32>> {
         if let Some(salvage) = &self.salvage {
             return salvage.partitions_of(topic);

@@ -103,7 +103,6 @@ impl PartitionReader {
     }
 
     /// The partition's directory, which may not exist at the moment.
-    #[must_use]
     pub fn dir(&self) -> &std::path::Path {
         self.log.dir()
     }

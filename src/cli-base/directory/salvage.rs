@@ -262,7 +262,6 @@ fn require_segments(partition_dir: &Path) -> anyhow::Result<()> {
 }
 
 /// Whether `path` is a directory with segments in it, or a file that has the name or the first bytes of a segment.
-#[must_use]
 pub fn is_log_path(path: &Path) -> bool {
     if !path.is_file() {
         return has_segments(path) && !path.join(META_PROPERTIES_FILE).exists();

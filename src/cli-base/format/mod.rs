@@ -21,7 +21,6 @@ pub const JSON: &str = "json";
 
 /// Whether a format string is probably a mistake: another tool's format name (`text`), or a template in another syntax.
 /// An escape or a single character is assumed to be intentional.
-#[must_use]
 pub fn has_no_verb(format: &str) -> bool {
     format.chars().count() > 1 && !format.contains(|c: char| matches!(c, '%' | '\\') || c.is_control())
 }

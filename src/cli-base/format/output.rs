@@ -109,7 +109,6 @@ impl OutputFormat {
     }
 
     /// Prints the key and `key_delimiter` if one is given, then the value and `delimiter`.
-    #[must_use]
     pub fn delimited(delimiter: &[u8], key_delimiter: Option<&[u8]>, show_null: bool) -> Self {
         let mut steps = Vec::new();
         if let Some(key_delimiter) = key_delimiter {
@@ -132,7 +131,6 @@ impl OutputFormat {
 
     /// The delimiter that ends each record, and how often the format itself prints it. `None` if a reader has to find
     /// the end of a record in another way, such as by a length.
-    #[must_use]
     pub fn record_delimiter(&self) -> Option<(&[u8], usize)> {
         let Step::Literal(last) = self.steps.last()? else { return None };
         let delimiter: &[u8] = match last.last()? {
@@ -155,7 +153,6 @@ impl OutputFormat {
 
     /// Returns the delimiter if the format is only the value and a delimiter, so that the caller can skip all other
     /// fields.
-    #[must_use]
     pub fn value_only(&self) -> Option<&[u8]> {
         match self.steps.as_slice() {
             _ if !self.null.is_empty() || self.is_for_terminal => None,
@@ -166,7 +163,6 @@ impl OutputFormat {
     }
 
     /// Whether the format prints record numbers, which depend on all earlier records.
-    #[must_use]
     pub fn counts_records(&self) -> bool {
         self.steps.iter().any(|step| matches!(step, Step::Number(Number::Iteration, _)))
     }

@@ -9,7 +9,6 @@ use std::io::Write as _;
 
 /// Writes a carriage return as `\r` and other unsafe bytes as `\xNN`, the escapes that delimiters and format strings
 /// accept.
-#[must_use]
 pub fn escape_text(bytes: &[u8]) -> Cow<'_, [u8]> {
     escape(bytes, |control, out| match control {
         '\r' => out.extend_from_slice(b"\\r"),
@@ -18,7 +17,6 @@ pub fn escape_text(bytes: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// Escapes compact JSON without changing its value. JSON allows DEL and C1 in strings; they become `\u00NN`.
-#[must_use]
 pub fn escape_json(json: &[u8]) -> Cow<'_, [u8]> {
     escape(json, |control, out| {
         // Writing to memory cannot fail.

@@ -32,7 +32,6 @@ impl InternalTopic {
         ("__remote_log_metadata", Self::RemoteLogMetadata),
     ];
 
-    #[must_use]
     pub fn named(topic: &str) -> Option<Self> {
         Self::ALL.into_iter().find_map(|(name, internal)| (name == topic).then_some(internal))
     }

@@ -26,7 +26,6 @@ impl HighWatermarks {
     }
 
     /// The partitions that have records at or after their entry of `ends`, each with that offset.
-    #[must_use]
     pub fn hidden(&self, ends: &BTreeMap<TopicPartition, i64>) -> Vec<(TopicPartition, i64)> {
         let hidden =
             ends.iter().filter(|(partition, end)| self.0.get(*partition).is_some_and(|it| it > *end));
@@ -61,7 +60,6 @@ async fn end_offsets(
 }
 
 /// `target` is the command's [`crate::args::Connection::target_flag`].
-#[must_use]
 pub fn warning(partition: &TopicPartition, offset: i64, target: &str) -> String {
     format!("{partition}: {}", open_transaction(offset, target))
 }

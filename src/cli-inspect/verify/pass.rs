@@ -187,13 +187,11 @@ pub struct Pass {
 }
 
 impl Pass {
-    #[must_use]
     pub fn new(threads: usize) -> Self {
         Self::on(RegularFiles::on(RealDisk::new()), threads)
     }
 
     /// A pass on `disk`. Locks held through that disk count as the caller's own.
-    #[must_use]
     pub fn on(disk: Arc<dyn Disk>, threads: usize) -> Self {
         Self {
             disk,

@@ -78,7 +78,6 @@ pub struct Latencies {
 
 impl Latencies {
     /// `None` if nothing was recorded.
-    #[must_use]
     pub fn of(histogram: &Histogram<u64>) -> Option<Self> {
         let at = |quantile| histogram.value_at_quantile(quantile) as f64 / 1e3;
         (!histogram.is_empty()).then(|| Self {

@@ -54,7 +54,6 @@ pub struct Plan {
 }
 
 impl Plan {
-    #[must_use]
     pub fn is_over(&self, now: Instant) -> bool {
         self.deadline.is_some_and(|deadline| now >= deadline)
     }

@@ -26,7 +26,6 @@ pub struct Template {
 }
 
 impl Template {
-    #[must_use]
     pub fn new(before: &[Bytes], batch: &[u8], after: &[Bytes], records: u32) -> Self {
         assert!(batch.len() >= BATCH_HEADER_SIZE, "a batch has a header");
         let mut frame = before.concat();
@@ -39,7 +38,6 @@ impl Template {
     }
 
     /// Precomputes the CRC change for each bit of the producer fields, lowest bit first.
-    #[must_use]
     pub fn producer_patch(&self) -> ProducerPatch {
         let mut covered = vec![0; self.batch_bytes - CRC_COVERS_FROM];
         let at = PRODUCER_AT - CRC_COVERS_FROM;
@@ -94,7 +92,6 @@ pub fn seal(batch: &mut [u8]) {
 }
 
 /// The sequence after a batch of `records`, wrapping around as Kafka does.
-#[must_use]
 pub fn next_sequence(sequence: i32, records: u32) -> i32 {
     advance_sequence(sequence, i32::try_from(records).unwrap_or(i32::MAX))
 }

@@ -23,7 +23,6 @@ pub struct RequestLatencies {
 
 impl BrokerMetrics {
     /// Parses Prometheus' text format, ignoring all other metrics.
-    #[must_use]
     pub fn read(text: &str) -> Self {
         let mut page = Self::default();
         for line in text.lines().filter(|line| line.starts_with("klamm_")) {
@@ -89,19 +88,16 @@ impl BrokerMetrics {
 }
 
 impl RequestLatencies {
-    #[must_use]
     pub fn count(&self) -> f64 {
         self.buckets.last().map_or(0.0, |(_, count)| *count)
     }
 
     /// In seconds.
-    #[must_use]
     pub fn mean(&self) -> Option<f64> {
         (self.count() > 0.0).then(|| self.sum / self.count())
     }
 
     /// The upper bound in seconds of the quantile's bucket, or the last finite bound.
-    #[must_use]
     pub fn quantile(&self, share: f64) -> Option<f64> {
         let wanted = self.count() * share;
         let mut bounds = self.buckets.iter().filter(|(bound, _)| bound.is_finite());

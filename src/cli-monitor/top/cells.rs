@@ -27,7 +27,6 @@ pub enum Cell<'a> {
 
 impl Cell<'_> {
     /// Numbers sort descending, names and ids ascending, and unknown values last.
-    #[must_use]
     pub fn order(&self, other: &Self) -> Ordering {
         match (self, other) {
             (Self::Text(a), Self::Text(b)) => a.cmp(b),
@@ -50,7 +49,6 @@ impl Cell<'_> {
         size.unwrap_or(f64::NEG_INFINITY)
     }
 
-    #[must_use]
     pub fn is_problem(&self) -> bool {
         matches!(self, Self::Problems(1..))
     }
@@ -81,7 +79,6 @@ impl fmt::Display for Cell<'_> {
 }
 
 /// `9999`, `12.3k`, `4.5M`: at most six characters.
-#[must_use]
 pub fn count(count: f64) -> String {
     if count < 9_999.5 {
         format!("{count:.0}")
@@ -91,13 +88,11 @@ pub fn count(count: f64) -> String {
 }
 
 /// `0.5`, `123`, `12.3k`: at most five characters.
-#[must_use]
 pub fn rate(rate: f64) -> String {
     scaled(rate, 1_000.0, &["", "k", "M", "G", "T", "P"])
 }
 
 /// `512B`, `1.5MiB`, `1023GiB`: at most seven characters.
-#[must_use]
 pub fn bytes(bytes: f64) -> String {
     if bytes < 1_023.5 {
         return format!("{bytes:.0}B");
@@ -122,7 +117,6 @@ fn scaled(number: f64, step: f64, units: &[&str]) -> String {
 }
 
 /// `0s`, `12ms`, `1.5s`, `12m`, `3h`, `45d`: at most five characters for any realistic value.
-#[must_use]
 pub fn seconds(seconds: f64) -> String {
     match seconds {
         ..0.000_05 => "0s".to_owned(),

@@ -62,7 +62,6 @@ const HELP: &[(&str, &str)] = &[
 ];
 
 /// Whether the overview has space for its secondary lists.
-#[must_use]
 pub fn is_large(screen: Rect) -> bool {
     screen.width >= WIDE || screen.height >= HIGH
 }
@@ -334,7 +333,6 @@ fn width(text: &str) -> u16 {
 }
 
 /// Truncates `text` to `most` columns, with an ellipsis.
-#[must_use]
 pub fn fit(text: &str, most: u16) -> Cow<'_, str> {
     if width(text) <= most {
         return text.into();

@@ -23,7 +23,6 @@ impl Frame {
 
     /// The largest frame that leaves enough rows for the lists in `columns`. The footer `must_stay` while a filter is
     /// shown.
-    #[must_use]
     pub fn around(columns: &[&[List<'_>]], height: u16, must_stay: bool) -> Self {
         let smaller = [Self { gap: 0, ..Self::WHOLE }, Self { gap: 0, foot: 0, ..Self::WHOLE }];
         let smallest = Self { head: 1, gap: 0, foot: 0 };
@@ -40,13 +39,11 @@ impl Frame {
     }
 
     /// The first line below the header.
-    #[must_use]
     pub fn top(&self) -> u16 {
         self.head + self.gap
     }
 
     /// The number of lines available for lists.
-    #[must_use]
     pub fn body(&self, height: u16) -> u16 {
         height.saturating_sub(self.top() + self.foot)
     }
@@ -58,7 +55,6 @@ impl Frame {
     }
 
     /// Stacks lists vertically. If not all fit, shows only the one in `focus`, or else the first.
-    #[must_use]
     pub fn place<'l, 'a>(
         &self,
         lists: &'l [List<'a>],

@@ -23,7 +23,6 @@ pub enum Key {
 }
 
 /// Decodes the bytes of one read. An escape byte that starts no sequence is the Escape key; invalid UTF-8 is `Other`.
-#[must_use]
 pub fn read(bytes: &[u8]) -> Vec<Key> {
     let mut keys = Vec::new();
     let mut rest = bytes;

@@ -135,7 +135,6 @@ const CLIENTS: &[Column] = &[name("CLIENT"), name("VERSION"), figure("CONNECTION
 
 impl Kind {
     /// The default sort column.
-    #[must_use]
     pub fn order(self) -> usize {
         match self {
             Self::Topics => 3,
@@ -178,7 +177,6 @@ impl<'a> Row<'a> {
 
 impl List<'_> {
     /// Identifies a row within its list, independently of its changing values.
-    #[must_use]
     pub fn key(&self, row: &Row<'_>) -> String {
         let cells = match self.kind {
             Kind::UnderReplicated | Kind::GroupPartitions | Kind::Disks | Kind::Clients => 0..2,
@@ -192,7 +190,6 @@ impl List<'_> {
 
 impl Model {
     /// The lists of a page, most important first. The overview has more on a large screen.
-    #[must_use]
     pub fn lists(&self, page: &Page, is_large_screen: bool) -> Vec<List<'_>> {
         match page {
             Page::Overview => {

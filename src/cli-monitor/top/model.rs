@@ -166,13 +166,11 @@ impl Counter {
         }
     }
 
-    #[must_use]
     pub fn value(&self) -> Option<i64> {
         self.last.map(|(_, value)| value)
     }
 
     /// Per second, between the last two samples.
-    #[must_use]
     pub fn rate(&self) -> Option<f64> {
         self.rate
     }
@@ -207,7 +205,6 @@ impl Sums {
     }
 }
 
-#[must_use]
 pub fn is_under_replicated(partition: &PartitionMetadata) -> bool {
     missing(partition).next().is_some()
 }
@@ -219,7 +216,6 @@ pub fn missing(partition: &PartitionMetadata) -> impl Iterator<Item = BrokerId> 
 
 impl Broker {
     /// `up`, `silent` if it does not respond, or `down` if it is absent from the metadata.
-    #[must_use]
     pub fn state(&self) -> &'static str {
         match (self.is_down, &self.silence) {
             (true, _) => "down",
@@ -229,13 +225,11 @@ impl Broker {
     }
 
     /// The free fraction of its fullest disk.
-    #[must_use]
     pub fn free(&self) -> Option<f64> {
         let known = || self.dirs.iter().filter_map(|dir| Some((dir.free?, dir.total?)));
         known().map(|(free, total)| free as f64 / total.max(1) as f64).min_by(f64::total_cmp)
     }
 
-    #[must_use]
     pub fn size(&self) -> Option<f64> {
         let size = self.dirs.iter().map(|dir| dir.size as f64).sum();
         (!self.dirs.is_empty()).then_some(size)
@@ -253,7 +247,6 @@ impl Topic {
 
 /// The total lag; `None` if there are no partitions or any lag is unknown, because a partial sum would look like an
 /// improvement.
-#[must_use]
 pub fn lag_in<'p>(places: impl Iterator<Item = &'p GroupPartition>) -> Option<f64> {
     let mut lags = places.map(|place| place.lag).peekable();
     lags.peek()?;
@@ -261,13 +254,11 @@ pub fn lag_in<'p>(places: impl Iterator<Item = &'p GroupPartition>) -> Option<f6
 }
 
 impl Group {
-    #[must_use]
     pub fn lag(&self) -> Option<f64> {
         lag_in(self.partitions.values())
     }
 
     /// The largest time lag, in seconds.
-    #[must_use]
     pub fn behind(&self) -> Option<f64> {
         let ages = self.partitions.values().map(|place| place.behind);
         let is_known = ages.clone().all(|age| age.is_some());
@@ -275,7 +266,6 @@ impl Group {
     }
 
     /// The rate at which its committed offsets advance, per second.
-    #[must_use]
     pub fn reads(&self) -> Option<f64> {
         self.partitions.values().filter_map(|place| place.committed.rate()).reduce(|a, b| a + b)
     }
@@ -320,7 +310,6 @@ impl Model {
     }
 
     /// Whether the rate of every partition with a responsive leader is known.
-    #[must_use]
     pub fn is_measured(&self) -> bool {
         let is_up = |id: BrokerId| self.brokers.get(&id).is_some_and(|broker| broker.state() == "up");
         let mut led = self
@@ -414,7 +403,6 @@ impl Model {
     }
 
     /// The recent metrics of one broker, or the sum over all.
-    #[must_use]
     pub fn recent(&self, of: Option<BrokerId>) -> Recent {
         let brokers =
             self.brokers.iter().filter(|(id, broker)| !broker.is_down && of.is_none_or(|of| of == **id));
@@ -486,7 +474,6 @@ impl Model {
     }
 
     /// Up to `most` positions with a lag, in `groups`, or in all groups if that is empty.
-    #[must_use]
     pub fn positions(&self, groups: &[String], most: usize) -> Vec<(String, Position)> {
         let wanted = self.groups.iter().filter(|(name, _)| groups.is_empty() || groups.contains(name));
         let places = wanted.flat_map(|(name, group)| group.partitions.iter().map(move |place| (name, place)));

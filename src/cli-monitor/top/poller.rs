@@ -68,7 +68,6 @@ pub struct Poller {
 
 impl Poller {
     /// Polling starts with [`Poller::run`].
-    #[must_use]
     pub fn new(cluster: Cluster, interval: Duration) -> Self {
         let clock = Arc::clone(&cluster.options().clock);
         let (model, focus, focus_changed) = Default::default();
@@ -83,19 +82,16 @@ impl Poller {
         }
     }
 
-    #[must_use]
     pub fn model(&self) -> &Mutex<Model> {
         &self.model
     }
 
     /// Milliseconds since the Unix epoch.
-    #[must_use]
     pub fn now_ms(&self) -> i64 {
         self.clock.now_ms()
     }
 
     /// The number of completed rounds.
-    #[must_use]
     pub fn rounds(&self) -> watch::Receiver<u64> {
         self.rounds.subscribe()
     }

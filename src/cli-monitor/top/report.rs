@@ -9,7 +9,6 @@ use super::lists::{Column, List, Page};
 use super::model::{Broker, Group, Model, Sums, is_under_replicated, missing};
 use super::view::View;
 
-#[must_use]
 pub fn as_json(model: &Model, now_ms: i64) -> Value {
     let brokers = model.brokers.iter().map(|(id, broker)| broker_json(*id, broker));
     let topics = model.topics.iter().map(|(name, topic)| {

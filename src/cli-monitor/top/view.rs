@@ -57,13 +57,11 @@ impl Default for View {
 }
 
 impl View {
-    #[must_use]
     pub fn page(&self) -> &Page {
         self.page_stack.last().map_or(&Page::Overview, |(page, _)| page)
     }
 
     /// Whether the filter line is shown.
-    #[must_use]
     pub fn has_filter(&self) -> bool {
         self.is_typing || !self.filter.is_empty()
     }
@@ -85,13 +83,11 @@ impl View {
     }
 
     /// The sort column, and whether the order is reversed.
-    #[must_use]
     pub fn order(&self, kind: Kind) -> (usize, bool) {
         self.choices.get(&kind).map_or((kind.order(), false), |choice| (choice.column, choice.is_reversed))
     }
 
     /// The list that receives navigation keys.
-    #[must_use]
     pub fn focus(&self, lists: &[List<'_>]) -> Option<Kind> {
         let has = |kind: &Kind| lists.iter().any(|list| list.kind == *kind);
         let preferred = [Kind::Topics, Kind::Partitions, Kind::GroupPartitions].into_iter().find(has);
@@ -104,14 +100,12 @@ impl View {
     }
 
     /// The index of the selected row.
-    #[must_use]
     pub fn chosen(&self, list: &List<'_>) -> usize {
         let key = self.choices.get(&list.kind).and_then(|choice| choice.key.as_ref());
         key.and_then(|key| list.rows.iter().position(|row| list.key(row) == *key)).unwrap_or(0)
     }
 
     /// What the poller should prioritize for the current screen.
-    #[must_use]
     pub fn poll_focus(&self, lists: &[List<'_>]) -> Focus {
         let groups = lists.iter().filter(|list| list.kind == Kind::Groups).flat_map(|list| &list.rows);
         let name = |row: &Row<'_>| row.cells.first().map(ToString::to_string);

@@ -100,7 +100,6 @@ impl Auditor {
         }
     }
 
-    #[must_use]
     pub(crate) fn tally(&self) -> Arc<Mutex<Tally>> {
         Arc::clone(&self.tally)
     }

@@ -70,7 +70,6 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     Ok(if names.is_empty() && question.may_be_path { Exit::Condition } else { Exit::Done })
 }
 
-#[must_use]
 pub fn script(shell: Shell) -> Vec<u8> {
     let (mut tree, mut generated) = (tree::visible(), Vec::new());
     clap_complete::generate(shell, &mut tree, "klamm", &mut generated);

@@ -21,13 +21,11 @@ impl QuotaEntity {
         Self { parts }
     }
 
-    #[must_use]
     pub fn parts(&self) -> &[(String, Option<String>)] {
         &self.parts
     }
 
     /// Whether it includes all components of `other`.
-    #[must_use]
     pub fn has(&self, other: &Self) -> bool {
         other.parts.iter().all(|part| self.parts.contains(part))
     }

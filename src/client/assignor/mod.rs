@@ -31,7 +31,6 @@ pub enum Assignor {
 
 impl Assignor {
     /// The protocol name used in JoinGroup.
-    #[must_use]
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Range => "range",
@@ -42,7 +41,6 @@ impl Assignor {
     }
 
     /// Accepts the protocol name or the Java class name.
-    #[must_use]
     pub(crate) fn from_name(name: &str) -> Option<Self> {
         let class = name.strip_prefix("org.apache.kafka.clients.consumer.").unwrap_or(name);
         match class {
@@ -55,7 +53,6 @@ impl Assignor {
     }
 
     /// Whether members may keep partitions while the group rebalances.
-    #[must_use]
     pub(crate) fn is_cooperative(self) -> bool {
         self == Self::CooperativeSticky
     }

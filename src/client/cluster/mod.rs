@@ -80,18 +80,15 @@ impl Cluster {
         Ok(cluster)
     }
 
-    #[must_use]
     pub fn options(&self) -> &ClientOptions {
         &self.inner.options
     }
 
-    #[must_use]
     pub fn bootstrap(&self) -> &Bootstrap {
         &self.inner.bootstrap
     }
 
     /// The brokers and the controller from the latest Metadata response.
-    #[must_use]
     pub fn latest(&self) -> Arc<ClusterMetadata> {
         Arc::clone(&self.inner.latest.lock())
     }
@@ -478,7 +475,6 @@ impl Cluster {
         self.clock().wait(self.inner.options.backoff.after(failures)).await;
     }
 
-    #[must_use]
     pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.inner.options.clock
     }

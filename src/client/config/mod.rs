@@ -215,13 +215,11 @@ impl Default for ProducerOptions {
 
 impl ProducerOptions {
     /// The configured transaction timeout, or Kafka's default.
-    #[must_use]
     pub fn transaction_timeout(&self) -> Duration {
         self.transaction_timeout.unwrap_or(Duration::from_secs(60))
     }
 
     /// Idempotence is on by default whenever `acks` allows it.
-    #[must_use]
     pub fn is_idempotent(&self) -> bool {
         self.idempotence.unwrap_or(self.acks == Acks::All)
     }

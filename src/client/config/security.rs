@@ -120,14 +120,12 @@ impl ClientConfig {
 
 impl ClientConfig {
     /// Whether `security.protocol` needs SASL credentials that the properties do not have.
-    #[must_use]
     pub fn lacks_credentials(&self) -> bool {
         let has_sasl = self.security.protocol.is_some_and(SecurityProtocol::has_sasl);
         has_sasl && !self.login.has_credentials() && self.login.login().is_err()
     }
 
     /// Whether the properties name a client certificate.
-    #[must_use]
     pub fn has_certificate(&self) -> bool {
         self.security.tls().is_ok_and(|settings| settings.key_store.is_some())
     }

@@ -36,7 +36,6 @@ pub struct ReadState {
 
 impl Fetched {
     /// The offset after this data, and the leader epoch of the last batch.
-    #[must_use]
     pub fn next_position(&self) -> (i64, i32) {
         let sound = batches(&self.batches).map_while(Result::ok);
         let last = sound.last().map(|batch| (batch.header.next_offset().0, batch.header.leader_epoch.0));

@@ -131,7 +131,6 @@ pub struct Consumer {
 
 impl Consumer {
     /// Starts reading, on the current runtime.
-    #[must_use]
     pub fn start(cluster: &Cluster, options: &ConsumerOptions, assignments: Vec<Assignment>) -> Self {
         let (events, pulled) = mpsc::channel(WAITING_MAX);
         let left = assignments.len();
@@ -145,7 +144,6 @@ impl Consumer {
     }
 
     /// A consumer of `count` partitions whose events come from another source.
-    #[must_use]
     pub fn from_channel(pulled: mpsc::Receiver<ConsumerEvent>, count: usize) -> Self {
         Self { pulled, left: count }
     }
@@ -173,7 +171,6 @@ impl Consumer {
     }
 
     /// Whether every partition has ended or failed.
-    #[must_use]
     pub fn is_over(&self) -> bool {
         self.left == 0
     }

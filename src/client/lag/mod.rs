@@ -62,20 +62,17 @@ pub enum Unread {
 
 impl Position {
     /// The first unread offset that still exists.
-    #[must_use]
     pub fn offset(&self) -> i64 {
         self.committed.unwrap_or(self.start).max(self.start)
     }
 
     /// The lag in offsets. `None` if the position is beyond the end of the log, where `auto.offset.reset` decides what
     /// is read next.
-    #[must_use]
     pub fn lag(&self) -> Option<i64> {
         (self.offset() <= self.end.max(self.start)).then(|| (self.end - self.offset()).max(0))
     }
 
     /// The result, if it follows from the offsets without a fetch.
-    #[must_use]
     pub fn unread(&self) -> Option<Unread> {
         match self.lag() {
             None => Some(Unread::Unknown("the log ends before the committed offset".to_owned())),
@@ -87,7 +84,6 @@ impl Position {
 
 impl Unread {
     /// Unread records, given the first one's timestamp, which is negative if it has none.
-    #[must_use]
     pub fn since(written_ms: i64) -> Self {
         match written_ms {
             0.. => Self::Since(written_ms),

@@ -53,7 +53,6 @@ pub struct Group {
 
 impl Group {
     /// The group need not exist.
-    #[must_use]
     pub fn new(cluster: &Cluster, id: &str) -> Self {
         Self { coordinator: Coordinator::new(cluster, Kind::Group, id), retries_forever: false }
     }
@@ -64,12 +63,10 @@ impl Group {
         Self { retries_forever, ..self }
     }
 
-    #[must_use]
     pub fn id(&self) -> &str {
         self.coordinator.key()
     }
 
-    #[must_use]
     pub fn cluster(&self) -> &Cluster {
         self.coordinator.cluster()
     }

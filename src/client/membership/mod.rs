@@ -50,7 +50,6 @@ pub struct ConsumerGroupMetadata {
 }
 
 impl ConsumerGroupMetadata {
-    #[must_use]
     pub fn is_member(&self) -> bool {
         !self.member_id.is_empty() && self.generation_or_epoch > 0
     }
@@ -111,7 +110,6 @@ pub struct Membership {
 impl Membership {
     /// Joins in the background, on the current runtime. `member_id` is used by the consumer protocol and must be
     /// globally unique.
-    #[must_use]
     pub fn join(
         group: &Group,
         subscription: Subscription,
@@ -182,7 +180,6 @@ impl Membership {
     }
 
     /// The current member id and generation, for committing offsets.
-    #[must_use]
     pub fn identity(&self) -> ConsumerGroupMetadata {
         self.identity.lock().clone()
     }

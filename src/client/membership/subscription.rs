@@ -105,7 +105,6 @@ pub(super) fn encode_assignment(share: &[PartitionKey]) -> Bytes {
 }
 
 /// Decodes an assignment. No bytes means an empty assignment; `None` means malformed.
-#[must_use]
 pub fn read_assignment(bytes: Bytes) -> Option<Vec<(Arc<str>, i32)>> {
     if bytes.is_empty() {
         return Some(Vec::new());
@@ -119,7 +118,6 @@ pub fn read_assignment(bytes: Bytes) -> Option<Vec<(Arc<str>, i32)>> {
 }
 
 /// The topics of an encoded subscription; `None` if it is malformed.
-#[must_use]
 pub fn read_subscribed_topics(bytes: Bytes) -> Option<Vec<String>> {
     let subscription: ConsumerProtocolSubscription = read_versioned(bytes)?;
     Some(subscription.topics.iter().map(ToString::to_string).collect())

@@ -33,12 +33,10 @@ impl Tags {
         }
     }
 
-    #[must_use]
     pub fn len(&self) -> usize {
         self.runs.iter().map(|run| run.count as usize).sum()
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.runs.is_empty()
     }
@@ -124,7 +122,6 @@ pub enum DeliveryCause {
 
 impl DeliveryError {
     /// The Kafka error code, if there is one.
-    #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         match &self.cause {
             DeliveryCause::Refused { code, .. } => Some(*code),
@@ -135,7 +132,6 @@ impl DeliveryError {
     }
 
     /// Whether every further batch would fail in the same way.
-    #[must_use]
     pub fn is_fatal(&self) -> bool {
         match &self.cause {
             DeliveryCause::DiskFull(_) | DeliveryCause::Unavailable(_) => true,

@@ -174,7 +174,6 @@ impl Producer {
         self.record_bytes_max = i32::MAX as usize;
     }
 
-    #[must_use]
     pub fn opened(&self, name: &str) -> Option<TopicHandle> {
         self.by_name.get(name).copied()
     }
@@ -221,18 +220,15 @@ impl Producer {
         self.send_event(Event::PartitionsAdded { topic: handle.0, metadata });
     }
 
-    #[must_use]
     pub fn topic_name(&self, topic: TopicHandle) -> &str {
         &self.topics[topic.0].metadata.name
     }
 
-    #[must_use]
     pub fn partition_count(&self, topic: TopicHandle) -> usize {
         self.topics[topic.0].open.len()
     }
 
     /// The largest replica count of the topic's partitions.
-    #[must_use]
     pub fn replication_factor(&self, topic: TopicHandle) -> usize {
         let partitions = &self.topics[topic.0].metadata.partitions;
         partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0)
@@ -297,7 +293,6 @@ impl Producer {
 
     /// Whether `buffer.memory` has capacity left, and compression keeps up.
     #[inline]
-    #[must_use]
     pub fn has_capacity(&self) -> bool {
         self.budget.has_capacity(self.open_bytes) && self.events.has_capacity()
     }

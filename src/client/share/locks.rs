@@ -67,7 +67,6 @@ impl Unconfirmed {
 }
 
 impl OffsetRange {
-    #[must_use]
     pub fn count(&self) -> u64 {
         self.last.abs_diff(self.first).saturating_add(1)
     }

@@ -88,7 +88,6 @@ pub struct ShareConsumer {
 
 impl ShareConsumer {
     /// Creates a member that joins with its first heartbeat. It needs exclusive use of the cluster's fetch connections.
-    #[must_use]
     pub fn new(group: &Group, topics: &[String], options: &ConsumerOptions, mode: AcquireMode) -> Self {
         let member = Member {
             group: group.clone(),
@@ -166,20 +165,17 @@ impl ShareConsumer {
     }
 
     /// How long the member has had no records.
-    #[must_use]
     pub fn idle_for(&self) -> Duration {
         self.clock.elapsed().saturating_sub(self.idle_since)
     }
 
     /// How long all leaders have returned empty fetches, regardless of the records that are already locked.
-    #[must_use]
     pub fn drained_for(&self) -> Duration {
         let leading = self.sessions.values().filter(|session| !session.led.is_empty());
         leading.map(|session| session.fetched_at.saturating_sub(self.drained_since)).min().unwrap_or_default()
     }
 
     /// Whether the member fetches from this partition.
-    #[must_use]
     pub fn is_assigned(&self, topic: &str, partition: i32) -> bool {
         self.names
             .iter()

@@ -203,7 +203,6 @@ impl Controller {
     }
 
     /// Subscribes to the quorum leader.
-    #[must_use]
     pub fn leader(&self) -> tokio::sync::watch::Receiver<Leader> {
         self.shared.leader.subscribe()
     }

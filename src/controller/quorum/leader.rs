@@ -330,7 +330,6 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// The progress of all replicas, including the leader: voters first, then observers. Empty unless this node leads.
-    #[must_use]
     pub fn replicas(&self, now_ms: i64) -> Vec<ReplicaProgress> {
         let Role::Leader(leader_state) = &self.role else { return Vec::new() };
         let voters = self.membership.voters();

@@ -182,7 +182,6 @@ pub enum Response {
 }
 
 impl Response {
-    #[must_use]
     pub fn error(&self) -> ErrorCode {
         match self {
             Self::Vote { error, .. }
@@ -233,7 +232,6 @@ pub enum Content {
 
 impl Fetched {
     /// An error response.
-    #[must_use]
     pub(super) fn refusing(error: ErrorCode, leadership: Leadership) -> Self {
         Self {
             error,

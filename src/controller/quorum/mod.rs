@@ -328,7 +328,6 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// When [`Quorum::tick`] must be called next.
-    #[must_use]
     pub fn deadline_ms(&self, now_ms: i64) -> i64 {
         let role = match &self.role {
             Role::Unattached { election_deadline_ms }
@@ -373,7 +372,6 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    #[must_use]
     pub fn log(&self) -> &L {
         &self.log
     }
@@ -383,7 +381,6 @@ impl<L: QuorumLog> Quorum<L> {
         &mut self.log
     }
 
-    #[must_use]
     pub fn role(&self) -> RoleName {
         match &self.role {
             Role::Unattached { .. } => RoleName::Unattached,
@@ -396,33 +393,28 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// The highest known epoch.
-    #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.state.epoch
     }
 
     /// The leader of the current epoch.
-    #[must_use]
     pub fn leader_id(&self) -> Option<i32> {
         self.state.leader_id
     }
 
     /// The node that this one voted for in the current epoch.
-    #[must_use]
     pub fn voted_for(&self) -> Option<i32> {
         let elected = self.state.leader_id.filter(|id| *id == self.local.id);
         self.state.voted.map(|voted| voted.id).or(elected)
     }
 
     /// The offset before which all records are committed; `None` until it is known.
-    #[must_use]
     pub fn high_watermark(&self) -> Option<Offset> {
         self.high_watermark
     }
 
     /// The first offset of this node's epoch, if it leads. A leader makes no decisions until the high watermark has
     /// passed it.
-    #[must_use]
     pub fn epoch_start(&self) -> Option<Offset> {
         match &self.role {
             Role::Leader(leader_state) => Some(leader_state.epoch_start),
@@ -430,19 +422,16 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    #[must_use]
     pub fn membership(&self) -> &Membership {
         &self.membership
     }
 
-    #[must_use]
     pub fn is_only_voter(&self) -> bool {
         self.membership.voters().is_only(&self.local)
     }
 
     /// Whether this node may become a candidate: it is a voter, or its removal may be uncommitted. In the latter case
     /// it may have the longest log, so that no other node can win (Ongaro's Raft thesis, §4.2.2).
-    #[must_use]
     pub fn may_stand(&self) -> bool {
         let is_leaving = || {
             let Some(offset) = self.membership.voters_offset() else { return false };

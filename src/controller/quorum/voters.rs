@@ -23,13 +23,11 @@ pub struct ReplicaKey {
 }
 
 impl ReplicaKey {
-    #[must_use]
     pub fn new(id: i32, directory_id: Uuid) -> Self {
         Self { id, directory_id }
     }
 
     /// Whether both are the same replica. An unknown directory id matches any.
-    #[must_use]
     pub fn matches(&self, other: &Self) -> bool {
         self.id == other.id
             && (self.directory_id == other.directory_id
@@ -77,27 +75,22 @@ impl FromIterator<Voter> for VoterSet {
 
 impl VoterSet {
     /// The number of votes or replicas that form a majority.
-    #[must_use]
     pub fn majority(&self) -> usize {
         self.voters.len() / 2 + 1
     }
 
-    #[must_use]
     pub fn len(&self) -> usize {
         self.voters.len()
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.voters.is_empty()
     }
 
-    #[must_use]
     pub fn get(&self, id: i32) -> Option<&Voter> {
         self.voters.get(&id)
     }
 
-    #[must_use]
     pub fn contains(&self, replica: &ReplicaKey) -> bool {
         self.get(replica.id).is_some_and(|voter| voter.key.matches(replica))
     }
@@ -108,7 +101,6 @@ impl VoterSet {
     }
 
     /// Whether `replica` is the only voter.
-    #[must_use]
     pub fn is_only(&self, replica: &ReplicaKey) -> bool {
         self.len() == 1 && self.contains(replica)
     }
@@ -129,7 +121,6 @@ impl VoterSet {
     }
 
     /// Whether all majorities of the two sets intersect: the sets differ by at most one replica key.
-    #[must_use]
     pub fn overlaps(&self, other: &Self) -> bool {
         let missing = |from: &Self, of: &Self| {
             of.iter()
@@ -139,7 +130,6 @@ impl VoterSet {
         missing(self, other) + missing(other, self) <= 1
     }
 
-    #[must_use]
     pub fn to_record(&self) -> VotersRecord {
         let endpoint = |endpoint: &Endpoint| voters_record::Endpoint {
             name: endpoint.name.as_str().into(),
@@ -161,7 +151,6 @@ impl VoterSet {
         VotersRecord { voters: self.iter().map(voter).collect(), ..VotersRecord::default() }
     }
 
-    #[must_use]
     pub fn from_record(record: &VotersRecord) -> Self {
         let endpoint = |endpoint: &voters_record::Endpoint| Endpoint {
             name: endpoint.name.to_string(),
@@ -190,49 +179,41 @@ pub struct Membership {
 
 impl Membership {
     /// Starts with only the static voters.
-    #[must_use]
     pub fn new(configured: VoterSet) -> Self {
         Self { configured, voters: BTreeMap::new(), kraft_versions: BTreeMap::new() }
     }
 
     /// The current voters.
-    #[must_use]
     pub fn voters(&self) -> &VoterSet {
         self.voters.last_key_value().map_or(&self.configured, |(_, voters)| voters)
     }
 
     /// Whether `id` is in this node's `controller.quorum.voters`.
-    #[must_use]
     pub fn is_configured(&self, id: i32) -> bool {
         self.configured.get(id).is_some()
     }
 
     /// Whether this replica is in any retained voter set.
-    #[must_use]
     pub fn has_known(&self, key: &ReplicaKey) -> bool {
         self.voters.values().any(|voters| voters.contains(key))
     }
 
     /// The offset of the current voter set, if it is in the log.
-    #[must_use]
     pub fn voters_offset(&self) -> Option<Offset> {
         self.voters.last_key_value().map(|(offset, _)| *offset)
     }
 
     /// 0 with static voters, 1 with voters stored in the log.
-    #[must_use]
     pub fn kraft_version(&self) -> i16 {
         self.kraft_versions.last_key_value().map_or(0, |(_, version)| *version)
     }
 
     /// The last voter set in the log before `end_offset`, as stored in a snapshot that ends there.
-    #[must_use]
     pub fn voters_before(&self, end_offset: Offset) -> Option<&VoterSet> {
         self.voters.range(..end_offset).next_back().map(|(_, voters)| voters)
     }
 
     /// The `kraft.version` in effect before `end_offset`.
-    #[must_use]
     pub fn kraft_version_before(&self, end_offset: Offset) -> i16 {
         self.kraft_versions.range(..end_offset).next_back().map_or(0, |(_, version)| *version)
     }

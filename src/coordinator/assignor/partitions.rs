@@ -30,13 +30,11 @@ impl Partitions {
             .flat_map(|(topic, partitions)| partitions.iter().map(move |partition| (topic, *partition)))
     }
 
-    #[must_use]
     pub fn of(&self, topic: Uuid) -> &[i32] {
         let at = self.0.binary_search_by_key(&topic, |(id, _)| *id);
         at.ok().and_then(|at| self.0.get(at)).map_or(&[], |(_, partitions)| partitions)
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

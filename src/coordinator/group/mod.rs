@@ -42,7 +42,6 @@ pub enum GroupType {
 
 impl GroupType {
     /// Kafka's name.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Classic => "classic",
@@ -54,7 +53,6 @@ impl GroupType {
 }
 
 impl Group {
-    #[must_use]
     pub fn group_type(&self) -> GroupType {
         match self {
             Self::Classic(_) => GroupType::Classic,
@@ -64,7 +62,6 @@ impl Group {
         }
     }
 
-    #[must_use]
     pub fn state_name(&self) -> &'static str {
         match self {
             Self::Classic(group) => group.state.name(),
@@ -74,7 +71,6 @@ impl Group {
         }
     }
 
-    #[must_use]
     pub fn protocol_type(&self) -> Str {
         match self {
             Self::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
@@ -85,7 +81,6 @@ impl Group {
     }
 
     /// Offsets of a subscribed topic neither expire nor can be deleted.
-    #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         match self {
             Self::Classic(group) => group.is_subscribed_to(topic),

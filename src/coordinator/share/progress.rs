@@ -19,7 +19,6 @@ pub struct ShareKey {
 
 impl ShareKey {
     /// The inverse of [`fmt::Display`]. A group id may contain colons.
-    #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.rsplitn(3, ':');
         let (partition, topic_id) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
@@ -28,7 +27,6 @@ impl ShareKey {
     }
 
     /// Whether the cluster has the partition.
-    #[must_use]
     pub fn is_in(&self, image: &Image) -> bool {
         image.topic_by_id(self.topic_id).is_some_and(|topic| topic.partitions.contains_key(&self.partition))
     }
@@ -56,14 +54,12 @@ pub enum DeliveryState {
 }
 
 impl DeliveryState {
-    #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         let all = [Self::Available, Self::Acquired, Self::Acknowledged, Self::Archiving, Self::Archived];
         all.into_iter().find(|state| *state as i8 == id)
     }
 
     /// Whether nothing more will happen to the record.
-    #[must_use]
     pub fn is_finished(self) -> bool {
         matches!(self, Self::Acknowledged | Self::Archived)
     }

@@ -23,7 +23,6 @@ const BROKER_REQUESTS_FROM: i16 = 4;
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The transactions of a request, in any version.
-#[must_use]
 pub fn split_request(request: AddPartitionsToTxnRequest, version: i16) -> Vec<AddPartitionsToTxnTransaction> {
     if version >= BROKER_REQUESTS_FROM {
         return request.transactions;
@@ -39,7 +38,6 @@ pub fn split_request(request: AddPartitionsToTxnRequest, version: i16) -> Vec<Ad
 }
 
 /// Combines the results of a request's transactions into its response.
-#[must_use]
 pub fn join_results(results: Vec<AddPartitionsToTxnResult>, version: i16) -> AddPartitionsToTxnResponse {
     let mut response = AddPartitionsToTxnResponse::default();
     if version >= BROKER_REQUESTS_FROM {

@@ -134,7 +134,6 @@ pub enum MarkerResult {
 
 impl MarkerResult {
     /// Classifies an error code of WriteTxnMarkers.
-    #[must_use]
     pub fn of(code: ErrorCode) -> Self {
         match code {
             ErrorCode::None => Self::Written,

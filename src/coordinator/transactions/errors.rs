@@ -15,7 +15,6 @@ const INIT_FENCED_ERROR_FROM: i16 = 4;
 const FENCED_ERROR_FROM: i16 = 2;
 
 impl Request {
-    #[must_use]
     pub fn error_response(&self, version: i16, code: ErrorCode) -> Response {
         let known = |since: i16| match code {
             ErrorCode::ProducerFenced if version < since => ErrorCode::InvalidProducerEpoch,
@@ -59,7 +58,6 @@ impl Request {
 }
 
 /// Maps the error of an append to `__transaction_state` to the error that the client gets.
-#[must_use]
 pub fn append_error(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::UnknownTopicOrPartition

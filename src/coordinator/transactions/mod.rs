@@ -60,7 +60,6 @@ pub use transaction::{Status, Transaction};
 use super::partition::group_partition;
 
 /// The partition of `__transaction_state` for a transactional id; the same hash as for groups.
-#[must_use]
 pub fn transaction_partition(transactional_id: &str, partitions: i32) -> i32 {
     group_partition(transactional_id, partitions)
 }

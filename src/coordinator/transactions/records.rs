@@ -43,7 +43,6 @@ pub enum TransactionRecord {
 impl TransactionRecord {
     /// Creates a record in the version that `transaction.version` selects. Fields that this version cannot store are
     /// cleared, so that the state in memory equals the state after a reload.
-    #[must_use]
     pub fn new(transactional_id: Str, transaction: Option<Transaction>, transaction_version: i16) -> Self {
         let version = transaction_version.clamp(0, FLEXIBLE);
         let transaction = match transaction {

@@ -22,7 +22,6 @@ pub struct Shard {
 }
 
 impl Shard {
-    #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
@@ -63,7 +62,6 @@ impl Shard {
     }
 
     /// When [`Shard::tick`] is due next.
-    #[must_use]
     pub fn next_deadline_ms(&self) -> Option<i64> {
         let retry_ms = self.state.retries.first().map(|(at_ms, _)| *at_ms);
         retry_ms.into_iter().chain(self.next_abort_ms()).min()
@@ -107,18 +105,15 @@ impl Shard {
         self.step(context, |state, step| state.on_topics_deleted(step, &changes.gone))
     }
 
-    #[must_use]
     pub fn transaction_count(&self) -> usize {
         self.state.transactions.len()
     }
 
     /// The number of skipped records: malformed, or from a newer Kafka.
-    #[must_use]
     pub fn unread_count(&self) -> u64 {
         self.state.unread
     }
 
-    #[must_use]
     pub fn transaction(&self, transactional_id: &str) -> Option<&Transaction> {
         self.state.transactions.get(transactional_id)
     }

@@ -37,13 +37,11 @@ impl Status {
         Self::CompleteAbort,
     ];
 
-    #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|status| *status as i8 == id)
     }
 
     /// Kafka's name.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -56,7 +54,6 @@ impl Status {
     }
 
     /// Whether markers are in flight.
-    #[must_use]
     pub fn is_prepared(self) -> bool {
         matches!(self, Self::PrepareCommit | Self::PrepareAbort)
     }
@@ -89,7 +86,6 @@ pub struct Transaction {
 
 impl Transaction {
     /// `None` if the status is invalid.
-    #[must_use]
     pub fn from_value(value: &TransactionLogValue) -> Option<Self> {
         let status = Status::from_id(value.transaction_status)?;
         let listed = value.transaction_partitions.as_deref().unwrap_or_default();
@@ -112,7 +108,6 @@ impl Transaction {
         })
     }
 
-    #[must_use]
     pub fn to_value(&self) -> TransactionLogValue {
         let mut topics: Vec<PartitionsSchema> = Vec::new();
         for (topic, partition) in &self.partitions {

@@ -31,7 +31,6 @@ pub struct ClusterSource {
 }
 
 impl ClusterSource {
-    #[must_use]
     pub fn new(cluster: Cluster, selection: Selection) -> Self {
         let cluster_id = cluster.latest().cluster_id.clone();
         Self {

@@ -135,7 +135,6 @@ pub struct Run {
 }
 
 impl Run {
-    #[must_use]
     pub fn offsets_of(&self, topic: &str, partition: i32) -> Option<Offsets> {
         self.offsets.get(topic)?.get(usize::try_from(partition).ok()?).copied()
     }

@@ -74,7 +74,6 @@ impl Backup {
 
     /// Where the records that `run` had of a partition are now, in offset order. There are several pieces if the
     /// partition was cut after that run. Retention may have removed their first records since.
-    #[must_use]
     pub fn pieces(&self, run: &Run, topic: &str, partition: i32) -> Vec<Piece> {
         let (Some(then), Some(offsets)) = (run.catalog.topics.get(topic), run.offsets_of(topic, partition))
         else {

@@ -39,7 +39,6 @@ pub enum Content {
 
 impl Content {
     /// `None` if Kafka writes no file of this name.
-    #[must_use]
     pub fn of(name: &str) -> Option<Self> {
         Some(match name {
             "bootstrap.checkpoint" => Self::Bootstrap,
@@ -57,7 +56,6 @@ impl Content {
     }
 
     /// Like [`Content::of`], for a name with an added prefix or suffixes: `old-….log`, `….log.bak`, `….index.2.kept`.
-    #[must_use]
     pub fn of_renamed(name: &str) -> Option<Self> {
         let mut digits = name.as_bytes().windows(OFFSET_DIGITS);
         let name = &name[digits.position(|run| run.iter().all(u8::is_ascii_digit)).unwrap_or(0)..];
@@ -66,19 +64,16 @@ impl Content {
     }
 
     /// Whether a broker or a repair renamed the file to exclude it from the log.
-    #[must_use]
     pub fn is_set_aside(name: &str) -> bool {
         [DELETED_SUFFIX, CLEANED_SUFFIX, KEPT_SUFFIX].iter().any(|suffix| name.ends_with(suffix))
     }
 
     /// Whether this is the socket that a running klamm creates in its log directory, and a killed one leaves behind.
-    #[must_use]
     pub fn is_socket(name: &str) -> bool {
         name.starts_with(SOCKET_FILE)
     }
 
     /// Whether this is the file in which klamm records a directory's topic defaults.
-    #[must_use]
     pub fn is_topic_defaults(name: &str) -> bool {
         name == klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE
     }
@@ -104,7 +99,6 @@ impl Content {
     }
 
     /// Orders a partition's files segment by segment, then the rest.
-    #[must_use]
     pub fn sort_key(self) -> (bool, Offset, Self) {
         match self {
             Self::Log(offset)
@@ -116,7 +110,6 @@ impl Content {
         }
     }
 
-    #[must_use]
     pub fn holds_batches(self) -> bool {
         matches!(self, Self::Log(_) | Self::MetadataSnapshot(..) | Self::Bootstrap)
     }

@@ -72,13 +72,11 @@ impl OffsetIndexFile {
     }
 
     /// Whether the file is shorter than one entry, zeros included.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.last.is_none()
     }
 
     /// The error that Kafka's sanity check at startup would find, which makes it rebuild the index.
-    #[must_use]
     pub fn sanity_fault(&self) -> Option<String> {
         let last = self.last?;
         if last.offset < self.base {
@@ -89,7 +87,6 @@ impl OffsetIndexFile {
     }
 
     /// The position of the last entry at or before `offset`, or 0.
-    #[must_use]
     pub fn position_before(&self, offset: Offset) -> u64 {
         let count = self.entries.partition_point(|entry| entry.offset <= offset);
         let entry = count.checked_sub(1).map(|index| self.entries[index]);
@@ -111,7 +108,6 @@ impl TimeIndexFile {
     }
 
     /// The error that Kafka's sanity check at startup would find, which makes it rebuild the index.
-    #[must_use]
     pub fn sanity_fault(&self) -> Option<String> {
         let (last, first) = (self.last?, self.entries.first()?);
         if last.timestamp_ms < first.timestamp_ms {

@@ -55,7 +55,6 @@ pub enum Step<'a> {
 
 impl Step<'_> {
     /// Its positions in the file.
-    #[must_use]
     pub fn bytes(&self) -> std::ops::Range<u64> {
         match self {
             Self::Entry { raw, .. } => raw.position..raw.position + raw.bytes.len() as u64,
@@ -79,7 +78,6 @@ pub struct Unreadable {
 
 impl Unreadable {
     /// Whether the file ends inside a batch.
-    #[must_use]
     pub fn is_torn(&self) -> bool {
         self.is_tail && self.bad_length.is_none()
     }

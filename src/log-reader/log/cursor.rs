@@ -62,7 +62,6 @@ impl LogCursor {
     }
 
     /// The offset after the last batch read, or after the last damage reported.
-    #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.next
     }

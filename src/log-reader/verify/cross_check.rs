@@ -61,12 +61,10 @@ impl DirectoryListing {
         Ok(Self { info, dirs, topic_ids })
     }
 
-    #[must_use]
     pub fn path(&self) -> &Path {
         self.info.path()
     }
 
-    #[must_use]
     pub fn has_metadata(&self) -> bool {
         self.dirs.iter().any(|dir| dir.partition.topic.as_str() == METADATA_TOPIC)
     }
@@ -111,7 +109,6 @@ impl DirectoryListing {
 impl Node {
     /// Groups directories by node. Each node has one metadata log. A directory without one joins the node in its
     /// `meta.properties` or, if only one metadata log is given, that node.
-    #[must_use]
     pub fn all(surveyed: Vec<DirectoryListing>) -> Vec<Self> {
         let (heads, others): (Vec<_>, Vec<_>) =
             surveyed.into_iter().partition(DirectoryListing::has_metadata);
@@ -138,7 +135,6 @@ impl Node {
         self.members.iter().map(DirectoryListing::path)
     }
 
-    #[must_use]
     pub fn metadata_directory(&self) -> Option<&Path> {
         self.members.first().filter(|_| self.has_metadata).map(DirectoryListing::path)
     }
@@ -150,7 +146,6 @@ impl Node {
     }
 
     /// The partitions that are assigned to one of its directories, but exist in none.
-    #[must_use]
     pub fn missing_partitions(&self, known: &KnownMetadata) -> BTreeSet<TopicPartition> {
         self.missing(known).into_iter().map(|(_, missing)| missing.partition).collect()
     }
@@ -199,7 +194,6 @@ impl Node {
     }
 
     /// Returns each finding with the log directory that it belongs to.
-    #[must_use]
     pub fn check(&self, known: Option<&KnownMetadata>) -> Vec<(PathBuf, Finding)> {
         let known = known.filter(|known| !known.is_unreadable);
         let mut check = CrossCheck { node: self, known, findings: Vec::new() };

@@ -127,13 +127,11 @@ impl Plan {
         })
     }
 
-    #[must_use]
     pub fn state(&self) -> State {
         self.info.as_ref().map_or(State::Copy, DirectoryInfo::state)
     }
 
     /// The number of the log directory's own files that were checked.
-    #[must_use]
     pub fn own_files(&self) -> u64 {
         self.info.as_ref().filter(|_| self.is_whole).map_or(0, |info| info.files)
     }
@@ -213,7 +211,6 @@ impl Plan {
     }
 
     /// Checks the checkpoints against a log that has been read.
-    #[must_use]
     pub fn conclude(&self, log: &LogOutcome, known: Option<&KnownMetadata>) -> Findings {
         let mut findings = Findings::default();
         let (Some(info), Some(partition)) = (&self.info, &log.partition) else { return findings };
@@ -224,7 +221,6 @@ impl Plan {
     }
 
     /// The findings about entry names and the log directory's own files.
-    #[must_use]
     pub fn directory_findings(&self, known: Option<&KnownMetadata>) -> Findings {
         let mut findings = self.findings.clone();
         if let Some(info) = self.info.as_ref().filter(|_| self.is_whole) {
@@ -423,7 +419,6 @@ impl CheckpointCheck<'_> {
 }
 
 /// The partition directory that contains a file.
-#[must_use]
 pub fn partition_dir_of(file: &Path) -> Option<PathBuf> {
     let absolute = std::path::absolute(file).ok()?;
     let parent = absolute.parent()?;

@@ -18,7 +18,6 @@ pub enum Severity {
 }
 
 impl Severity {
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Note => "note",
@@ -98,7 +97,6 @@ impl Remedy {
         }
     }
 
-    #[must_use]
     pub fn is_repairable(&self) -> bool {
         let is_left = matches!(
             self,
@@ -113,7 +111,6 @@ impl Remedy {
 
     /// Whether the whole partition must be left unchanged, because recovery would truncate data that the operator has
     /// to decide about.
-    #[must_use]
     pub(super) fn blocks_repair(&self) -> bool {
         matches!(
             self,
@@ -188,7 +185,6 @@ pub struct Finding {
 }
 
 impl Finding {
-    #[must_use]
     pub fn damage(file: impl Into<PathBuf>, what: impl Into<String>, remedy: Remedy) -> Self {
         let (file, what) = (file.into(), what.into());
         Self { severity: Severity::Damage, file, position: None, offset: None, what, remedy }
@@ -258,7 +254,6 @@ impl Findings {
         self.damage += other.damage - counted;
     }
 
-    #[must_use]
     pub fn list(&self) -> &[Finding] {
         &self.list
     }
@@ -268,24 +263,20 @@ impl Findings {
         &mut self.list
     }
 
-    #[must_use]
     pub fn into_list(self) -> Vec<Finding> {
         self.list
     }
 
     /// The number of findings that were not stored.
-    #[must_use]
     pub fn hidden(&self) -> u64 {
         self.hidden
     }
 
     /// The number of findings with the severity `Damage`.
-    #[must_use]
     pub fn damage(&self) -> u64 {
         self.damage
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }

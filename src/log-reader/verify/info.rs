@@ -82,7 +82,6 @@ pub struct KnownMetadata {
 }
 
 impl KnownMetadata {
-    #[must_use]
     pub fn topic(&self, partition: &TopicPartition) -> Option<&KnownTopic> {
         self.topics.get(partition.topic.as_str())
     }
@@ -93,7 +92,6 @@ impl KnownMetadata {
         *voters == [node_id] || !voters.contains(&node_id)
     }
 
-    #[must_use]
     pub fn partition(&self, partition: &TopicPartition) -> Option<&KnownPartition> {
         self.topic(partition)?.partitions.get(&partition.partition)
     }
@@ -149,12 +147,10 @@ impl DirectoryInfo {
         Ok(info)
     }
 
-    #[must_use]
     pub fn state(&self) -> State {
         self.state
     }
 
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -166,19 +162,16 @@ impl DirectoryInfo {
     }
 
     /// The offset up to which a partition was flushed.
-    #[must_use]
     pub fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
         self.recovery_points.as_ref()?.get(partition).copied()
     }
 
     /// The checkpointed log start offset, if any.
-    #[must_use]
     pub fn log_start(&self, partition: &TopicPartition) -> Option<Offset> {
         self.log_starts.as_ref()?.get(partition).copied()
     }
 
     /// Whether the metadata log assigns a partition to this directory.
-    #[must_use]
     pub fn is_home_of(&self, partition: &TopicPartition, known: &KnownMetadata) -> bool {
         let Some(meta) = &self.meta else { return false };
         let assigned = known.partition(partition).and_then(|known| known.directory_on(meta.node_id?));

@@ -186,24 +186,20 @@ impl LogCheck {
         Ok(Self { context, kind, is_tiered, units, files, findings, metadata, merge: Mutex::default() })
     }
 
-    #[must_use]
     pub fn unit_count(&self) -> usize {
         self.units.len()
     }
 
     /// The bytes of all its `.log` files.
-    #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.context.segments.iter().map(|segment| segment.bytes).sum()
     }
 
-    #[must_use]
     pub fn dir(&self) -> &Path {
         &self.context.dir
     }
 
     /// The number of units merged so far. Reading far ahead of it accumulates reports in memory.
-    #[must_use]
     pub fn joined(&self) -> usize {
         self.merge.lock().next_unit
     }
@@ -225,7 +221,6 @@ impl LogCheck {
     }
 
     /// Call this after all units were read.
-    #[must_use]
     pub fn finish(self) -> LogOutcome {
         let Self { context, kind, is_tiered, files, mut findings, metadata, merge, .. } = self;
         let merged = merge.into_inner().finish(&context);

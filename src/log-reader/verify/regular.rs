@@ -12,7 +12,6 @@ use klamm_storage::disk::{Access, DirectoryEntry, Disk, DiskFile, DiskLock, Disk
 pub struct RegularFiles(Arc<dyn Disk>);
 
 impl RegularFiles {
-    #[must_use]
     pub fn on(disk: Arc<dyn Disk>) -> Arc<Self> {
         Arc::new(Self(disk))
     }

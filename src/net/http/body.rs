@@ -41,7 +41,6 @@ impl AsRef<[u8]> for ChargedBody {
 
 impl BodyReader {
     /// One body has at most `bytes_max`, and all together `budget_bytes` plus one body.
-    #[must_use]
     pub fn new(bytes_max: usize, budget_bytes: usize, timeout: Duration) -> Self {
         Self { bytes_max, budget: Budget::new(budget_bytes), timeout }
     }

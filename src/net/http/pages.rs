@@ -31,7 +31,6 @@ pub struct Page {
 
 impl Page {
     /// A page with one line of plain text.
-    #[must_use]
     pub fn line(status: u16, text: impl std::fmt::Display) -> Self {
         Self { status, content_type: "text/plain; charset=utf-8", text: format!("{text}\n") }
     }

@@ -60,7 +60,6 @@ impl fmt::Display for Url {
 
 impl Url {
     /// Whether the response is safe from tampering on the network: the URL uses TLS or loopback.
-    #[must_use]
     pub fn is_safe(&self) -> bool {
         let is_local = |address: IpAddr| address.is_loopback();
         self.has_tls || self.host.eq_ignore_ascii_case("localhost") || self.host.parse().is_ok_and(is_local)

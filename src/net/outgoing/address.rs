@@ -28,7 +28,6 @@ pub struct InvalidAddress {
 
 impl Address {
     /// The address in a broker's metadata. A klamm listener on a Unix socket advertises host=PATH, port=0.
-    #[must_use]
     pub fn from_metadata(host: &str, port: i32) -> Option<Self> {
         if port == 0 && host.starts_with('/') {
             return Some(Self::Unix(PathBuf::from(host)));

@@ -52,7 +52,6 @@ pub enum ConnectionError {
 
 impl ConnectionError {
     /// Whether the same call may succeed later on a new connection.
-    #[must_use]
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Connect { .. } | Self::Disconnected { .. } | Self::TimedOut { .. } => true,
@@ -64,7 +63,6 @@ impl ConnectionError {
     }
 
     /// Whether the broker certainly has not processed the request.
-    #[must_use]
     pub fn is_before_sending(&self) -> bool {
         matches!(
             self,
@@ -78,7 +76,6 @@ impl ConnectionError {
         )
     }
 
-    #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Self::Refused { code, .. } => Some(*code),

@@ -29,7 +29,6 @@ pub enum Login {
 }
 
 impl Login {
-    #[must_use]
     pub fn mechanism(&self) -> Mechanism {
         match self {
             Self::By(proof) => proof.mechanism(),
@@ -38,7 +37,6 @@ impl Login {
     }
 
     /// The user and the mechanism, for messages.
-    #[must_use]
     pub fn described(&self) -> String {
         let mechanism = self.mechanism();
         match self {
@@ -50,7 +48,6 @@ impl Login {
     }
 
     /// The user of the connection, if the credentials name one. A delegation token authenticates its owner.
-    #[must_use]
     pub fn user(&self) -> Option<&str> {
         match self {
             Self::By(ClientCredentials::Plain(login)) => Some(&login.user),

@@ -23,13 +23,11 @@ impl Traffic {
     }
 
     /// How many requests were sent, with how many bytes.
-    #[must_use]
     pub fn requests(&self) -> (u64, u64) {
         (self.requests.load(Ordering::Relaxed), self.sent_bytes.load(Ordering::Relaxed))
     }
 
     /// How many responses were received, with how many bytes.
-    #[must_use]
     pub fn answers(&self) -> (u64, u64) {
         (self.answers.load(Ordering::Relaxed), self.received_bytes.load(Ordering::Relaxed))
     }

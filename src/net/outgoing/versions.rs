@@ -16,7 +16,6 @@ pub struct ApiVersions {
 }
 
 impl ApiVersions {
-    #[must_use]
     pub fn new(response: &ApiVersionsResponse) -> Self {
         let ranges = response.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version));
         let features = response
@@ -27,7 +26,6 @@ impl ApiVersions {
     }
 
     /// `None` if the broker does not support the API.
-    #[must_use]
     pub fn range(&self, key: ApiKey) -> Option<RangeInclusive<i16>> {
         self.ranges.get(&key.key()).cloned()
     }

@@ -45,7 +45,6 @@ impl Authority {
     }
 
     /// Its certificate, which clients trust.
-    #[must_use]
     pub fn certificate(&self) -> &str {
         &self.certificate
     }
@@ -75,7 +74,6 @@ impl Authority {
     }
 
     /// Whether `issued` is signed by this authority, covers all `hosts`, and does not expire soon.
-    #[must_use]
     pub fn still_holds(&self, issued: &str, hosts: &[String], now_ms: i64) -> bool {
         let certificates = |text: &str| -> Vec<Vec<u8>> {
             let sections = pem::sections(text).into_iter().filter(|section| section.label == "CERTIFICATE");

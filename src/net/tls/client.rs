@@ -77,7 +77,6 @@ fn explained(error: io::Error) -> io::Error {
 pub struct BlockingTlsStream<S: Read + Write>(StreamOwned<ClientConnection, S>);
 
 impl<S: Read + Write> BlockingTlsStream<S> {
-    #[must_use]
     pub fn socket(&self) -> &S {
         &self.0.sock
     }

@@ -31,7 +31,6 @@ pub enum HandshakeError {
 
 impl HandshakeError {
     /// Whether the cause deserves a warning in the log.
-    #[must_use]
     pub fn is_misbehavior(&self) -> bool {
         !matches!(self, Self::Nothing | Self::Io(_))
     }

@@ -42,7 +42,6 @@ impl TlsServer {
 
     /// The settings in effect, updated by each renewal. The key and the certificates are PEM text in place of files, so that
     /// another process can serve exactly what this one has accepted.
-    #[must_use]
     pub fn watch_settings(&self) -> watch::Receiver<ListenerTls> {
         self.inlined.subscribe()
     }
@@ -62,7 +61,6 @@ impl TlsServer {
     }
 
     /// When the certificate expires, in seconds since 1970.
-    #[must_use]
     pub fn valid_until(&self) -> i64 {
         self.current.load().holder.valid.1
     }

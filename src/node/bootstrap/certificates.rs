@@ -55,7 +55,6 @@ fn at(path: &Path) -> impl Fn(io::Error) -> BootstrapCertificatesError + '_ {
 
 impl BootstrapCertificates {
     /// The authority and the clients' files are in `folder`, this node's key in `log_dir`.
-    #[must_use]
     pub fn new(folder: &Path, log_dir: &Path) -> Self {
         let certificates =
             CertificateFiles { authority: folder.join("ca.pem"), node: log_dir.join("node.pem") };
@@ -63,12 +62,10 @@ impl BootstrapCertificates {
     }
 
     /// The directory of the certificate authority.
-    #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    #[must_use]
     pub fn certificates(&self) -> &CertificateFiles {
         &self.certificates
     }

@@ -9,7 +9,6 @@ use crate::start::endpoint_address;
 
 impl RunningNode {
     /// The name and the addresses of the listener that has TLS and SASL as requested. `None` if there is no such listener.
-    #[must_use]
     pub fn client_endpoints(&self, has_tls: bool, has_login: bool) -> Option<(String, ClientEndpoints)> {
         let protocol = SecurityProtocol::with(has_tls, has_login);
         let core = self.broker()?.core();

@@ -43,7 +43,6 @@ pub struct PasswordSecrets {
 
 impl PasswordSecrets {
     /// For a node that shares its passwords with no other.
-    #[must_use]
     pub fn random() -> Self {
         Self { current: Secret::generate(random::bytes()), legacy: None }
     }

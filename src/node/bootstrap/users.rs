@@ -58,7 +58,6 @@ pub struct BootstrapUserError {
 
 impl BootstrapUsers {
     /// The users' files are in `folder`.
-    #[must_use]
     pub fn new(requested: Vec<BootstrapUser>, folder: &Path, secrets: &PasswordSecrets) -> Self {
         let known: Vec<ClientLogin> = (requested.iter())
             .flat_map(|user| [ClientFiles::of(folder, None), ClientFiles::of(folder, Some(&user.name))])
@@ -81,7 +80,6 @@ impl BootstrapUsers {
         Self { users: users.collect(), inter_broker_password: secrets.password(NODE_USER) }
     }
 
-    #[must_use]
     pub fn inter_broker_password(&self) -> &Secret {
         &self.inter_broker_password
     }

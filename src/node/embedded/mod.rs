@@ -95,13 +95,11 @@ impl EmbeddedBroker {
     }
 
     /// The clock for the timeouts of its clients. It stands still while this process or the lock holder is suspended.
-    #[must_use]
     pub fn clock(&self) -> Arc<dyn Clock> {
         Arc::<PausableClock>::clone(&self.connector.clock)
     }
 
     /// How clients in this process reach it.
-    #[must_use]
     pub fn bootstrap(&self) -> Bootstrap {
         Bootstrap::Dial(Arc::<Connector>::clone(&self.connector))
     }

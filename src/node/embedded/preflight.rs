@@ -21,7 +21,6 @@ pub struct UnwritablePartition {
     remedy: String,
 }
 
-#[must_use]
 pub fn unwritable_partition(dir: &Path) -> Option<UnwritablePartition> {
     let directory = OpenDirectory::keep(dir).ok()?;
     let is_denied = |name: &str, access| {

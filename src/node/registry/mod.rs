@@ -121,7 +121,6 @@ impl SupervisedRegistry {
     }
 
     /// With the real port.
-    #[must_use]
     pub fn url(&self) -> &str {
         &self.url
     }

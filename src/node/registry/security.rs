@@ -36,7 +36,6 @@ impl RegistrySecurity {
     /// A registry on loopback also admits anonymous clients if a plaintext client listener on loopback does: whoever reaches
     /// one reaches the other. If the chosen listener has no SASL, the strictest one that has checks the credentials that clients
     /// send. Returns `None` if no listener qualifies.
-    #[must_use]
     pub fn choose(config: &BrokerConfig, address: &str, requested: SecurityProtocol) -> Option<Self> {
         let is_local = ListenAddress::parse(address).is_ok_and(|address| address.is_local());
         let is_tcp = |listener: &Listener| matches!(listener.address, ListenAddress::Tcp { .. });
@@ -89,7 +88,6 @@ impl RegistrySecurity {
         })
     }
 
-    #[must_use]
     pub fn scheme(&self) -> &'static str {
         if self.has_tls { "https" } else { "http" }
     }

@@ -49,7 +49,6 @@ pub struct NodeOptions {
 
 impl NodeOptions {
     /// With the system clock and the real disk.
-    #[must_use]
     pub fn new(config: BrokerConfig) -> Self {
         Self {
             config,

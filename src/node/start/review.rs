@@ -40,7 +40,6 @@ pub struct StartReview {
 }
 
 impl StartReview {
-    #[must_use]
     pub fn of(config: &BrokerConfig) -> Self {
         // As in a start, a sole voter with a controller listener may have other nodes in its metadata.
         let is_sole_voter = config.quorum.is_none() && config.controller_listeners().next().is_some();

@@ -82,14 +82,12 @@ pub struct Decoder {
 
 impl Decoder {
     /// Uses the default allowance for a frame of this size.
-    #[must_use]
     pub fn new(bytes: Bytes) -> Self {
         let allowance = Self::allowance_for(bytes.len());
         Self::with_allowance(bytes, allowance)
     }
 
     /// Decoded collections may use `allowance` bytes of memory.
-    #[must_use]
     pub fn with_allowance(bytes: Bytes, allowance: usize) -> Self {
         let end = bytes.len();
         Self { bytes, position: 0, end, allowance, fault: None }
@@ -97,19 +95,16 @@ impl Decoder {
 
     /// The memory allowance for a frame of `len` bytes: 64 KiB, plus 32 bytes per byte up to 8 MiB, and 4 per byte
     /// beyond.
-    #[must_use]
     pub fn allowance_for(len: usize) -> usize {
         let dense = len.min(DENSE_BYTES_MAX);
         (MEMORY_MIN + dense * MEMORY_PER_BYTE)
             .saturating_add((len - dense).saturating_mul(MEMORY_PER_FURTHER_BYTE))
     }
 
-    #[must_use]
     pub fn remaining(&self) -> usize {
         self.end - self.position
     }
 
-    #[must_use]
     pub fn position(&self) -> usize {
         self.position
     }
@@ -121,7 +116,6 @@ impl Decoder {
     }
 
     /// Whether an error is pending.
-    #[must_use]
     pub fn failed(&self) -> bool {
         self.fault.is_some()
     }

@@ -42,7 +42,6 @@ pub enum EncodedPiece {
 }
 
 impl EncodedPiece {
-    #[must_use]
     pub fn len(&self) -> usize {
         match self {
             Self::Bytes(bytes) => bytes.len(),
@@ -50,7 +49,6 @@ impl EncodedPiece {
         }
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -91,12 +89,10 @@ fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
 }
 
 impl Encoder {
-    #[must_use]
     pub fn new() -> Self {
         Self::with_capacity(FIRST_CAPACITY)
     }
 
-    #[must_use]
     pub fn with_capacity(capacity: usize) -> Self {
         Self { buffer: Vec::with_capacity(capacity), ..Self::default() }
     }
@@ -107,17 +103,14 @@ impl Encoder {
     }
 
     /// The size so far, including gaps.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.buffer.len() + self.cuts.iter().map(|cut| cut.piece.len()).sum::<usize>()
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.buffer.is_empty() && self.cuts.is_empty()
     }
 
-    #[must_use]
     pub fn finish(self) -> Vec<EncodedPiece> {
         let bytes = Bytes::from(self.buffer);
         let mut pieces = Vec::with_capacity(2 * self.cuts.len() + 1);

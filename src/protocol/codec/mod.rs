@@ -51,7 +51,6 @@ pub enum Records {
 }
 
 impl Records {
-    #[must_use]
     pub fn len(&self) -> usize {
         match self {
             Self::Inline(bytes) => bytes.len(),
@@ -59,12 +58,10 @@ impl Records {
         }
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    #[must_use]
     pub fn inline(&self) -> Option<&Bytes> {
         match self {
             Self::Inline(bytes) => Some(bytes),

@@ -47,7 +47,6 @@ pub struct Schema {
 
 impl Schema {
     /// The versions that can be read and written.
-    #[must_use]
     pub fn versions(&self) -> RangeInclusive<i16> {
         self.lowest..=self.highest
     }
@@ -86,7 +85,6 @@ pub struct Field {
 
 impl Field {
     /// A field that is never null.
-    #[must_use]
     pub const fn new(name: &'static str, holds: Type, lowest: i16, highest: i16) -> Self {
         Self { name, holds, versions: (lowest, highest), nullable: (1, 0), tag: None, compact: true }
     }

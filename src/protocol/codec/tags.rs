@@ -15,12 +15,10 @@ impl UnknownTags {
     /// The memory per entry, allowing for the growth of the vector.
     pub(super) const ENTRY_SIZE: usize = 2 * size_of::<(u32, Bytes)>();
 
-    #[must_use]
     pub fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |entries| entries.0.len())
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -37,27 +37,23 @@ pub struct Api {
 
 impl Api {
     /// The stable versions.
-    #[must_use]
     pub fn versions(&self) -> RangeInclusive<i16> {
         self.lowest..=self.highest
     }
 
     /// The lowest version in the ApiVersions response. Produce announces 0, although versions below 3 are rejected:
     /// with a higher minimum, librdkafka before 2.11 silently disables compression.
-    #[must_use]
     pub fn lowest_announced(&self) -> i16 {
         if self.key == ApiKey::Produce { 0 } else { self.lowest }
     }
 
     /// 2 for a flexible request, otherwise 1.
-    #[must_use]
     pub fn request_header_version(&self, version: i16) -> i16 {
         if version >= self.flexible_from { 2 } else { 1 }
     }
 
     /// 1 for a flexible response, otherwise 0. ApiVersions always uses 0, because the client does not yet know what the
     /// server supports.
-    #[must_use]
     pub fn response_header_version(&self, version: i16) -> i16 {
         if version >= self.flexible_from && self.key != ApiKey::ApiVersions { 1 } else { 0 }
     }
@@ -203,24 +199,20 @@ apis! {
 }
 
 impl ApiKey {
-    #[must_use]
     pub const fn key(self) -> i16 {
         self as i16
     }
 
     /// Whether only klamm has this API.
-    #[must_use]
     pub const fn is_private(self) -> bool {
         self.key() >= PRIVATE_FROM
     }
 
     /// The API of this number, if Kafka 4.4 or klamm has one.
-    #[must_use]
     pub fn from_key(key: i16) -> Option<Self> {
         find(key).map(|api| api.key)
     }
 
-    #[must_use]
     pub fn api(self) -> &'static Api {
         match find(self.key()) {
             Some(api) => api,
@@ -229,7 +221,6 @@ impl ApiKey {
     }
 
     /// Kafka's name, `Produce`.
-    #[must_use]
     pub fn name(self) -> &'static str {
         self.api().name
     }
@@ -241,7 +232,6 @@ impl fmt::Display for ApiKey {
     }
 }
 
-#[must_use]
 pub fn find(key: i16) -> Option<&'static Api> {
     /// The table index of each key; out of range for an unused key.
     static INDEXES: [u8; 128] = {
@@ -258,12 +248,10 @@ pub fn find(key: i16) -> Option<&'static Api> {
     TABLE.get(usize::from(*INDEXES.get(usize::try_from(key).ok()?)?))
 }
 
-#[must_use]
 pub fn request_header_version(key: ApiKey, version: i16) -> i16 {
     key.api().request_header_version(version)
 }
 
-#[must_use]
 pub fn response_header_version(key: ApiKey, version: i16) -> i16 {
     key.api().response_header_version(version)
 }

@@ -30,7 +30,6 @@ pub trait Visitor {
 
 /// Looks up a message's schema. Coordinator record types are numbered per topic, so they also need the family: the
 /// table's file name without `.txt`.
-#[must_use]
 pub fn find(kind: Kind, type_key: i16, family: Option<&str>) -> Option<&'static Schema> {
     ALL.iter().copied().find(|schema| {
         schema.kind == kind

@@ -35,7 +35,6 @@ impl std::fmt::Debug for Compressor {
 }
 
 impl Compressor {
-    #[must_use]
     pub fn new(compression: Compression) -> Self {
         let level = compression.level();
         let state = match compression.codec() {
@@ -55,7 +54,6 @@ impl Compressor {
         Self { compression, state }
     }
 
-    #[must_use]
     pub fn compression(&self) -> Compression {
         self.compression
     }

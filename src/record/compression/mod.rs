@@ -47,7 +47,6 @@ impl Compression {
     pub const NONE: Self = Self { codec: Codec::None, level: 0 };
 
     /// `codec` at Kafka's default level: gzip -1 (zlib's own choice), lz4 9, zstd 3.
-    #[must_use]
     pub fn new(codec: Codec) -> Self {
         let level = match codec {
             Codec::Gzip => -1,
@@ -74,13 +73,11 @@ impl Compression {
         }
     }
 
-    #[must_use]
     pub fn codec(self) -> Codec {
         self.codec
     }
 
     /// The level; 0 for codecs that have none.
-    #[must_use]
     pub fn level(self) -> i32 {
         self.level
     }
@@ -114,7 +111,6 @@ impl Default for DecompressionLimits {
 
 impl DecompressionLimits {
     /// The limit for `compressed` input bytes.
-    #[must_use]
     pub fn cap_bytes(&self, compressed: usize) -> u64 {
         self.floor_bytes.max(self.ratio.saturating_mul(compressed as u64))
     }
@@ -135,7 +131,6 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    #[must_use]
     pub fn new() -> Self {
         Self::default()
     }

@@ -86,7 +86,6 @@ pub struct InlineTls {
 
 impl InlineTls {
     /// `tls` must come from [`klamm_net::tls::TlsServer::watch_settings`], which names no files.
-    #[must_use]
     pub fn new(tls: &ListenerTls) -> Self {
         let text = |source: &Source| match source {
             Source::Text(text) => text.reveal().to_owned(),

@@ -36,7 +36,6 @@ impl fmt::Debug for ReplicaContext {
 }
 
 impl ReplicaContext {
-    #[must_use]
     pub fn new(node: BrokerId, clock: Arc<dyn Clock>) -> Self {
         Self {
             node,
@@ -66,23 +65,19 @@ impl ReplicaContext {
         }
     }
 
-    #[must_use]
     pub fn node(&self) -> BrokerId {
         self.node
     }
 
-    #[must_use]
     pub fn flushes(&self) -> &FlushQueue {
         &self.flushes
     }
 
     /// The traffic counts of removed replicas.
-    #[must_use]
     pub(crate) fn removed_traffic(&self) -> &RemovedTraffic {
         &self.removed_traffic
     }
 
-    #[must_use]
     pub fn isr_changes(&self) -> &IsrChanges {
         &self.isr_changes
     }
@@ -97,7 +92,6 @@ impl ReplicaContext {
     }
 
     /// Whether any log has changed since the last [`ReplicaContext::take_touched`] for this checkpoint.
-    #[must_use]
     pub fn is_touched(&self, checkpoint: Checkpoint) -> bool {
         self.touched.load(Ordering::Relaxed) & (1 << checkpoint as u8) != 0
     }
@@ -114,12 +108,10 @@ impl ReplicaContext {
     }
 
     /// Milliseconds on a monotonic clock.
-    #[must_use]
     pub fn now_ms(&self) -> i64 {
         self.clock.elapsed_ms()
     }
 
-    #[must_use]
     pub fn isr_params(&self, min_isr: i32) -> IsrParams {
         IsrParams {
             now_ms: self.now_ms(),
@@ -129,7 +121,6 @@ impl ReplicaContext {
     }
 
     /// Returns `None` if the broker is not registered.
-    #[must_use]
     pub fn broker_status(&self, id: i32) -> Option<BrokerStatus> {
         self.broker_statuses.load().get(&id).copied()
     }

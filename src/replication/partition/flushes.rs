@@ -58,7 +58,6 @@ impl FlushQueue {
     }
 
     /// Blocks until a partition is queued, and returns the oldest. Returns `None` once the queue is closed and empty.
-    #[must_use]
     pub fn next(&self) -> Option<Arc<Partition>> {
         let mut queue = self.queue.lock();
         loop {
@@ -79,7 +78,6 @@ impl FlushQueue {
     }
 
     /// Whether more partitions are queued than threads are idle.
-    #[must_use]
     pub fn is_behind(&self) -> bool {
         let queue = self.queue.lock();
         queue.partitions.len() > queue.idle

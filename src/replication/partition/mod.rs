@@ -120,12 +120,10 @@ pub struct ReadOutcome {
 }
 
 impl ReadOutcome {
-    #[must_use]
     pub fn len(&self) -> usize {
         self.region.as_ref().map_or(0, Region::len)
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -155,13 +153,11 @@ pub struct Durability {
 
 impl Durability {
     /// Whether there is nothing to wait for.
-    #[must_use]
     pub fn is_immediate(&self) -> bool {
         !self.must_flush && !self.must_commit
     }
 
     /// Whether satisfying `other` also satisfies this.
-    #[must_use]
     pub fn follows_from(&self, other: &Self) -> bool {
         self.end_offset <= other.end_offset && *other == Self { end_offset: other.end_offset, ..*self }
     }
@@ -210,7 +206,6 @@ pub struct Partition {
 
 impl Partition {
     /// The partition is neither leader nor follower until [`Partition::become_leader_or_follower`] is called.
-    #[must_use]
     pub fn new(
         id: TopicPartition,
         topic_id: Uuid,
@@ -344,40 +339,33 @@ impl Partition {
         self.delete_records_waiters.notify_offset(Offset(i64::MAX));
     }
 
-    #[must_use]
     pub fn id(&self) -> &TopicPartition {
         &self.id
     }
 
     /// The log directory that contains its log.
-    #[must_use]
     pub fn directory(&self) -> Arc<PathBuf> {
         self.directory.load_full()
     }
 
-    #[must_use]
     pub fn topic_id(&self) -> Uuid {
         self.topic_id
     }
 
-    #[must_use]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         LeaderEpoch(self.leader_epoch.load(Ordering::Acquire))
     }
 
-    #[must_use]
     pub fn traffic(&self) -> &Traffic {
         &self.traffic
     }
 
     /// The topic's effective configuration.
-    #[must_use]
     pub fn config(&self) -> Arc<TopicConfig> {
         self.config.load_full()
     }
 
     /// The rules for validating a produced batch.
-    #[must_use]
     pub fn validation_rules(&self, now_ms: i64) -> ValidationRules {
         let config = self.config.load();
         ValidationRules {

@@ -13,7 +13,6 @@ const STEPS_MAX: usize = 5_000_000;
 const DIFFERENCES_MAX: usize = 1_000;
 
 /// Why `reader` cannot read data written with `writer`.
-#[must_use]
 pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Difference> {
     let mut check = Check {
         reader,

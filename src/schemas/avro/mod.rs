@@ -83,7 +83,6 @@ pub struct Field {
 
 impl Schema {
     /// A type without properties.
-    #[must_use]
     pub fn plain(shape: Shape) -> Self {
         Self { shape, properties: Members::new() }
     }
@@ -91,7 +90,6 @@ impl Schema {
 
 impl Named {
     /// The name without its namespace.
-    #[must_use]
     pub fn short_name(&self) -> &str {
         self.name.rsplit('.').next().unwrap_or_default()
     }
@@ -99,7 +97,6 @@ impl Named {
 
 impl Document {
     /// The fields of the outermost record.
-    #[must_use]
     pub fn field_names(&self) -> Vec<String> {
         let Shape::Named(at) = self.root.shape else { return Vec::new() };
         let Body::Record { fields, .. } = &self.types[at].body else { return Vec::new() };
@@ -107,7 +104,6 @@ impl Document {
     }
 
     /// A type's name in messages, and in JSON that names a union branch.
-    #[must_use]
     pub fn type_name<'a>(&'a self, schema: &'a Schema) -> &'a str {
         match &schema.shape {
             Shape::Null => "null",

@@ -10,13 +10,11 @@ use crate::{Invalid, SCHEMA_DEPTH_MAX};
 
 impl Document {
     /// The text that is stored. Types of references appear by name.
-    #[must_use]
     pub fn canonical(&self) -> String {
         self.json(self.own_from, false).unwrap_or_default().schema_text()
     }
 
     /// The canonical text with sorted properties and aliases.
-    #[must_use]
     pub fn normalized(&self) -> String {
         self.json(self.own_from, true).unwrap_or_default().schema_text()
     }

@@ -25,45 +25,37 @@ pub enum Json {
 }
 
 impl Json {
-    #[must_use]
     pub fn get(&self, name: &str) -> Option<&Self> {
         self.as_object()?.get(name)
     }
 
-    #[must_use]
     pub fn as_str(&self) -> Option<&str> {
         if let Self::String(text) = self { Some(text) } else { None }
     }
 
     /// The text of a number.
-    #[must_use]
     pub fn as_number(&self) -> Option<&str> {
         if let Self::Number(text) = self { Some(text) } else { None }
     }
 
-    #[must_use]
     pub fn as_decimal(&self) -> Option<Decimal> {
         Decimal::parse(self.as_number()?)
     }
 
     /// A number without a fraction or exponent that fits `T`.
-    #[must_use]
     pub fn as_integer<T: TryFrom<i128>>(&self) -> Option<T> {
         self.as_number()?.parse::<i128>().ok()?.try_into().ok()
     }
 
-    #[must_use]
     pub fn as_array(&self) -> Option<&[Self]> {
         if let Self::Array(items) = self { Some(items) } else { None }
     }
 
-    #[must_use]
     pub fn as_object(&self) -> Option<&Members> {
         if let Self::Object(members) = self { Some(members) } else { None }
     }
 
     /// The value with each number rounded to the nearest that `serde_json` has.
-    #[must_use]
     pub fn to_value(&self) -> Value {
         match self {
             Self::Null => Value::Null,
@@ -132,7 +124,6 @@ impl Json {
     }
 
     /// The text of a schema as registries store it, which has upper-case escapes.
-    #[must_use]
     pub fn schema_text(&self) -> String {
         let mut text = String::new();
         let _ = self.write(&mut text, true);

@@ -71,7 +71,6 @@ impl Changes {
 }
 
 /// Why `reader` rejects values that `writer` accepted.
-#[must_use]
 pub fn differences_under(
     policy: Policy,
     reader: &Document,

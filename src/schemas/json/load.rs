@@ -178,7 +178,6 @@ impl Model {
     }
 
     /// The subschema at `at`, following a reference.
-    #[must_use]
     pub fn at(&self, at: usize) -> (usize, &Node) {
         match &self.nodes[at] {
             Node::Same(other) => (*other, &self.nodes[*other]),

@@ -48,19 +48,16 @@ impl Document {
     }
 
     /// The text that is stored, without white space.
-    #[must_use]
     pub fn canonical(&self) -> String {
         self.root.schema_text()
     }
 
     /// The canonical text with sorted keys.
-    #[must_use]
     pub fn normalized(&self) -> String {
         self.root.sorted().schema_text()
     }
 
     /// The properties of the outermost object.
-    #[must_use]
     pub fn field_names(&self) -> Vec<String> {
         members(self.root.get("properties")).map(|(name, _)| name.clone()).collect()
     }

@@ -80,13 +80,11 @@ impl Validator {
     }
 
     /// Whether [`Self::check`] of this value needs [`crate::STACK_BYTES`].
-    #[must_use]
     pub fn needs_deep_stack(&self, value: &Json) -> bool {
         self.chain * (1 + value.depth()) > SHALLOW_LEVELS_MAX
     }
 
     /// Faster than [`Self::check`], but without its limits on depth.
-    #[must_use]
     pub fn is_valid(&self, value: &Json) -> bool {
         self.compiled.is_valid(value)
     }

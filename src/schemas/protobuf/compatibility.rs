@@ -15,7 +15,6 @@ const DIFFERENCES_MAX: usize = 100;
 const PATH_STEPS_MAX: usize = 200;
 
 /// Why `reader` cannot read data written with `writer`.
-#[must_use]
 pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Difference> {
     let mut check = Check {
         original: &writer.symbols,

@@ -26,19 +26,16 @@ impl Document {
         imported.map_or((&self.file, self.package), |(_, file, package)| (file, *package))
     }
 
-    #[must_use]
     pub fn message(&self, indexes: &[usize]) -> Option<Message<'_>> {
         self.descend(indexes, |parent, index| parent.declared.messages.get(index))
     }
 
     /// The message at indexes that also count groups and the entries of maps, as earlier versions of klamm did.
-    #[must_use]
     pub fn message_counting_map_entries(&self, indexes: &[usize]) -> Option<Message<'_>> {
         self.descend(indexes, |parent, index| parent.children().find(|child| child.compiled_index == index))
     }
 
     /// Whether the indexes that a producer takes from this schema name the same messages in `stored`.
-    #[must_use]
     pub fn keeps_indexes_in(&self, stored: &Self) -> bool {
         !self.is_descriptor || begins_with(&self.file.declared.messages, &stored.file.declared.messages)
     }
@@ -61,7 +58,6 @@ impl Document {
 
     /// Splits the `data` after a schema id into the message's indexes and its bytes. Confluent's serializers write
     /// indexes; Apicurio's write a length-delimited message whose first field is the name.
-    #[must_use]
     pub fn split_message<'a>(&self, data: &'a [u8]) -> Option<(Vec<usize>, &'a [u8])> {
         self.split_name(data).or_else(|| crate::prefix::split_indexes(data))
     }
@@ -73,7 +69,6 @@ impl Document {
 
     /// The indexes of a message. `name` is tried as a full name, then as one without the package, and then as the end
     /// of one, among the outer messages first.
-    #[must_use]
     pub fn named_message(&self, name: &str) -> Option<Vec<usize>> {
         let (file, _) = self.record_file();
         let unqualified = name.strip_prefix('.').unwrap_or(name).strip_prefix(&file.package);

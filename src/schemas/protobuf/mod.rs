@@ -97,13 +97,11 @@ impl Document {
     }
 
     /// The text that is stored.
-    #[must_use]
     pub fn canonical(&self) -> String {
         source::print(&self.file)
     }
 
     /// The canonical text with qualified names, and sorted fields, options and imports.
-    #[must_use]
     pub fn normalized(&self) -> String {
         source::print(&self.file_in_form(true))
     }
@@ -114,7 +112,6 @@ impl Document {
     }
 
     /// The canonical text without custom options, extension ranges and `extend` statements.
-    #[must_use]
     pub fn without_extensions(&self) -> String {
         let mut file = File::clone(&self.file);
         file.change_declarations(&mut |declared| declared.extends.clear());
@@ -124,13 +121,11 @@ impl Document {
     }
 
     /// The file's descriptor in base64.
-    #[must_use]
     pub fn serialized(&self) -> String {
         STANDARD.encode(descriptor::write(&self.symbols, self.package, &self.file))
     }
 
     /// Whether `stored` is the text that earlier versions of klamm stored for this schema, as a client sent it.
-    #[must_use]
     pub fn was_stored_as(&self, stored: &Self, is_normal: bool) -> bool {
         let sent = earlier::Sent { is_descriptor: self.is_descriptor, is_normal };
         let mut file = self.file_in_form(is_normal);
@@ -141,7 +136,6 @@ impl Document {
     }
 
     /// The messages and fields that have tags: the path, whether it is a field, and the tags.
-    #[must_use]
     pub fn tags(&self) -> Vec<(String, bool, Vec<String>)> {
         let mut all = Vec::new();
         tags::collect(&self.file.declared.messages, "", &mut all);

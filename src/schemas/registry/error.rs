@@ -11,24 +11,20 @@ pub struct ApiError {
 }
 
 impl ApiError {
-    #[must_use]
     pub fn new(code: u32, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
 
-    #[must_use]
     pub fn status(&self) -> u16 {
         let status = if self.code >= 10_000 { self.code / 100 } else { self.code };
         u16::try_from(status).unwrap_or(500)
     }
 
-    #[must_use]
     pub fn body(&self) -> Value {
         json!({ "error_code": self.code, "message": self.message })
     }
 
     /// The body for Apicurio's clients, which read the fields of RFC 9457.
-    #[must_use]
     pub fn problem(&self) -> Value {
         let mut body = self.body();
         body["status"] = json!(self.status());
@@ -61,7 +57,6 @@ impl ApiError {
         Self::new(404, "HTTP 404 Not Found")
     }
 
-    #[must_use]
     pub fn wrong_method() -> Self {
         Self::new(405, "HTTP 405 Method Not Allowed")
     }

@@ -65,7 +65,6 @@ impl SubjectIndex {
 
     /// Why a key or value is invalid for `topic`. Its header, or else its first bytes, must name a schema of the topic's
     /// subject. Soft-deleted versions count.
-    #[must_use]
     pub fn violation(
         &self,
         topic: &str,

@@ -18,7 +18,6 @@ pub struct Subject {
 
 impl Subject {
     /// Reads a name as clients write it.
-    #[must_use]
     pub fn new(name: &str) -> Self {
         let context = match name.strip_prefix(":.") {
             Some(rest) => rest.find(':').map_or(name.len(), |end| end + 3),
@@ -35,7 +34,6 @@ impl Subject {
     }
 
     /// Reads a name that is in `context` unless it names a context itself.
-    #[must_use]
     pub fn seen_from(context: &str, name: &str) -> Self {
         let subject = Self::new(name);
         if name.starts_with(":.") || name.starts_with(WILDCARD) { subject } else { subject.within(context) }
@@ -54,19 +52,16 @@ impl Subject {
     }
 
     /// As in records.
-    #[must_use]
     pub fn full(&self) -> &str {
         &self.full
     }
 
     /// `:.CONTEXT:`, or nothing for the default one.
-    #[must_use]
     pub fn context(&self) -> &str {
         &self.full[..self.context]
     }
 
     /// Without the context.
-    #[must_use]
     pub fn short(&self) -> &str {
         &self.full[self.context..]
     }

@@ -136,7 +136,6 @@ pub(super) fn schema_record(
 }
 
 impl Key {
-    #[must_use]
     pub fn bytes(&self) -> Vec<u8> {
         let of =
             |kind: &str, subject: Option<&String>| json!({ "keytype": kind, "subject": subject, "magic": 0 });
@@ -157,7 +156,6 @@ impl Key {
     }
 
     /// `None` for an unknown key type.
-    #[must_use]
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let KeyFields { keytype, subject, version, context } = serde_json::from_slice(bytes).ok()?;
         Some(match &*keytype {

@@ -17,12 +17,10 @@ impl Method {
     const ALL: [(&str, Self); 4] =
         [("GET", Self::Get), ("POST", Self::Post), ("PUT", Self::Put), ("DELETE", Self::Delete)];
 
-    #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.iter().find(|(known, _)| *known == name).map(|(_, method)| *method)
     }
 
-    #[must_use]
     pub fn name(self) -> &'static str {
         Self::ALL.iter().find(|(_, method)| *method == self).map_or("", |(name, _)| name)
     }
@@ -133,7 +131,6 @@ impl Request<'_> {
     }
 
     /// Whether the request may change something, and must therefore go to the leader.
-    #[must_use]
     pub fn is_writing(&self) -> bool {
         if self.method != Method::Post {
             return self.method != Method::Get;
@@ -149,7 +146,6 @@ impl Request<'_> {
     }
 
     /// Whether the request may need to parse schemas, which takes time and stack.
-    #[must_use]
     pub fn is_parsing(&self) -> bool {
         self.method != Method::Get
             || ["format", "references", "findTags"].iter().any(|name| self.parameter(name).is_some())

@@ -37,7 +37,6 @@ const DEFAULT_LEVEL: &str = "BACKWARD";
 
 impl Level {
     /// Case-insensitive.
-    #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         LEVELS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, level)| *level)
     }

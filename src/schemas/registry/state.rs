@@ -235,7 +235,6 @@ impl State {
     }
 
     /// Whether there are no subjects, settings or modes.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.subjects.is_empty() && self.settings.is_empty() && self.modes.is_empty()
     }

@@ -27,18 +27,15 @@ macro_rules! acl_enum {
             /// All values, in id order.
             pub const EACH: &'static [Self] = &[$(Self::$name,)*];
 
-            #[must_use]
             pub const fn id(self) -> i8 {
                 self as i8
             }
 
-            #[must_use]
             pub fn from_id(id: i8) -> Option<Self> {
                 Self::EACH.iter().copied().find(|known| known.id() == id)
             }
 
             /// Kafka's name.
-            #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$name => $text,)* }
             }
@@ -99,7 +96,6 @@ acl_enum! {
 
 impl ResourceType {
     /// The spelling in Kafka's audit log.
-    #[must_use]
     pub const fn title(self) -> &'static str {
         match self {
             Self::Topic => "Topic",
@@ -112,7 +108,6 @@ impl ResourceType {
     }
 
     /// The operations that are valid for this resource type.
-    #[must_use]
     pub const fn operations(self) -> &'static [Operation] {
         use Operation::{
             Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe, DescribeConfigs,
@@ -148,7 +143,6 @@ pub struct Acl<'a> {
 
 impl Acl<'_> {
     /// Whether the ACL applies to this operation. An Allow may imply other operations; a Deny never does.
-    #[must_use]
     pub fn covers(&self, operation: Operation) -> bool {
         covers(self.permission, self.operation, operation)
     }
@@ -240,7 +234,6 @@ impl<'a> AclFilter<'a> {
     }
 
     /// The inverse of [`AclFilter::from_wire`].
-    #[must_use]
     #[allow(clippy::type_complexity, reason = "the same as from_wire takes")]
     pub fn to_wire(&self) -> ((i8, Option<&'a str>, i8), (Option<&'a str>, Option<&'a str>), (i8, i8)) {
         let pattern = match self.pattern {
@@ -259,7 +252,6 @@ impl<'a> AclFilter<'a> {
     }
 
     /// Matches only this ACL.
-    #[must_use]
     pub fn exactly(acl: &Acl<'a>) -> Self {
         Self {
             resource_type: Some(acl.resource_type),
@@ -272,7 +264,6 @@ impl<'a> AclFilter<'a> {
         }
     }
 
-    #[must_use]
     pub fn matches(&self, acl: &Acl<'_>) -> bool {
         fn is<T: PartialEq + Copy>(requested: Option<T>, found: T) -> bool {
             requested.is_none_or(|requested| requested == found)

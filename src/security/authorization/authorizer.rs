@@ -45,7 +45,6 @@ pub enum Rule<'i> {
 
 impl Authorizer {
     /// Authorizes an operation on one resource, and returns the deciding rule.
-    #[must_use]
     pub fn authorize<'i>(
         &self,
         acls: &'i AclIndex,
@@ -72,7 +71,6 @@ impl Authorizer {
     }
 
     /// Whether the operation is authorized on any resource of this type (Kafka's `authorizeByResourceType`).
-    #[must_use]
     pub fn allows_any(
         &self,
         acls: &AclIndex,
@@ -101,7 +99,6 @@ impl Entry {
 }
 
 impl Rule<'_> {
-    #[must_use]
     pub fn allows(&self) -> bool {
         match self {
             Self::SuperUser => true,

@@ -75,7 +75,6 @@ impl AclIndex {
         &self.0[section_index(resource_type)]
     }
 
-    #[must_use]
     pub fn contains(&self, acl: &Acl<'_>) -> bool {
         let section = self.section(acl.resource_type);
         let entries = match acl.pattern_type {

@@ -157,7 +157,6 @@ impl<'a> Token<'a> {
 }
 
 /// The `kid` header, without verifying the token.
-#[must_use]
 pub fn key_id(token: &Secret) -> Option<String> {
     Token::read(token.reveal()).ok()?.header.get("kid")?.as_str().map(str::to_owned)
 }
@@ -190,7 +189,6 @@ pub fn check_unsecured(token: &Secret, rules: &Rules, now_ms: i64) -> Result<Acc
 }
 
 /// Creates an unsigned token with these claims.
-#[must_use]
 pub fn unsecured(claims: &[(String, String)], now_ms: i64, lifetime_ms: i64) -> Secret {
     let signing_input = claims.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str())));
     let times = [("iat", now_ms), ("exp", now_ms.saturating_add(lifetime_ms))];

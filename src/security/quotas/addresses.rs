@@ -13,7 +13,6 @@ pub struct AddressRates {
 
 impl AddressRates {
     /// Extracts the IP quotas; `settings` also has user and client quotas.
-    #[must_use]
     pub fn of(settings: &Settings) -> Self {
         let mut found = Self::default();
         for (entity, quotas) in settings {
@@ -36,7 +35,6 @@ impl AddressRates {
     }
 
     /// The address's own rate, or else the default.
-    #[must_use]
     pub fn find(&self, ip: IpAddr) -> Option<f64> {
         self.rates.get(&ip).copied().or(self.default)
     }

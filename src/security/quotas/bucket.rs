@@ -29,7 +29,6 @@ pub struct Bucket {
 
 impl Bucket {
     /// A full bucket.
-    #[must_use]
     pub fn new(refill: Refill, now_ms: i64) -> Self {
         Self { tokens: refill.full(), seen_ms: now_ms, refill }
     }
@@ -47,7 +46,6 @@ impl Bucket {
         (-self.tokens / refill.rate * 1_000.0).max(0.0).ceil() as i64
     }
 
-    #[must_use]
     pub fn is_full(&self, now_ms: i64) -> bool {
         self.filled(self.refill, now_ms) >= self.refill.full()
     }

@@ -74,7 +74,6 @@ impl Clients {
 
 impl Limits {
     /// Unknown quotas and IP quotas are ignored.
-    #[must_use]
     pub fn of(settings: &Settings) -> Self {
         let mut limits = Self::default();
         for (entity, quotas) in settings {
@@ -99,19 +98,16 @@ impl Limits {
         limits
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_quota.is_empty()
     }
 
     /// Whether any entity has a quota of this kind.
-    #[must_use]
     pub fn has(&self, quota: Quota) -> bool {
         self.by_quota.contains_key(&quota)
     }
 
     /// A client without a client id has the empty one, to which the defaults also apply.
-    #[must_use]
     pub fn find<'a>(&self, quota: Quota, user: &'a str, client_id: &'a str) -> Option<ResolvedQuota<'a>> {
         let levels = self.by_quota.get(&quota)?;
         let own = levels.users.get(user).and_then(|clients| clients.find(Some(user), client_id));

@@ -34,7 +34,6 @@ impl Quota {
     ];
 
     /// Kafka's name.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::ProducerByteRate => "producer_byte_rate",
@@ -45,18 +44,15 @@ impl Quota {
         }
     }
 
-    #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|quota| quota.name() == name)
     }
 
-    #[must_use]
     pub fn is_per_ip(self) -> bool {
         self == Self::ConnectionCreationRate
     }
 
     /// The maximum value, for quotas that must be integers.
-    #[must_use]
     pub fn whole_max(self) -> Option<f64> {
         match self {
             Self::ProducerByteRate | Self::ConsumerByteRate => Some(i64::MAX as f64),

@@ -41,12 +41,10 @@ impl<T> QuotaUsage<T> {
         }
     }
 
-    #[must_use]
     pub fn len(&self) -> usize {
         self.found.len()
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.found.is_empty()
     }

@@ -23,7 +23,6 @@ pub struct Client {
 impl Client {
     /// Returns the client and its first message. `nonce` must be unique and contain no comma. With `by_token`, the user
     /// and password are those of a delegation token.
-    #[must_use]
     pub fn begin(hash: Hash, user: &str, password: Secret, by_token: bool, nonce: &str) -> (Self, Vec<u8>) {
         let extension = if by_token { ",tokenauth=true" } else { "" };
         let bare = format!("n={},r={nonce}{extension}", escape(user));

@@ -18,7 +18,6 @@ pub struct Credential {
 }
 
 /// PBKDF2 of the password.
-#[must_use]
 pub fn salted_password(hash: Hash, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
     let (algorithm, len) = hash.pbkdf2();
     let mut salted = vec![0; len];
@@ -36,13 +35,11 @@ pub(super) fn server_key(hash: Hash, salted_password: &[u8]) -> Vec<u8> {
 }
 
 impl Credential {
-    #[must_use]
     pub fn new(hash: Hash, password: &str, salt: &[u8], iterations: u32) -> Self {
         Self::of_salted(hash, &salted_password(hash, password, salt, iterations), salt, iterations)
     }
 
     /// From the salted password that AlterUserScramCredentials carries.
-    #[must_use]
     pub fn of_salted(hash: Hash, salted_password: &[u8], salt: &[u8], iterations: u32) -> Self {
         Self {
             salt: salt.to_vec(),
@@ -54,7 +51,6 @@ impl Credential {
 
     /// A mock credential for an unknown user. It resembles `another` user's, is the same each time and on every broker,
     /// and matches no password.
-    #[must_use]
     pub fn mock(hash: Hash, user: &str, another: Option<&Self>) -> Self {
         let (secret, salt_len, iterations) = match another {
             Some(another) => (another.server_key.as_slice(), another.salt.len(), another.iterations),

@@ -33,7 +33,6 @@ impl Hash {
     pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
 
     /// Kafka's mechanism id in records and requests.
-    #[must_use]
     pub fn id(self) -> i8 {
         match self {
             Self::Sha256 => 1,
@@ -41,7 +40,6 @@ impl Hash {
         }
     }
 
-    #[must_use]
     pub fn from_id(id: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|hash| hash.id() == id)
     }

@@ -69,7 +69,6 @@ pub struct Server {
 impl Server {
     /// Builds the server-first message. For an unknown user, `credential` is a [`Credential::mock`] and `is_known` is
     /// false. `nonce` must be unique.
-    #[must_use]
     pub fn challenge(
         hash: Hash,
         first: ClientFirst,

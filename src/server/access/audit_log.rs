@@ -114,7 +114,6 @@ impl AuditLog {
     }
 
     /// Starts the writer task, if the target is a file.
-    #[must_use]
     pub fn into_file(self) -> Option<AuditFile> {
         let AuditTarget::File(path) = self.target else { return None };
         let lines = Arc::clone(&self.lines);

@@ -35,7 +35,6 @@ impl fmt::Debug for ClientQuotas {
 }
 
 impl ClientQuotas {
-    #[must_use]
     pub fn new(clock: Arc<dyn Clock>, window: RateWindow, settings: &Arc<Settings>) -> Arc<Self> {
         let quotas = Self {
             clock,
@@ -116,7 +115,6 @@ pub struct Account {
 }
 
 impl Account {
-    #[must_use]
     pub fn new(quotas: &Arc<ClientQuotas>) -> Self {
         Self { quotas: Arc::clone(quotas), client: None }
     }
@@ -176,7 +174,6 @@ pub struct Charge {
 
 impl Charge {
     /// Charges the request and its response, and returns the throttle time in milliseconds.
-    #[must_use]
     pub fn settle(&self, key: ApiKey, answer_bytes: usize) -> i32 {
         let limits = self.quotas.limits.load();
         let Some(limits) = &*limits else { return 0 };
@@ -192,7 +189,6 @@ impl Charge {
     }
 
     /// The largest fetch that does not throttle the client for longer than one quota window.
-    #[must_use]
     pub fn fetch_bytes_max(&self) -> usize {
         let limits = self.quotas.limits.load();
         let share = limits.as_ref().and_then(|limits| self.client.share(limits, Quota::ConsumerByteRate));

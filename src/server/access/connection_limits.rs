@@ -47,7 +47,6 @@ pub fn of_each(config: &BrokerConfig) -> Limits {
 }
 
 /// The memory for the requests and responses of all client listeners, or of all controller listeners.
-#[must_use]
 pub fn budget(config: &BrokerConfig) -> Budget {
     Budget::new(config.queued_max_request_bytes.map_or(usize::MAX / 2, |bytes| bytes as usize))
 }

@@ -34,7 +34,6 @@ impl Failures {
     }
 
     /// The number of failed log directories.
-    #[must_use]
     pub fn subscribe_count(&self) -> watch::Receiver<usize> {
         self.known.subscribe()
     }

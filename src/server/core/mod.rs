@@ -55,7 +55,6 @@ pub enum Absence {
 }
 
 impl Absence {
-    #[must_use]
     pub fn code(self) -> ErrorCode {
         match self {
             Self::Expected | Self::Elsewhere => ErrorCode::NotLeaderOrFollower,
@@ -67,13 +66,11 @@ impl Absence {
 
 impl Core {
     /// The latest committed metadata.
-    #[must_use]
     pub fn image(&self) -> Arc<Image> {
         self.controller.image()
     }
 
     /// The effective configuration, including dynamic settings.
-    #[must_use]
     pub fn config(&self) -> Arc<BrokerConfig> {
         self.config.load_full()
     }
@@ -93,7 +90,6 @@ impl Core {
     }
 
     /// Why [`Topic::partition`] finds nothing.
-    #[must_use]
     pub fn absence(&self, found: Option<&Topic>, name: &str, index: i32) -> Absence {
         if found.is_some_and(|topic| topic.is_offline(index)) {
             return Absence::Offline;
@@ -150,19 +146,16 @@ impl Core {
     }
 
     /// `None` unless the topic has replicas on this broker.
-    #[must_use]
     pub fn topic_by_id(&self, id: Uuid) -> Option<UncheckedTopic> {
         self.partitions.topic_by_id(id).map(UncheckedTopic)
     }
 
     /// `None` unless the topic has replicas on this broker.
-    #[must_use]
     pub fn unchecked_topic(&self, name: &str) -> Option<UncheckedTopic> {
         self.partitions.topic(name).map(UncheckedTopic)
     }
 
     /// `None` unless the topic has replicas on this broker.
-    #[must_use]
     pub fn topic_by_name(&self, name: AuthorizedTopic<'_>) -> Option<Arc<Topic>> {
         self.partitions.topic(name.name())
     }
@@ -173,7 +166,6 @@ pub struct UncheckedTopic(Arc<Topic>);
 
 impl UncheckedTopic {
     /// Whether the partition is on this broker, and the topic is not internal.
-    #[must_use]
     pub fn has_ordinary_partition(&self, index: i32) -> bool {
         !self.0.name.is_internal() && self.0.partition(index).is_some()
     }

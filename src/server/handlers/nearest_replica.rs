@@ -11,7 +11,6 @@ use crate::core::Core;
 pub const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
 /// The consumer's rack, if it sent one and the selector is enabled.
-#[must_use]
 pub fn rack_of(core: &Core, rack_id: &Str) -> Option<String> {
     if rack_id.is_empty() {
         return None;
@@ -22,7 +21,6 @@ pub fn rack_of(core: &Core, rack_id: &Str) -> Option<String> {
 }
 
 /// The follower to read `fetch_offset` from; `None` if this broker is as good as any, or is not the leader.
-#[must_use]
 pub fn choose(core: &Core, partition: &Partition, fetch_offset: Offset, rack: &str) -> Option<i32> {
     let image = core.image();
     let is_near = |id: i32| {

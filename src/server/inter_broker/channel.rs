@@ -242,7 +242,6 @@ impl<G: Batched> Channel<G> {
 }
 
 /// The address of `broker` on `inter.broker.listener.name`, or else on its first PLAINTEXT listener.
-#[must_use]
 pub fn inter_broker_address(config: &BrokerConfig, broker: &BrokerRegistration) -> Option<Address> {
     let wanted = config.replication.inter_broker_listener.as_deref();
     let endpoint = match wanted {

@@ -55,7 +55,6 @@ pub struct MetricsSource {
 
 impl MetricsSource {
     /// A node that is a controller and not a broker.
-    #[must_use]
     pub fn of_controller(
         id: i32,
         controller: Controller,
@@ -120,7 +119,6 @@ impl MetricsListener {
     }
 
     /// The bound address, with the actual port.
-    #[must_use]
     pub fn address(&self) -> &ListenAddress {
         &self.address
     }

@@ -18,7 +18,6 @@ pub struct Process {
 }
 
 impl Process {
-    #[must_use]
     pub fn now() -> Self {
         let (status, io) = (read("/proc/self/status"), read("/proc/self/io"));
         let usage = getrusage(UsageWho::RUSAGE_SELF).ok();

@@ -138,7 +138,6 @@ impl NodeReading {
         }
     }
 
-    #[must_use]
     pub fn offline_partitions(&self) -> usize {
         let partitions = self.image.topics().iter().flat_map(|topic| topic.partitions.values());
         partitions.filter(|partition| partition.leader < 0).count()
@@ -202,7 +201,6 @@ impl BrokerReading {
         }
     }
 
-    #[must_use]
     pub fn id(&self) -> i32 {
         self.id
     }
@@ -218,7 +216,6 @@ impl BrokerReading {
     }
 
     /// The age of the next record at `offset`; `None` if this broker does not know it.
-    #[must_use]
     pub fn waited(&self, topic: &Str, index: i32, offset: i64) -> Option<Duration> {
         let at = self.replicas.binary_search_by(|it| (&it.topic, it.index).cmp(&(topic, index))).ok()?;
         let replica = self.replicas.get(at).filter(|it| it.led.is_some())?;
@@ -233,7 +230,6 @@ impl BrokerReading {
     }
 
     /// The consumed partitions that other brokers lead.
-    #[must_use]
     pub fn missing_ends(&self) -> Vec<(Str, i32)> {
         let mut missing = Vec::new();
         for (topic, partitions) in self.groups.iter().flat_map(|group| &group.topics) {
@@ -245,7 +241,6 @@ impl BrokerReading {
         missing
     }
 
-    #[must_use]
     pub fn share_keys(&self) -> HashSet<ShareKey> {
         let keys = self.groups.iter().flat_map(|group| {
             group.shared.flat().map(|(topic_id, partition)| ShareKey {

@@ -42,7 +42,6 @@ pub struct Rates {
 
 impl Sums {
     /// Must be called inside the node's runtime.
-    #[must_use]
     pub fn now(at: Duration, controller: &Controller) -> Self {
         let runtime = Handle::current().metrics();
         let threads = runtime.num_workers();
@@ -81,7 +80,6 @@ impl Sums {
 pub struct Recent(Mutex<VecDeque<Sums>>);
 
 impl Recent {
-    #[must_use]
     pub fn from(start: Sums) -> Self {
         Self(Mutex::new(VecDeque::from([start])))
     }

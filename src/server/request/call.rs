@@ -102,7 +102,6 @@ impl Call {
     }
 
     /// A controller handle that authorizes and forwards requests on behalf of this client.
-    #[must_use]
     pub fn controller(&self, controller: &Controller) -> Controller {
         controller.on_behalf_of(Client {
             origin: self.origin(),
@@ -121,7 +120,6 @@ impl Call {
     }
 
     /// The client id, copied so that it does not keep the frame alive.
-    #[must_use]
     pub fn client_id(&self) -> Str {
         let header = RequestHeader::decode(&mut Decoder::new(self.frame.clone()));
         header.ok().and_then(|header| header.client_id).map(|id| id.detached()).unwrap_or_default()
@@ -148,7 +146,6 @@ impl Call {
     }
 
     /// For a request that expects no response. The client may still be throttled.
-    #[must_use]
     pub fn silence(&self) -> Answer {
         match self.charge.as_ref().map_or(0, |charge| charge.settle(self.key, 0)) {
             0 => Answer::Silence,
@@ -157,7 +154,6 @@ impl Call {
     }
 
     /// The endpoint of `broker` on the listener that the request came in on, or else its first.
-    #[must_use]
     pub fn endpoint_of<'a>(&self, broker: &'a BrokerRegistration) -> Option<&'a BrokerEndpoint> {
         let by_name = broker.endpoints.iter().find(|endpoint| *endpoint.name == *self.peer.listener);
         by_name.or_else(|| broker.endpoints.first())
@@ -202,12 +198,10 @@ fn piece_of(region: Region) -> Piece {
     }
 }
 
-#[must_use]
 pub fn code(error: ErrorCode) -> i16 {
     error.code()
 }
 
-#[must_use]
 pub fn text(message: impl Into<String>) -> Option<Str> {
     Some(Str::from(message.into()))
 }

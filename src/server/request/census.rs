@@ -35,7 +35,6 @@ pub struct CountedConnection {
 
 impl ConnectionCounts {
     /// Counts a new connection, whose software is not known yet.
-    #[must_use]
     pub fn count(self: &Arc<Self>, listener: &Arc<str>) -> CountedConnection {
         let unknown: Arc<str> = UNKNOWN.into();
         let software = (Arc::clone(&unknown), unknown);
@@ -43,7 +42,6 @@ impl ConnectionCounts {
         CountedConnection { census: Arc::clone(self), kind: self.enter(kind), software }
     }
 
-    #[must_use]
     pub fn kinds(&self) -> Vec<(Kind, usize)> {
         self.0.lock().iter().map(|(kind, count)| (kind.clone(), *count)).collect()
     }
@@ -80,7 +78,6 @@ impl Kind {
 
 impl CountedConnection {
     /// The untruncated software name and version; `unknown` if not reported, as in Kafka.
-    #[must_use]
     pub fn software(&self) -> (&str, &str) {
         (&self.software.0, &self.software.1)
     }

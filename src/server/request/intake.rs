@@ -58,7 +58,6 @@ impl AppendOrder {
     }
 
     /// Queues a request that has started and continues later. Later requests for its `partition_keys` wait for it.
-    #[must_use]
     pub fn hold(&self, partition_keys: Vec<PartitionKey>) -> Turn {
         let mut held = self.held.lock();
         let number = held.enter(partition_keys);
@@ -66,7 +65,6 @@ impl AppendOrder {
     }
 
     /// If so, a request with nothing to wait for can skip the queue.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.held.lock().tickets.is_empty()
     }

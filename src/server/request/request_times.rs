@@ -56,7 +56,6 @@ fn part(parts: usize) -> usize {
 }
 
 impl RequestTimes {
-    #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
         // The runtime has one worker per processor. With additional threads, two may share a stripe.
         let parts = available_parallelism().map_or(2, usize::from);
@@ -111,7 +110,6 @@ impl RequestTimes {
     }
 
     /// The APIs that have had requests.
-    #[must_use]
     pub fn by_api(&self) -> Vec<(&'static str, Histogram)> {
         let sum = |api: usize| {
             let mut sum = Histogram::default();

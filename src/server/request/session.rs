@@ -31,7 +31,6 @@ pub struct Session {
 }
 
 impl Session {
-    #[must_use]
     pub(crate) fn new(peer: Peer, authenticator: &Arc<Authenticator>) -> Self {
         Self {
             login: SaslSession::begin(authenticator, &peer),
@@ -45,7 +44,6 @@ impl Session {
     }
 
     /// The limits that apply until the client has authenticated, if it has to.
-    #[must_use]
     pub fn unauthenticated(&self) -> Option<Unauthenticated> {
         self.login.as_ref()?.unauthenticated()
     }
@@ -92,7 +90,6 @@ impl Session {
     }
 
     /// The client's software name and version; `None` on a controller listener.
-    #[must_use]
     pub fn software(&self) -> Option<(&str, &str)> {
         self.counted.as_ref().map(CountedConnection::software)
     }

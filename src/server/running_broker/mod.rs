@@ -154,17 +154,14 @@ impl RunningBroker {
         self.workers.push(task::spawn(worker));
     }
 
-    #[must_use]
     pub fn core(&self) -> &Arc<Core> {
         &self.broker.core
     }
 
-    #[must_use]
     pub fn certificates(&self) -> &Arc<Certificates> {
         &self.broker.certificates
     }
 
-    #[must_use]
     pub fn metrics_subject(&self) -> MetricsSource {
         MetricsSource::of_broker(&self.broker)
     }
@@ -175,7 +172,6 @@ impl RunningBroker {
     }
 
     /// [`RunningBroker::attach`] as a function that other tasks can hold.
-    #[must_use]
     pub fn attacher(&self) -> Attacher {
         self.gate.attacher()
     }

@@ -37,7 +37,6 @@ use crate::core::Core;
 pub const DISABLED_MESSAGE: &str =
     "share groups are disabled; enable them with `klamm cluster set-feature share.version=2 --execute`";
 
-#[must_use]
 pub fn is_enabled(core: &Core) -> bool {
     core.image().feature("share.version") > 0
 }

@@ -45,7 +45,6 @@ impl AlterPartitions for AlterPartitionSender {
 }
 
 impl IsrQueue {
-    #[must_use]
     pub fn new(controller: Box<dyn AlterPartitions>) -> Self {
         Self { queue: PartitionQueue::default(), controller }
     }

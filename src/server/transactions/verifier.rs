@@ -49,7 +49,6 @@ pub enum TransactionSupport {
 }
 
 impl TransactionSupport {
-    #[must_use]
     pub fn of_produce(version: i16) -> Self {
         match version {
             ..=10 => Self::Plain,
@@ -58,7 +57,6 @@ impl TransactionSupport {
         }
     }
 
-    #[must_use]
     pub fn of_offset_commit(version: i16) -> Self {
         match version {
             ..=3 => Self::Plain,
@@ -68,7 +66,6 @@ impl TransactionSupport {
     }
 
     /// Whether partitions are added to the transaction rather than only verified.
-    #[must_use]
     pub fn adds(self) -> bool {
         self == Self::ImplicitAdds
     }

@@ -24,19 +24,16 @@ pub const CATALOG_FILE: &str = "backup-catalog.json";
 const RUN_PREFIX: &str = "backup-run-";
 const VERSION: i64 = 1;
 
-#[must_use]
 pub fn run_file_name(number: u64) -> String {
     format!("{RUN_PREFIX}{number:010}.json")
 }
 
 /// The inverse of [`run_file_name`].
-#[must_use]
 pub fn parse_run_file_name(name: &str) -> Option<u64> {
     let number = name.strip_prefix(RUN_PREFIX)?.strip_suffix(".json")?.parse().ok()?;
     (run_file_name(number) == name).then_some(number)
 }
 
-#[must_use]
 pub fn is_backup_file(name: &str) -> bool {
     [MARKER_FILE, CATALOG_FILE].contains(&name) || parse_run_file_name(name).is_some()
 }
@@ -56,7 +53,6 @@ impl Stage {
     const NAMES: [(Self, &'static str); 3] =
         [(Self::Backup, "backup"), (Self::Opening, "opening"), (Self::Served, "served")];
 
-    #[must_use]
     pub fn name(self) -> &'static str {
         Self::NAMES[self as usize].1
     }
@@ -76,7 +72,6 @@ pub struct Marker {
 }
 
 impl Marker {
-    #[must_use]
     pub fn new(source_cluster_id: String) -> Self {
         Self {
             source_cluster_id,
@@ -165,7 +160,6 @@ impl Marker {
 }
 
 /// Whether the last run that wrote to a backup is known to have ended with all records of its topics.
-#[must_use]
 pub fn is_complete(disk: &dyn Disk, dir: &Path) -> bool {
     let read = |name: &str| serde_json::from_slice::<Value>(&read_small(disk, &dir.join(name)).ok()??).ok();
     let entries = disk.list(dir).unwrap_or_default();
@@ -178,7 +172,6 @@ pub fn is_complete(disk: &dyn Disk, dir: &Path) -> bool {
 
 /// The settings of a backup's logs, whatever their topics say. Segments are small, because a tool that copies the
 /// directory elsewhere sends the active segment again after each run.
-#[must_use]
 pub fn log_options() -> LogOptions {
     LogOptions {
         segment_bytes: 128 << 20,
@@ -191,7 +184,6 @@ pub fn log_options() -> LogOptions {
 
 /// Empty batches for the offsets from `first` to before `end`, which the source no longer had. With them, neither
 /// recovery nor a reader takes the gap for damage to the directory.
-#[must_use]
 pub fn gap_batches(first: Offset, end: Offset, epoch: LeaderEpoch) -> Vec<u8> {
     fillers(first, end + -1, &[(epoch, first)]).concat()
 }

@@ -158,13 +158,11 @@ impl Cleaning {
         }))
     }
 
-    #[must_use]
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
 
     /// The memory used by the offset map.
-    #[must_use]
     pub fn key_map_bytes(&self) -> u64 {
         self.map.bytes()
     }

@@ -80,13 +80,11 @@ impl LogDirectories {
         *self.cordoned.lock() = paths;
     }
 
-    #[must_use]
     pub fn is_cordoned(&self, directory: &LogDirectory) -> bool {
         self.cordoned.lock().iter().any(|path| path == directory.path())
     }
 
     /// The ids of the cordoned directories.
-    #[must_use]
     pub fn cordoned_ids(&self) -> Vec<Uuid> {
         self.log_dirs().filter(|it| self.is_cordoned(it)).filter_map(|directory| directory.id()).collect()
     }
@@ -102,7 +100,6 @@ impl LogDirectories {
     }
 
     /// The ids that the broker registers.
-    #[must_use]
     pub fn log_dir_ids(&self) -> Vec<Uuid> {
         self.log_dirs().filter_map(|directory| directory.id()).collect()
     }
@@ -117,14 +114,12 @@ impl LogDirectories {
 
     /// The directories that were opened, in configuration order. They may have failed since: see
     /// [`LogDirectory::health`].
-    #[must_use]
     pub fn all(&self) -> &[Arc<LogDirectory>] {
         &self.directories
     }
 
     /// Whether a directory is a backup that the operator has not released. A broker then expires and compacts nothing. The
     /// marker is read each time, so that a release needs no restart.
-    #[must_use]
     pub fn holds_records(&self) -> bool {
         self.all().iter().filter(|directory| directory.is_backup()).any(|directory| {
             let marker = Marker::read(&*directory.context().disk, directory.path());
@@ -133,18 +128,15 @@ impl LogDirectories {
     }
 
     /// The directories that could not be opened.
-    #[must_use]
     pub fn failed(&self) -> &[(PathBuf, StorageError)] {
         &self.failed
     }
 
-    #[must_use]
     pub fn at(&self, path: &Path) -> Option<&Arc<LogDirectory>> {
         self.directories.iter().find(|directory| directory.path() == path)
     }
 
     /// The log directory that contains `log`.
-    #[must_use]
     pub fn of(&self, log: &Log) -> Option<&Arc<LogDirectory>> {
         log.dir().parent().and_then(|path| self.at(path))
     }
@@ -204,7 +196,6 @@ impl LogDirectories {
     }
 
     /// The broker epoch of the last run, if that run shut down cleanly in every directory.
-    #[must_use]
     pub fn clean_broker_epoch(&self) -> Option<i64> {
         let mut epochs = self.log_dirs().map(|directory| directory.clean_broker_epoch());
         let first = epochs.next()??;
@@ -328,7 +319,6 @@ impl LogDirectories {
 
     /// The online directory with the fewest partitions. A cordoned one is chosen only if there is no other: the
     /// controller may have placed the replica before it learned of the cordon.
-    #[must_use]
     pub fn for_new_log(&self) -> Option<&Arc<LogDirectory>> {
         self.working_log_dirs()
             .min_by_key(|directory| (self.is_cordoned(directory), directory.partition_count()))

@@ -113,28 +113,23 @@ impl LogDirectory {
         }))
     }
 
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    #[must_use]
     pub fn context(&self) -> &LogDirContext {
         &self.context
     }
 
-    #[must_use]
     pub fn health(&self) -> &Arc<DirectoryHealth> {
         &self.health
     }
 
     /// `None` until the directory is formatted.
-    #[must_use]
     pub fn meta(&self) -> Option<MetaProperties> {
         self.meta.lock().clone()
     }
 
-    #[must_use]
     pub fn id(&self) -> Option<Uuid> {
         self.meta.lock().as_ref().and_then(|meta| meta.directory_id)
     }
@@ -176,13 +171,11 @@ impl LogDirectory {
     }
 
     /// The broker epoch in the clean shutdown file; `None` after an unclean shutdown.
-    #[must_use]
     pub fn clean_broker_epoch(&self) -> Option<i64> {
         self.clean_broker_epoch
     }
 
     /// Whether it had the marker of a backup when it was opened.
-    #[must_use]
     pub fn is_backup(&self) -> bool {
         self.is_backup
     }
@@ -191,13 +184,11 @@ impl LogDirectory {
         self.context.disk.space(&self.path).map_err(StorageError::io("statvfs", &self.path))
     }
 
-    #[must_use]
     pub fn partition_count(&self) -> usize {
         self.partitions.load(Ordering::Relaxed)
     }
 
     /// The checkpointed offsets of a partition.
-    #[must_use]
     pub fn hints(&self, partition: &TopicPartition) -> OpenHints {
         let checkpointed = |kind| self.context.checkpoints.offset(kind, partition);
         OpenHints {
@@ -336,23 +327,19 @@ pub struct PlannedLog {
 }
 
 impl PlannedLog {
-    #[must_use]
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
 
-    #[must_use]
     pub fn directory(&self) -> &Arc<LogDirectory> {
         &self.directory
     }
 
-    #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
     /// Whether it is the target of an unfinished move between log directories.
-    #[must_use]
     pub fn is_future(&self) -> bool {
         self.is_future
     }
@@ -393,7 +380,6 @@ impl PlannedLog {
     }
 
     /// Whether the directory is only named like a partition, such as `photos-2024`, and contains no log files.
-    #[must_use]
     pub fn is_foreign(&self) -> bool {
         let is_of_a_log = |name: &str| {
             parse_file_name(name).is_some() || [PARTITION_METADATA_FILE, LEADER_EPOCH_FILE].contains(&name)

@@ -34,7 +34,6 @@ pub(super) fn record(held: &fs::File, path: &Path, why: &str) -> io::Result<()> 
 }
 
 /// Whether the contents of a lock file are recorded failures.
-#[must_use]
 pub fn is_failure_list(bytes: &[u8]) -> bool {
     bytes.iter().position(|byte| *byte != 0).is_none_or(|start| bytes[start..].starts_with(PREFIX.as_bytes()))
 }
@@ -48,7 +47,6 @@ pub struct FailureWatch {
 }
 
 impl FailureWatch {
-    #[must_use]
     pub fn begin(directory: &Path) -> Self {
         let path = directory.join(LOCK_FILE);
         let first = open(&path).and_then(|file| file.metadata().ok().map(|found| (file, found.len())));
@@ -56,7 +54,6 @@ impl FailureWatch {
     }
 
     /// What failed first.
-    #[must_use]
     pub fn failure(&self) -> Option<String> {
         let Some((first, len)) = &self.first else { return text_after(&open(&self.path)?, 0) };
         text_after(first, *len).or_else(|| {

@@ -197,7 +197,6 @@ impl LockFile {
     }
 
     /// Returns `Free` if the file system cannot tell; an attempt to lock it then reports the error.
-    #[must_use]
     pub fn state(&self) -> LockState {
         match conflicting_pid(&self.file, whole_file(libc::F_WRLCK)) {
             Ok(None) if Mark::exists(&self.directory, Mark::HELD) => LockState::Klamm,
@@ -208,7 +207,6 @@ impl LockFile {
     }
 
     /// The holder's pid, if it can be found. For messages only.
-    #[must_use]
     pub fn holder_pid(&self) -> Option<i32> {
         holder_pid(&self.file)
     }
@@ -244,12 +242,10 @@ pub struct Reservation(#[expect(dead_code, reason = "acts until it is dropped")]
 
 impl Reservation {
     /// Returns `None` if `directory` is missing or its file system has no such locks.
-    #[must_use]
     pub fn make(directory: &Path) -> Option<Self> {
         Mark::set(directory, Mark::RESERVED).map(Self)
     }
 
-    #[must_use]
     pub fn exists(directory: &Path) -> bool {
         Mark::exists(directory, Mark::RESERVED)
     }

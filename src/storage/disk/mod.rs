@@ -241,13 +241,11 @@ pub struct RealDisk {
 
 impl RealDisk {
     /// Keeps at most half of the open files limit open; connections need the rest.
-    #[must_use]
     pub fn new() -> Arc<Self> {
         Self::with_files_max(default_files_max())
     }
 
     /// Like [`RealDisk::new`], and calls `on_claim` for each directory that is locked and about to be written.
-    #[must_use]
     pub fn observed_by(on_claim: Arc<OnClaim>, flushes_early: bool) -> Arc<Self> {
         Arc::new(Self {
             stats: Arc::default(),
@@ -258,7 +256,6 @@ impl RealDisk {
     }
 
     /// A disk that closes files after use once `files_max` are open.
-    #[must_use]
     pub fn with_files_max(files_max: usize) -> Arc<Self> {
         Arc::new(Self { stats: Arc::default(), files_max, locks: Locks::default(), flushes_early: false })
     }

@@ -13,7 +13,6 @@ const OTHERS_WRITE: u32 = 0o002;
 const STICKY: u32 = 0o1000;
 
 /// Whether a directory of this mode lets users other than its owner replace its files.
-#[must_use]
 pub fn is_shared_mode(mode: u32) -> bool {
     mode & (GROUP_WRITE | OTHERS_WRITE) != 0 && mode & STICKY == 0
 }

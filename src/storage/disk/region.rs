@@ -21,12 +21,10 @@ pub enum Region {
 }
 
 impl Region {
-    #[must_use]
     pub const fn empty() -> Self {
         Self::Bytes(Bytes::new())
     }
 
-    #[must_use]
     pub fn len(&self) -> usize {
         match self {
             Self::File { len, .. } => *len,
@@ -34,7 +32,6 @@ impl Region {
         }
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -78,7 +75,6 @@ impl Region {
     }
 
     /// Like [`Region::read`], but returns `None` if the read would block on the disk.
-    #[must_use]
     pub fn read_cached(&self) -> Option<io::Result<Bytes>> {
         let Self::File { file, position, len } = self else { return Some(self.read()) };
         let mut bytes = vec![0; *len];

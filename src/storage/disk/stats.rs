@@ -29,7 +29,6 @@ impl FileKind {
         Self::Other,
     ];
 
-    #[must_use]
     pub fn of(path: &Path) -> Self {
         match path.extension().and_then(|extension| extension.to_str()) {
             Some("log") => {
@@ -69,12 +68,10 @@ pub struct DiskStats {
 }
 
 impl DiskStats {
-    #[must_use]
     pub fn of(&self, kind: FileKind) -> &KindStats {
         &self.kinds[kind as usize]
     }
 
-    #[must_use]
     pub fn open_files(&self) -> usize {
         self.open_files.load(Ordering::Relaxed)
     }

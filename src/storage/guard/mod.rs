@@ -42,7 +42,6 @@ impl DirectoryHealth {
     }
 
     /// The first failure, if there was one.
-    #[must_use]
     pub fn failure(&self) -> Option<&DirectoryOffline> {
         self.failure.get()
     }
@@ -99,13 +98,11 @@ pub struct GuardedDisk {
 }
 
 impl GuardedDisk {
-    #[must_use]
     pub fn new(inner: Arc<dyn Disk>, directory: &Path) -> Arc<Self> {
         let health = DirectoryHealth::new(directory, Arc::clone(&inner));
         Arc::new(Self { inner, health, budget: SpaceBudget::default() })
     }
 
-    #[must_use]
     pub fn health(&self) -> &Arc<DirectoryHealth> {
         &self.health
     }

@@ -39,14 +39,12 @@ pub struct Dirtiness {
 
 impl Dirtiness {
     /// The dirty ratio, as in `min.cleanable.dirty.ratio`.
-    #[must_use]
     pub fn ratio(&self) -> f64 {
         let all = self.clean_bytes + self.cleanable_bytes;
         if all == 0 { 0.0 } else { self.cleanable_bytes as f64 / all as f64 }
     }
 
     /// Whether the log needs cleaning.
-    #[must_use]
     pub fn is_due(&self, rules: &CompactionRules) -> bool {
         let is_overdue = self.is_overdue && self.cleanable_bytes > 0;
         is_overdue || self.ratio() > rules.min_cleanable_dirty_ratio
@@ -98,7 +96,6 @@ const WITHOUT_SNAPSHOT: [Suffix; 4] =
 
 impl Log {
     /// The first dirty offset, as stored in `cleaner-offset-checkpoint`.
-    #[must_use]
     pub fn cleaner_point(&self) -> Option<Offset> {
         self.cleaner_point
     }
@@ -109,7 +106,6 @@ impl Log {
     }
 
     /// While a round is in progress, retention must not delete segments.
-    #[must_use]
     pub fn is_being_cleaned(&self) -> bool {
         self.cleaning.upgrade().is_some_and(|abort| !abort.load(Ordering::Acquire))
     }

@@ -41,7 +41,6 @@ pub struct FlushTicket {
 
 impl FlushTicket {
     /// Everything below this offset is flushed once [`FlushTicket::sync`] has returned.
-    #[must_use]
     pub fn up_to(&self) -> Offset {
         self.up_to
     }
@@ -164,7 +163,6 @@ impl Log {
     }
 
     /// Whether `flush.ms` has elapsed.
-    #[must_use]
     pub fn is_flush_due(&self, now_ms: i64) -> bool {
         self.unflushed_since_ms.is_some_and(|since| now_ms.saturating_sub(since) >= self.options.flush_ms)
     }
@@ -178,7 +176,6 @@ impl Log {
         Ok(())
     }
 
-    #[must_use]
     pub fn checkpoint(&self) -> LogCheckpoint {
         LogCheckpoint {
             partition: self.partition().clone(),

@@ -36,7 +36,6 @@ pub struct LogDirContext {
 
 impl LogDirContext {
     /// A context outside any log directory, with its own deletion queue and no checkpoints.
-    #[must_use]
     pub fn new(disk: Arc<dyn Disk>) -> Self {
         Self { disk, deletions: Arc::default(), checkpoints: Arc::default() }
     }
@@ -289,13 +288,11 @@ fn log_missing_dir(context: &LogDirContext, dir: &Path, partition: &TopicPartiti
 }
 
 /// `<topic>-<partition>.<32 hexadecimal digits>-delete`, with the topic name shortened if needed.
-#[must_use]
 pub fn dir_name_for_delete(partition: &TopicPartition, unique: Uuid) -> String {
     capped_dir_name(partition, unique, "-delete")
 }
 
 /// As [`dir_name_for_delete`], with `-stray`.
-#[must_use]
 pub fn dir_name_for_stray(partition: &TopicPartition, unique: Uuid) -> String {
     capped_dir_name(partition, unique, "-stray")
 }

@@ -28,7 +28,6 @@ pub enum CopyMode {
 }
 
 impl Log {
-    #[must_use]
     pub fn mirror_checkpoint(&self) -> MirrorCheckpoint {
         self.mirror.as_deref().copied().unwrap_or(MirrorCheckpoint::NONE)
     }
@@ -120,7 +119,6 @@ impl Log {
     }
 
     /// The producer and first offset of each open transaction.
-    #[must_use]
     pub fn open_transactions(&self) -> Vec<(ProducerId, Offset)> {
         self.producers.open_transactions().map(|(first, id)| (id, first)).collect()
     }

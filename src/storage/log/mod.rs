@@ -105,25 +105,21 @@ pub struct Log {
 }
 
 impl Log {
-    #[must_use]
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
 
     /// From `partition.metadata`, if it exists.
-    #[must_use]
     pub fn topic_id(&self) -> Option<Uuid> {
         self.topic_id
     }
 
     /// The partition's directory.
-    #[must_use]
     pub fn dir(&self) -> &Path {
         &self.location.dir
     }
 
     /// The log directory that contains the partition's directory.
-    #[must_use]
     pub fn directory(&self) -> Arc<PathBuf> {
         let shared = self.checkpoints.directory();
         match self.location.dir.parent() {
@@ -132,12 +128,10 @@ impl Log {
         }
     }
 
-    #[must_use]
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.location.disk
     }
 
-    #[must_use]
     pub fn options(&self) -> &LogOptions {
         &self.options
     }
@@ -150,19 +144,16 @@ impl Log {
     }
 
     /// The first readable offset. Retention and DeleteRecords advance it.
-    #[must_use]
     pub fn log_start_offset(&self) -> Offset {
         self.log_start_offset
     }
 
     /// The first offset on this disk. Offsets between the log start offset and this one are in tiered storage.
-    #[must_use]
     pub fn local_log_start_offset(&self) -> Offset {
         self.local_log_start_offset
     }
 
     /// `log-start-offset-checkpoint` needs an entry only if the log starts after this offset.
-    #[must_use]
     pub fn first_segment_base_offset(&self) -> Offset {
         self.segments.first().map_or(self.log_end_offset, |segment| segment.base)
     }
@@ -172,13 +163,11 @@ impl Log {
     }
 
     /// Every in-sync replica has the records below this offset.
-    #[must_use]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
     /// All transactions below this offset are complete. It limits read_committed consumers.
-    #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
         match self.producers.first_unstable_offset() {
             Some(unstable) => unstable.max(self.log_start_offset).min(self.high_watermark),
@@ -187,47 +176,39 @@ impl Log {
     }
 
     /// The offset of the next record to be appended.
-    #[must_use]
     pub fn log_end_offset(&self) -> Offset {
         self.log_end_offset
     }
 
     /// Everything below this offset is durable.
-    #[must_use]
     pub fn flushed_offset(&self) -> Offset {
         self.flushed_offset
     }
 
     /// Where recovery starts after a crash: the flushed offset, or the first segment with unsynced indexes if that is
     /// lower.
-    #[must_use]
     pub fn recovery_point(&self) -> Offset {
         self.unsynced_indexes.iter().copied().chain([self.flushed_offset]).min().unwrap_or(Offset::ZERO)
     }
 
     /// The limit for the high watermark: the flushed offset with `flush.messages=1`, otherwise the log end offset.
-    #[must_use]
     pub fn visible_end_offset(&self) -> Offset {
         if self.options.flush_messages <= 1 { self.flushed_offset } else { self.log_end_offset }
     }
 
-    #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size).sum()
     }
 
-    #[must_use]
     pub fn segment_count(&self) -> usize {
         self.segments.len()
     }
 
-    #[must_use]
     pub fn leader_epochs(&self) -> &LeaderEpochs {
         &self.epochs
     }
 
     /// The end offset of an epoch, for OffsetForLeaderEpoch and divergence checks in Fetch.
-    #[must_use]
     pub fn epoch_end_offset(&self, epoch: LeaderEpoch) -> EpochEnd {
         // A copy does not record its own leader's epoch, nor a source epoch whose records have not arrived yet.
         let latest = self.epochs.latest().filter(|_| self.copy_mode != CopyMode::None);
@@ -276,7 +257,6 @@ impl Log {
     }
 
     /// The deletion queue of the log directory.
-    #[must_use]
     pub fn deletions(&self) -> &Arc<DeletionQueue> {
         &self.deletions
     }

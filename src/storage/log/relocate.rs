@@ -17,7 +17,6 @@ const ANY_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX);
 
 /// `<topic>-<partition>.<32 hexadecimal digits>-future`; `None` if that is too long. The topic name cannot be
 /// shortened, because startup parses it from the name.
-#[must_use]
 pub fn dir_name_for_future(partition: &TopicPartition, unique: Uuid) -> Option<String> {
     let name = capped_dir_name(partition, unique, "-future");
     name.starts_with(&partition.to_string()).then_some(name)

@@ -54,7 +54,6 @@ impl Log {
 
     /// Whether the active segment alone exceeds `retention.bytes`, which then cannot take effect until `segment.bytes`
     /// is reached.
-    #[must_use]
     pub fn is_active_segment_over_retention(&self) -> bool {
         let limit = u64::try_from(self.options.retention_bytes);
         let size = self.segments.last().map_or(0, |active| active.size);

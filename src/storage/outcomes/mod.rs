@@ -53,7 +53,6 @@ pub struct InterruptedTransaction {
 
 impl InterruptedTransaction {
     /// Names the records of a transaction whose outcome is unknown.
-    #[must_use]
     pub fn describe_unknown(&self) -> String {
         let (first, last) = (self.offsets.start, self.offsets.end + -1);
         let offsets =
@@ -159,18 +158,15 @@ impl TransactionOutcomes {
     }
 
     /// The offset after the last intact batch.
-    #[must_use]
     pub fn end(&self) -> Option<Offset> {
         self.end
     }
 
-    #[must_use]
     pub fn of(&self, header: &BatchHeader) -> TransactionOutcome {
         self.at(header.producer_id, header.base_offset)
     }
 
     /// The outcome of the producer's batch that contains `offset`.
-    #[must_use]
     pub fn at(&self, producer_id: ProducerId, offset: Offset) -> TransactionOutcome {
         let history = self.producers.get(&producer_id);
         history.map_or(TransactionOutcome::Open, |history| history.outcome_at(offset, &self.misplaced))
@@ -187,19 +183,16 @@ impl TransactionOutcomes {
     }
 
     /// The transactions that need a new marker, ordered by their first offsets.
-    #[must_use]
     pub fn interrupted(&self) -> &[InterruptedTransaction] {
         &self.interrupted
     }
 
     /// The damaged markers whose original bytes are known.
-    #[must_use]
     pub fn restored_markers(&self) -> BTreeMap<Offset, MarkerBatch> {
         self.restored.clone().unwrap_or_default()
     }
 
     /// The leader epochs of the intact batches.
-    #[must_use]
     pub fn leader_epochs(&self) -> &[(LeaderEpoch, Offset)] {
         &self.epochs
     }

@@ -75,7 +75,6 @@ impl fmt::Debug for CrashPoint {
 
 impl CrashPoint {
     /// The disk after a power failure at this point.
-    #[must_use]
     pub fn restart(&self, survival: Survival) -> Arc<FaultyDisk> {
         FaultyDisk::over(self.tree.survive(survival))
     }
@@ -110,7 +109,6 @@ impl fmt::Debug for FaultyDisk {
 }
 
 impl FaultyDisk {
-    #[must_use]
     pub fn new() -> Arc<Self> {
         Self::over(Tree::new())
     }
@@ -138,7 +136,6 @@ impl FaultyDisk {
     }
 
     /// Stops recording. The last crash point is the current state.
-    #[must_use]
     pub fn crash_points(&self) -> Vec<CrashPoint> {
         let mut state = self.state.lock();
         let mut crash_points = state.crash_points.take().unwrap_or_default();
@@ -151,24 +148,20 @@ impl FaultyDisk {
     }
 
     /// The disk after a power failure now. This disk and its open files are unaffected.
-    #[must_use]
     pub fn restart(&self, survival: Survival) -> Arc<Self> {
         Self::over(self.state.lock().tree.survive(survival))
     }
 
     /// The number of modifying calls so far.
-    #[must_use]
     pub fn changes(&self) -> u64 {
         self.state.lock().changes
     }
 
-    #[must_use]
     pub fn calls(&self) -> u64 {
         self.state.lock().calls
     }
 
     /// The number of attempted file and directory syncs so far.
-    #[must_use]
     pub fn syncs(&self) -> u64 {
         self.state.lock().syncs
     }
@@ -181,7 +174,6 @@ impl FaultyDisk {
     }
 
     /// The call that failed, once it has happened.
-    #[must_use]
     pub fn failed_call(&self) -> Option<String> {
         self.state.lock().failed.clone()
     }
@@ -220,7 +212,6 @@ impl FaultyDisk {
     }
 
     /// All files under a directory, sorted by path.
-    #[must_use]
     pub fn files(&self, dir: &Path) -> Vec<PathBuf> {
         let state = self.state.lock();
         let mut found = Vec::new();

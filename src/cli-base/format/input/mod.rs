@@ -65,7 +65,6 @@ impl Splitter {
 
     /// Whether the input is lines of text. Only then is its encoding detected: with other delimiters, bytes that
     /// resemble UTF-16 or a byte-order mark are data.
-    #[must_use]
     pub fn reads_text(&self) -> bool {
         let ends_lines = |end: &[u8]| is_text(end) && end.iter().any(|byte| matches!(byte, b'\n' | b'\r'));
         self.terminator().is_some_and(ends_lines)
@@ -77,13 +76,11 @@ impl Splitter {
     }
 
     /// Whether a leading UTF-8 byte-order mark is dropped instead of being treated as data.
-    #[must_use]
     pub fn skips_bom(&self) -> bool {
         self.reads_text() || matches!(self, Self::Format(format) if format.cannot_begin_with_bom())
     }
 
     /// The bytes that end every record except possibly the last.
-    #[must_use]
     pub fn terminator(&self) -> Option<&[u8]> {
         match self {
             Self::Delimited(delimited) => Some(delimited.delimiter.needle()),
@@ -97,7 +94,6 @@ impl Splitter {
     }
 
     /// Whether values are terminated by a newline.
-    #[must_use]
     pub fn reads_lines(&self) -> bool {
         match self {
             Self::Delimited(delimited) => delimited.byte == Some(b'\n'),
@@ -108,7 +104,6 @@ impl Splitter {
 
     /// Finds the start of the next record after one that is too large to buffer; `None` if the format cannot
     /// resynchronize.
-    #[must_use]
     pub fn resume(&self, bytes: &[u8]) -> Option<Resume> {
         match self {
             Self::Delimited(delimited) => Some(delimited.resume(bytes)),
@@ -145,7 +140,6 @@ pub struct Delimited {
 
 impl Delimited {
     /// `delimiter` must not be empty. The key is everything before the first `key_delimiter`.
-    #[must_use]
     pub fn new(delimiter: &[u8], key_delimiter: Option<&[u8]>, empty_is_null: bool) -> Self {
         let byte = if let [byte] = delimiter { Some(*byte) } else { None };
         Self {
@@ -175,14 +169,12 @@ impl Delimited {
 
     /// The positions of all delimiters in `bytes`; `None` unless the delimiter is a single byte.
     #[inline]
-    #[must_use]
     pub fn ends<'a>(&self, bytes: &'a [u8]) -> Option<Memchr<'a>> {
         self.byte.map(|byte| Memchr::new(byte, bytes))
     }
 
     /// The key and value of a record without its delimiter; `None` if it lacks the key delimiter.
     #[inline]
-    #[must_use]
     pub fn split<'a>(&self, part: &'a [u8]) -> Option<KeyAndValue<'a>> {
         split_part(part, self.key_delimiter.as_ref().map(Finder::needle), self.empty_is_null)
     }

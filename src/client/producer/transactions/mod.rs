@@ -77,7 +77,6 @@ pub enum TransactionError {
 
 impl TransactionError {
     /// Whether retrying with a new transaction cannot succeed.
-    #[must_use]
     pub fn is_final(&self) -> bool {
         match self {
             Self::Fenced { .. } | Self::Rebalanced { .. } => false,

@@ -12,7 +12,6 @@ use super::code;
 /// for the response, and the commit may need it for a majority.
 pub const ACK_WHEN_WRITTEN_FROM: i16 = 1;
 
-#[must_use]
 pub fn request(add: &AddVoter, cluster_id: &str, version: i16) -> AddRaftVoterRequest {
     AddRaftVoterRequest {
         cluster_id: Some(cluster_id.into()),
@@ -26,7 +25,6 @@ pub fn request(add: &AddVoter, cluster_id: &str, version: i16) -> AddRaftVoterRe
 }
 
 /// Parses the request of a joining node or an operator.
-#[must_use]
 pub fn asked(request: &AddRaftVoterRequest) -> VoterChangeRequest {
     VoterChangeRequest::Add {
         voter: Voter {
@@ -40,7 +38,6 @@ pub fn asked(request: &AddRaftVoterRequest) -> VoterChangeRequest {
 }
 
 /// Parses the response.
-#[must_use]
 pub fn answered(response: &AddRaftVoterResponse) -> Response {
     Response::VoterChange {
         error: code(response.error_code),

@@ -9,7 +9,6 @@ use super::super::message::{BeginEpoch, Leadership, Response};
 use super::super::voters::ReplicaKey;
 use super::{TOPIC, code, id_of, leadership, only};
 
-#[must_use]
 pub fn request(begin: &BeginEpoch, cluster_id: &str) -> begin_request::BeginQuorumEpochRequest {
     let partition = begin_request::PartitionData {
         partition_index: 0,
@@ -52,12 +51,10 @@ pub fn asked(request: &begin_request::BeginQuorumEpochRequest) -> Result<BeginEp
 }
 
 /// A response with a top-level error.
-#[must_use]
 pub fn refused(error: ErrorCode) -> begin_response::BeginQuorumEpochResponse {
     begin_response::BeginQuorumEpochResponse { error_code: error.code(), ..Default::default() }
 }
 
-#[must_use]
 pub fn response(error: ErrorCode, leadership: &Leadership) -> begin_response::BeginQuorumEpochResponse {
     let partition = begin_response::PartitionData {
         partition_index: 0,
@@ -79,7 +76,6 @@ pub fn response(error: ErrorCode, leadership: &Leadership) -> begin_response::Be
 }
 
 /// Parses the response.
-#[must_use]
 pub fn answered(response: &begin_response::BeginQuorumEpochResponse) -> Response {
     let partition = only(
         &response.topics,

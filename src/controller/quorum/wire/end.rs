@@ -9,7 +9,6 @@ use super::super::message::{EndEpoch, Leadership, NO_DIRECTORY, Response};
 use super::super::voters::ReplicaKey;
 use super::{TOPIC, code, id_of, leadership, only};
 
-#[must_use]
 pub fn request(end: &EndEpoch, cluster_id: &str) -> end_request::EndQuorumEpochRequest {
     let candidate = |key: &ReplicaKey| end_request::ReplicaInfo {
         candidate_id: key.id,
@@ -64,12 +63,10 @@ pub fn asked(request: &end_request::EndQuorumEpochRequest) -> Result<EndEpoch, E
 }
 
 /// A response with a top-level error.
-#[must_use]
 pub fn refused(error: ErrorCode) -> end_response::EndQuorumEpochResponse {
     end_response::EndQuorumEpochResponse { error_code: error.code(), ..Default::default() }
 }
 
-#[must_use]
 pub fn response(error: ErrorCode, leadership: &Leadership) -> end_response::EndQuorumEpochResponse {
     let partition = end_response::PartitionData {
         partition_index: 0,
@@ -91,7 +88,6 @@ pub fn response(error: ErrorCode, leadership: &Leadership) -> end_response::EndQ
 }
 
 /// Parses the response.
-#[must_use]
 pub fn answered(response: &end_response::EndQuorumEpochResponse) -> Response {
     let partition = only(
         &response.topics,

@@ -10,7 +10,6 @@ use super::super::message::{Content, EpochEnd, Fetch, Fetched, Leadership, Respo
 use super::super::voters::ReplicaKey;
 use super::{TOPIC, TOPIC_ID, code, id_of, leadership};
 
-#[must_use]
 pub fn request(fetch: &Fetch, cluster_id: &str) -> fetch_request::FetchRequest {
     let bytes_max = i32::try_from(fetch.bytes_max).unwrap_or(i32::MAX);
     let partition = fetch_request::FetchPartition {
@@ -69,12 +68,10 @@ pub fn asked(request: &fetch_request::FetchRequest, version: i16) -> Result<Fetc
 }
 
 /// A response with a top-level error.
-#[must_use]
 pub fn refused(error: ErrorCode) -> fetch_response::FetchResponse {
     fetch_response::FetchResponse { error_code: error.code(), ..Default::default() }
 }
 
-#[must_use]
 pub fn response(fetched: Fetched) -> fetch_response::FetchResponse {
     let mut partition = fetch_response::PartitionData {
         partition_index: 0,
@@ -121,7 +118,6 @@ pub fn response(fetched: Fetched) -> fetch_response::FetchResponse {
 }
 
 /// Parses the response.
-#[must_use]
 pub fn answered(response: &fetch_response::FetchResponse) -> Response {
     let error = code(response.error_code);
     let partition = match &*response.responses {

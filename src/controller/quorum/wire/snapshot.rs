@@ -10,7 +10,6 @@ use super::super::message::{FetchSnapshot, Leadership, Response, SnapshotId};
 use super::super::voters::ReplicaKey;
 use super::{TOPIC, code, id_of, leadership, only};
 
-#[must_use]
 pub fn request(fetch: &FetchSnapshot, cluster_id: &str) -> snapshot_request::FetchSnapshotRequest {
     let partition = snapshot_request::PartitionSnapshot {
         partition: 0,
@@ -60,12 +59,10 @@ pub fn asked(request: &snapshot_request::FetchSnapshotRequest) -> Result<FetchSn
 }
 
 /// A response with a top-level error.
-#[must_use]
 pub fn refused(error: ErrorCode) -> snapshot_response::FetchSnapshotResponse {
     snapshot_response::FetchSnapshotResponse { error_code: error.code(), ..Default::default() }
 }
 
-#[must_use]
 pub fn response(
     error: ErrorCode,
     leadership: &Leadership,
@@ -104,7 +101,6 @@ pub fn response(
 }
 
 /// Parses the response.
-#[must_use]
 pub fn answered(response: &snapshot_response::FetchSnapshotResponse) -> Response {
     let partition =
         only(&response.topics, |topic| &topic.name, |topic| &topic.partitions, |partition| partition.index);

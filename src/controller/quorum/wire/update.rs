@@ -9,7 +9,6 @@ use super::super::message::{Leadership, Response, UpdateVoter};
 use super::super::voters::{ReplicaKey, Voter};
 use super::{code, endpoint, id_of, leadership};
 
-#[must_use]
 pub fn request(update: &UpdateVoter, cluster_id: &str) -> update_request::UpdateRaftVoterRequest {
     update_request::UpdateRaftVoterRequest {
         cluster_id: Some(cluster_id.into()),
@@ -27,7 +26,6 @@ pub fn request(update: &UpdateVoter, cluster_id: &str) -> update_request::Update
 }
 
 /// Parses the request.
-#[must_use]
 pub fn asked(request: &update_request::UpdateRaftVoterRequest) -> UpdateVoter {
     UpdateVoter {
         epoch: LeaderEpoch(request.current_leader_epoch),
@@ -42,7 +40,6 @@ pub fn asked(request: &update_request::UpdateRaftVoterRequest) -> UpdateVoter {
     }
 }
 
-#[must_use]
 pub fn response(error: ErrorCode, leadership: &Leadership) -> update_response::UpdateRaftVoterResponse {
     let endpoint = leadership.endpoint.clone().unwrap_or_default();
     update_response::UpdateRaftVoterResponse {
@@ -59,7 +56,6 @@ pub fn response(error: ErrorCode, leadership: &Leadership) -> update_response::U
 }
 
 /// Parses the response.
-#[must_use]
 pub fn answered(response: &update_response::UpdateRaftVoterResponse) -> Response {
     let leader = &response.current_leader;
     let port = u16::try_from(leader.port).unwrap_or_default();

@@ -9,7 +9,6 @@ use super::super::message::{EpochEnd, Leadership, Response, Vote};
 use super::super::voters::ReplicaKey;
 use super::{TOPIC, code, id_of, leadership, only};
 
-#[must_use]
 pub fn request(vote: &Vote, cluster_id: &str) -> vote_request::VoteRequest {
     let partition = vote_request::PartitionData {
         partition_index: 0,
@@ -69,12 +68,10 @@ pub fn asked(request: &vote_request::VoteRequest) -> Result<Vote, ErrorCode> {
 }
 
 /// A response with a top-level error.
-#[must_use]
 pub fn refused(error: ErrorCode) -> vote_response::VoteResponse {
     vote_response::VoteResponse { error_code: error.code(), ..vote_response::VoteResponse::default() }
 }
 
-#[must_use]
 pub fn response(error: ErrorCode, leadership: &Leadership, granted: bool) -> vote_response::VoteResponse {
     let partition = vote_response::PartitionData {
         partition_index: 0,
@@ -97,7 +94,6 @@ pub fn response(error: ErrorCode, leadership: &Leadership, granted: bool) -> vot
 }
 
 /// Parses the response.
-#[must_use]
 pub fn answered(response: &vote_response::VoteResponse) -> Response {
     let partition = only(
         &response.topics,

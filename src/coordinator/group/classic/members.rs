@@ -27,7 +27,6 @@ pub(super) fn protocols_of(requested: &[JoinGroupRequestProtocol]) -> Vec<Classi
 
 impl ClassicMember {
     /// The member's metadata for one protocol.
-    #[must_use]
     pub fn metadata(&self, protocol: Option<&Str>) -> Bytes {
         let found = self.protocols.iter().find(|known| Some(&known.name) == protocol);
         found.map(|protocol| protocol.metadata.clone()).unwrap_or_default()
@@ -54,7 +53,6 @@ impl ClassicMember {
 
 impl ClassicGroup {
     /// Whether members are consumers, whose subscriptions can be read.
-    #[must_use]
     pub fn is_of_consumers(&self) -> bool {
         self.protocol_type.as_ref().is_some_and(|protocol_type| *protocol_type == CONSUMER)
     }

@@ -40,7 +40,6 @@ pub enum ClassicState {
 
 impl ClassicState {
     /// Kafka's name.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -113,7 +112,6 @@ pub struct ClassicGroup {
 }
 
 impl ClassicGroup {
-    #[must_use]
     pub fn new(id: Str) -> Self {
         Self {
             id,
@@ -159,7 +157,6 @@ impl ClassicGroup {
     }
 
     /// Assumes `true` for consumers whose subscriptions cannot be parsed.
-    #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         self.subscribed_topics
             .as_ref()

@@ -235,7 +235,6 @@ impl ClassicGroup {
         self.prepare_rebalance(step, "members did not send SyncGroup in time");
     }
 
-    #[must_use]
     pub(crate) fn to_value(&self) -> GroupMetadataValue {
         let member = |member: &ClassicMember| MemberMetadata {
             member_id: member.id.clone(),

@@ -94,7 +94,6 @@ pub struct ConsumerGroup {
 }
 
 impl ConsumerGroup {
-    #[must_use]
     pub fn new(id: Str) -> Self {
         Self {
             id,
@@ -119,7 +118,6 @@ impl ConsumerGroup {
         }
     }
 
-    #[must_use]
     pub fn state_name(&self) -> &'static str {
         if self.members.is_empty() {
             "Empty"
@@ -132,23 +130,19 @@ impl ConsumerGroup {
         }
     }
 
-    #[must_use]
     pub fn member_count(&self) -> usize {
         self.members.len()
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
-    #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         self.topics.contains(topic)
     }
 
     /// The tombstones of all records of the group.
-    #[must_use]
     pub fn tombstones(&self) -> Vec<GroupRecord> {
         let members = self.members.keys();
         let mut tombstones: Vec<_> =

@@ -105,23 +105,19 @@ impl ShareGroup {
         }
     }
 
-    #[must_use]
     pub fn state_name(&self) -> &'static str {
         if self.members.is_empty() { "Empty" } else { "Stable" }
     }
 
-    #[must_use]
     pub fn member_count(&self) -> usize {
         self.members.len()
     }
 
-    #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         self.topics.of(topic) > 0
     }
 
     /// The partitions that have state.
-    #[must_use]
     pub fn initialized(&self) -> Partitions {
         self.partition_metadata.initialized()
     }

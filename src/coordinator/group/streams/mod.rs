@@ -103,7 +103,6 @@ impl StreamsGroup {
         }
     }
 
-    #[must_use]
     pub fn state_name(&self) -> &'static str {
         let validated = self.metadata.validated_topology_epoch;
         if self.members.is_empty() {
@@ -120,18 +119,15 @@ impl StreamsGroup {
         }
     }
 
-    #[must_use]
     pub fn member_count(&self) -> usize {
         self.members.len()
     }
 
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
     /// Whether the group has members, and a subtopology reads the topic.
-    #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         !self.is_empty() && self.topology.as_ref().is_some_and(|topology| topology.reader_of(topic).is_some())
     }

@@ -44,7 +44,6 @@ pub enum AcknowledgeError {
 }
 
 impl AcknowledgeError {
-    #[must_use]
     pub fn code(self) -> ErrorCode {
         match self {
             Self::OutOfOrder(_) | Self::CountOfTypes(_) | Self::Type(_) | Self::BeyondEnd(_) => {

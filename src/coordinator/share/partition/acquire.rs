@@ -60,7 +60,6 @@ pub struct Acquired {
 }
 
 impl Acquired {
-    #[must_use]
     pub fn count(&self) -> i64 {
         self.last - self.first + 1
     }

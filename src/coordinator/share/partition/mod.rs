@@ -105,20 +105,17 @@ pub struct Unfinished {
 
 impl SharePartition {
     /// The share-partition start offset: all below it is finished.
-    #[must_use]
     pub fn start_offset(&self) -> i64 {
         let unfinished = self.window.runs().next().map(|run| run.first);
         unfinished.into_iter().chain(self.delays.first_offset()).fold(self.end, i64::min)
     }
 
     /// Where the next acquisition begins, delayed records aside.
-    #[must_use]
     pub fn next_offset(&self) -> i64 {
         self.window.available_from(0).next().map_or(self.end, |run| run.first)
     }
 
     /// When the first lock expires, on the monotonic clock.
-    #[must_use]
     pub fn next_expiry_ms(&self) -> Option<i64> {
         self.window.runs().filter_map(|run| Some(run.lock()?.until_ms)).min()
     }
@@ -154,7 +151,6 @@ impl SharePartition {
     }
 
     /// The records whose Archiving state the share coordinator has stored. Call it between two writes.
-    #[must_use]
     pub fn dead_letters(&self) -> Vec<DeadLetters> {
         let letters = self.window.runs().filter_map(|run| match run.state {
             State::Archiving(cause) if run.is_written => {
@@ -178,7 +174,6 @@ impl SharePartition {
     }
 
     /// The records that are acquired, were delivered before, or are delayed.
-    #[must_use]
     pub fn in_flight(&self, context: ShareContext<'_>) -> InFlight {
         let records = self.window.runs().filter(|run| run.delivery_count > 0).map(|run| Unfinished {
             first: run.first,

@@ -35,7 +35,6 @@ struct Write {
 
 impl SharePartition {
     /// Resumes from the stored state, whose start offset must not be -1.
-    #[must_use]
     pub fn resume(stored: &Progress, settings: &DeliverySettings) -> Self {
         let start = stored.start_offset;
         let mut end = stored.delay.map_or(start, |mark| mark.scanned_to.max(start));
@@ -79,13 +78,11 @@ impl SharePartition {
     }
 
     /// Whether there are changes that no write includes yet.
-    #[must_use]
     pub fn is_write_due(&self) -> bool {
         self.unwritten.is_due
     }
 
     /// Whether the share coordinator has all changes.
-    #[must_use]
     pub fn is_written(&self) -> bool {
         !self.unwritten.is_due && self.unwritten.in_flight.is_none()
     }

@@ -34,13 +34,11 @@ pub struct State {
 
 impl State {
     /// What [`Operation::Initialize`] carries.
-    #[must_use]
     pub fn initial(state_epoch: i32, start_offset: i64) -> Self {
         Self { progress: Progress { state_epoch, start_offset, ..Progress::default() }, ..Self::default() }
     }
 
     /// The fields of ReadShareGroupStateSummary.
-    #[must_use]
     pub fn summary(&self) -> Summary {
         let Progress { state_epoch, start_offset, complete_count, .. } = self.progress;
         Summary { state_epoch, leader_epoch: self.leader_epoch, start_offset, complete_count }
@@ -97,7 +95,6 @@ pub enum StateError {
 }
 
 impl StateError {
-    #[must_use]
     pub fn code(self) -> ErrorCode {
         match self {
             Self::Negative(_) | Self::InvalidBatch | Self::Uninitialized => ErrorCode::InvalidRequest,

@@ -40,12 +40,10 @@ struct Entry {
 }
 
 impl Shard {
-    #[must_use]
     pub fn count(&self) -> usize {
         self.entries.len()
     }
 
-    #[must_use]
     pub fn state(&self, key: &ShareKey) -> Option<&State> {
         self.entries.get(key).map(|entry| &entry.state)
     }
@@ -57,13 +55,11 @@ impl Shard {
     }
 
     /// When [`Shard::tick`] is due.
-    #[must_use]
     pub fn next_deadline_ms(&self) -> Option<i64> {
         self.next_tick_ms
     }
 
     /// The log below this offset is redundant once the rest is committed.
-    #[must_use]
     pub fn needed_from(&self, log_end: Offset) -> Offset {
         self.entries.values().map(|entry| entry.snapshot_offset).min().unwrap_or(log_end)
     }

@@ -253,12 +253,10 @@ impl Connection {
         Self { shared }
     }
 
-    #[must_use]
     pub fn peer(&self) -> &str {
         &self.shared.peer
     }
 
-    #[must_use]
     pub fn versions(&self) -> &ApiVersions {
         static NONE: OnceLock<ApiVersions> = OnceLock::new();
         self.shared.versions.get().unwrap_or_else(|| NONE.get_or_init(ApiVersions::default))
@@ -270,7 +268,6 @@ impl Connection {
     }
 
     /// Why the connection is broken, if it is.
-    #[must_use]
     pub fn broken(&self) -> Option<ConnectionError> {
         self.shared.queue.lock().broken.clone()
     }
@@ -414,7 +411,6 @@ struct InFlight {
 
 impl<R: Request> Pending<R> {
     /// The version that was sent.
-    #[must_use]
     pub fn version(&self) -> i16 {
         self.asked.version
     }
