@@ -113,7 +113,8 @@ fn with_printer(mut rest: Vec<OsString>) -> Vec<OsString> {
 
 /// Converts each property to its own flag; the script takes several after one flag.
 fn with_properties(rest: Vec<OsString>) -> Vec<OsString> {
-    let (mut translated, mut are_properties) = (Vec::new(), false);
+    let mut translated = Vec::new();
+    let mut are_properties = false;
     for word in rest {
         let text = word.to_string_lossy();
         if text.starts_with('-') {

@@ -92,7 +92,8 @@ impl BrokerConfig {
     #[must_use]
     pub fn with_inter_broker_password(self, password: &str) -> Self {
         let Some((listener, false)) = self.inter_broker_credentials() else { return self };
-        let (listener, mechanism) = (listener.to_ascii_lowercase(), NODE_MECHANISM.to_ascii_lowercase());
+        let listener = listener.to_ascii_lowercase();
+        let mechanism = NODE_MECHANISM.to_ascii_lowercase();
         let mut layers = self.layers().clone();
         layers.fixed.insert(
             format!("listener.name.{listener}.{mechanism}.sasl.jaas.config"),

@@ -216,7 +216,8 @@ impl BrokerConfig {
         layers.check_values()?;
         let resolved = resolve_listeners(&layers)?;
         let inter_broker_listener = inter_broker_listener(&layers, &resolved.advertised)?;
-        let (tls, sasl) = (listener_tls(&layers, &resolved)?, listener_sasl(&layers, &resolved)?);
+        let tls = listener_tls(&layers, &resolved)?;
+        let sasl = listener_sasl(&layers, &resolved)?;
         let log_dirs = log_dirs(&layers)?;
         let metadata_log_dir = metadata_log_dir(&layers, &log_dirs)?;
         let (max_connections_per_ip, max_connections_per_ip_overrides) = per_ip_limits(&layers)?;

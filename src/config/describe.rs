@@ -133,10 +133,11 @@ impl BrokerConfig {
         let family = family(key.name);
         let names = if family.is_empty() { vec![key.name] } else { family.to_vec() };
         let synonyms = self.synonyms(key.name, &names, key.is_sensitive());
-        let value = match self.layers().is_invalid(key.name) {
+        let value = if self.layers().is_invalid(key.name) {
             // An ignored value is shown verbatim, so that the operator can find it.
-            true => synonyms.first().and_then(|synonym| synonym.value.clone()),
-            false => self.layers().value(key.name).ok().flatten().map(|value| value.to_string()),
+            synonyms.first().and_then(|synonym| synonym.value.clone())
+        } else {
+            self.layers().value(key.name).ok().flatten().map(|value| value.to_string())
         };
         described(key, value, synonyms, !key.is_dynamic())
     }

@@ -51,7 +51,8 @@ impl BrokerConfig {
         let Merged { mut fixed, unknown, mut rejected } = merge(&layers);
         let has_metadata_dir = fixed.get("metadata.log.dir").is_some_and(|dir| !dir.is_empty());
         let mut listen = layers.listen;
-        let (has_tls, has_users) = (layers.tls.is_some(), !layers.users.is_empty());
+        let has_tls = layers.tls.is_some();
+        let has_users = !layers.users.is_empty();
         if (has_tls || has_users) && listen.is_empty() && !fixed.contains_key("listeners") {
             listen.push(DEFAULT_ADDRESS.to_owned());
         }
@@ -156,9 +157,10 @@ fn merge(layers: &Layers) -> Merged {
         fixed.remove("metadata.log.dir");
     }
     for (name, value) in &layers.flags {
-        match is_known(name) {
-            true => drop(fixed.insert(name.clone(), without_unit(name, value))),
-            false => rejected.push(unknown_key(name)),
+        if is_known(name) {
+            drop(fixed.insert(name.clone(), without_unit(name, value)))
+        } else {
+            rejected.push(unknown_key(name))
         }
     }
     if !layers.dirs.is_empty() {
@@ -173,12 +175,14 @@ fn merge(layers: &Layers) -> Merged {
 }
 
 fn of_unknown_keys(unknown: Vec<(String, String)>, fixed: &BTreeMap<String, String>) -> Vec<Warning> {
-    let (mut warnings, mut names) = (Vec::new(), Vec::new());
+    let mut warnings = Vec::new();
+    let mut names = Vec::new();
     for (name, value) in unknown {
         let successors = missing_successors(Scope::Broker, (&name, &value), |key| fixed.contains_key(key));
-        match successors.is_empty() {
-            true => names.push(name),
-            false => warnings.push(Warning::Renamed { name, successors }),
+        if successors.is_empty() {
+            names.push(name)
+        } else {
+            warnings.push(Warning::Renamed { name, successors })
         }
     }
     warnings.extend((!names.is_empty()).then_some(Warning::UnknownKeys(names)));
@@ -293,7 +297,8 @@ fn classify(name: &str, value: &str) -> Result<SettingEffect, ConfigError> {
 
 /// A warning if `--quorum` has given the node other roles than `process.roles` does.
 fn overridden_roles(config: &BrokerConfig, given: Option<&String>) -> Option<Warning> {
-    let (given, effective) = (given?, config.text("process.roles")?);
+    let given = given?;
+    let effective = config.text("process.roles")?;
     let differs = |role: &&str| given.contains(*role) != effective.contains(*role);
     ["broker", "controller"].iter().any(differs).then(|| Warning::NoEffect {
         name: "process.roles".to_owned(),

@@ -51,8 +51,8 @@ impl QuorumConfig {
         let roles = layers.list("process.roles")?;
         let has_role = |name: &str| roles.iter().any(|role| role == name);
         let is_controller = has_role("controller");
-        let (voter_list, server_list) =
-            (layers.list("controller.quorum.voters")?, layers.list("controller.quorum.bootstrap.servers")?);
+        let voter_list = layers.list("controller.quorum.voters")?;
+        let server_list = layers.list("controller.quorum.bootstrap.servers")?;
         let voters: Vec<(i32, ControllerAddress)> =
             voter_list.iter().map(|voter| parse_voter(voter)).collect::<Result<_, _>>()?;
         let bootstrap: Vec<ControllerAddress> =

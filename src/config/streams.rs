@@ -68,7 +68,8 @@ impl StreamsSettings {
         if let Some(name) = overrides.get(ASSIGNOR_NAME).filter(|name| name.trim() != STREAMS_ASSIGNOR) {
             return invalid(ASSIGNOR_NAME, name, format!("the only assignor is {STREAMS_ASSIGNOR}"));
         }
-        let (tags, mut seen) = (overrides.get(TAGS).map_or("", String::as_str), BTreeSet::new());
+        let tags = overrides.get(TAGS).map_or("", String::as_str);
+        let mut seen = BTreeSet::new();
         match tags.split(',').map(str::trim).find(|tag| !seen.insert(*tag)) {
             Some(tag) => invalid(TAGS, tags, format!("it names {tag} twice")),
             None => Ok(()),

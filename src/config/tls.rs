@@ -205,7 +205,8 @@ fn key_store(
             ));
         }
     };
-    let (password, key_password) = (password("ssl.keystore.password"), password("ssl.key.password"));
+    let key_password = password("ssl.key.password");
+    let password = password("ssl.keystore.password");
     Ok(Some(KeyStore { certificates, key, password, key_password }))
 }
 
@@ -243,9 +244,10 @@ impl ListenerTls {
         let is_true = |key: &str| layers.text_for_listener(name, key).as_deref() == Some("true");
         let has_sasl = protocol == SecurityProtocol::SaslSsl;
         // With SASL, as in Kafka, only the listener's own override enables client certificates.
-        let client_auth = match has_sasl {
-            true => layers.listener_override(name, "ssl.client.auth"),
-            false => layers.text_for_listener(name, "ssl.client.auth"),
+        let client_auth = if has_sasl {
+            layers.listener_override(name, "ssl.client.auth")
+        } else {
+            layers.text_for_listener(name, "ssl.client.auth")
         };
         let client_auth = match client_auth.as_deref() {
             Some("required") => ClientAuth::Required,

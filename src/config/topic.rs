@@ -309,9 +309,10 @@ impl View<'_> {
 
     /// `internal.segment.bytes` lets tests, Kafka's and klamm's, go below the minimum segment size.
     fn segment_bytes(&self) -> u32 {
-        match self.overrides.contains_key("internal.segment.bytes") {
-            true => self.size("internal.segment.bytes"),
-            false => self.size("segment.bytes"),
+        if self.overrides.contains_key("internal.segment.bytes") {
+            self.size("internal.segment.bytes")
+        } else {
+            self.size("segment.bytes")
         }
     }
 

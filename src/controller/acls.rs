@@ -87,8 +87,9 @@ fn check_new<'a>(context: &Context<'_>, creation: &'a AclCreation) -> Result<Acl
         Operation::from_id(creation.operation).ok_or_else(|| unknown("operation", creation.operation))?;
     let permission = Permission::from_id(creation.permission_type)
         .ok_or_else(|| unknown("permissionType", creation.permission_type))?;
-    let (resource_name, principal, host) =
-        (creation.resource_name.as_str(), creation.principal.as_str(), creation.host.as_str());
+    let resource_name = creation.resource_name.as_str();
+    let principal = creation.principal.as_str();
+    let host = creation.host.as_str();
     if resource_name.is_empty() {
         return Err(invalid("Resource name should not be empty"));
     }

@@ -113,9 +113,10 @@ fn check(
         return Err(ErrorCode::InvalidUpdateVersion);
     }
     check_isr(registered, requested, in_sync)?;
-    match in_sync.iter().all(|replica| is_eligible(context, replica)) {
-        true => Ok(()),
-        false => Err(ErrorCode::IneligibleReplica),
+    if in_sync.iter().all(|replica| is_eligible(context, replica)) {
+        Ok(())
+    } else {
+        Err(ErrorCode::IneligibleReplica)
     }
 }
 

@@ -134,7 +134,8 @@ fn check_entity(entity: &QuotaEntity) -> Result<bool, ApiError> {
 }
 
 fn check_value(op: &OpData, is_address: bool) -> Result<(), ApiError> {
-    let (key, value) = (&op.key, op.value);
+    let key = &op.key;
+    let value = op.value;
     let quota = Quota::from_name(key).filter(|quota| quota.is_per_ip() == is_address);
     let quota = quota.ok_or_else(|| invalid(format!("Invalid configuration key {key}")))?;
     if !value.is_finite() || value <= 0.0 {

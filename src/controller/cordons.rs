@@ -59,7 +59,8 @@ pub(super) fn check_config(
     after: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
     let before = context.image().configs(resource);
-    let (before, after) = (before.get(CORDONED_LOG_DIRS), after.get(CORDONED_LOG_DIRS));
+    let before = before.get(CORDONED_LOG_DIRS);
+    let after = after.get(CORDONED_LOG_DIRS);
     if before == after {
         return Ok(());
     }

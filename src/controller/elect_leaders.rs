@@ -41,7 +41,8 @@ pub(super) fn elect_leaders(
         None => {
             let topics: Vec<Arc<Topic>> = context.image().topics().iter().cloned().collect();
             for topic in topics {
-                let (name, all) = (Str::from(topic.name.as_str()), topic.partitions.keys().copied());
+                let name = Str::from(topic.name.as_str());
+                let all = topic.partitions.keys().copied();
                 let mut result = elect_in(context, &name, &all.collect::<Vec<i32>>(), election, &mut records);
                 let not_needed = ErrorCode::ElectionNotNeeded.code();
                 result.partition_result.retain(|partition| partition.error_code != not_needed);

@@ -87,7 +87,8 @@ fn write_principal(principal: &Principal) -> Result<Bytes, EncodeError> {
 fn read_principal(bytes: &Bytes) -> Option<Principal> {
     let version = i16::from_be_bytes(bytes.get(..VERSION_BYTES)?.try_into().ok()?);
     let data = DefaultPrincipal::decode(&mut Decoder::new(bytes.slice(VERSION_BYTES..)), version).ok()?;
-    let (kind, name) = (data.type_.to_string(), data.name.to_string());
+    let kind = data.type_.to_string();
+    let name = data.name.to_string();
     Some(Principal { kind, name, by_token: data.token_authenticated })
 }
 

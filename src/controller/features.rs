@@ -118,7 +118,8 @@ fn check(
     update: &FeatureUpdateKey,
 ) -> Result<bool, ApiError> {
     let image = context.image();
-    let (name, level) = (update.feature.as_str(), update.max_version_level);
+    let name = update.feature.as_str();
+    let level = update.max_version_level;
     let reject = |why: String| {
         let message = format!("Invalid update version {level} for feature {name}. {why}");
         Err(ApiError::new(ErrorCode::InvalidUpdateVersion, message))

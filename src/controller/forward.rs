@@ -162,9 +162,10 @@ impl Controller {
 
     fn dispatch(&self, request: AnyRequest) -> Boxed<'_, AnyResponse> {
         Box::pin(async move {
-            let response = match self.is_member() {
-                true => self.submit_with_retries(&request).await,
-                false => self.decide_alone(&request).await,
+            let response = if self.is_member() {
+                self.submit_with_retries(&request).await
+            } else {
+                self.decide_alone(&request).await
             };
             if let Some(rejected) = &self.envelope {
                 rejected

@@ -56,7 +56,8 @@ impl MetadataDir<'_> {
 
     /// Writes what `kafka-storage format` writes: the initial features and, as with `--standalone`, the voters.
     pub(super) fn format(&self, voters: Option<VotersRecord>) -> Result<(), ControllerError> {
-        let (directory, folder) = (&self.claimant.metadata_dir, self.claimant.folder());
+        let directory = &self.claimant.metadata_dir;
+        let folder = self.claimant.folder();
         let head = SnapshotHead {
             id: SnapshotId::BOOTSTRAP,
             last_contained_timestamp_ms: self.now_ms,
@@ -91,7 +92,9 @@ impl MetadataDir<'_> {
 
     fn open_log(&self, folder: &Path, replayed: &Replayed) -> Result<Log, ControllerError> {
         let partition = TopicPartition::new(metadata_topic()?, 0);
-        let (home, options, now_ms) = (self.home, log_options(self.config), self.now_ms);
+        let home = self.home;
+        let options = log_options(self.config);
+        let now_ms = self.now_ms;
         let snapshot_end = replayed.snapshot.map(|id| id.end_offset);
         // Replay has validated every batch, so only the indexes can be stale. After a crash that includes the previous
         // segment's, which may not have been synced after a roll.
@@ -187,7 +190,8 @@ impl MetadataLog {
     fn forget_snapshots_before(&mut self, id: SnapshotId, now_ms: i64) -> Result<(), ControllerError> {
         let folder = self.log.dir().to_owned();
         for outdated in self.snapshots.forget_before(id) {
-            let (path, deleted) = (folder.join(outdated.file_name()), folder.join(outdated.deleted_name()));
+            let path = folder.join(outdated.file_name());
+            let deleted = folder.join(outdated.deleted_name());
             self.log.disk().rename(&path, &deleted).map_err(io(&path))?;
             let due_ms = now_ms.saturating_add(self.log.options().file_delete_delay_ms);
             self.log.deletions().add_file(deleted, due_ms);

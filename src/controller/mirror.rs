@@ -47,7 +47,8 @@ pub(super) fn check_node<'a>(
         return Ok(());
     }
     let Some(topic) = image.read_only_topic() else { return Ok(()) };
-    let (name, state) = (&topic.name, topic.mirror_state().name());
+    let name = &topic.name;
+    let state = topic.mirror_state().name();
     let message = format!(
         "Topic {name} is in {state} state, which Apache Kafka and older versions of klamm do not support. Promote or \
          delete it first."
@@ -230,9 +231,11 @@ fn new_state(request: &AlterMirrorTopicRequest, created_at: i64, next_offset: i6
 }
 
 fn begin_copying(state: &mut MirrorPartitionState, request: &AlterMirrorTopicRequest) {
-    (state.state, state.stop_epoch, state.source_topic_id) = (request.state, -1, request.source_topic_id);
-    (state.source_cluster_id, state.source_topic) =
-        (request.source_cluster_id.detached(), request.source_topic.detached());
+    state.state = request.state;
+    state.stop_epoch = -1;
+    state.source_topic_id = request.source_topic_id;
+    state.source_cluster_id = request.source_cluster_id.detached();
+    state.source_topic = request.source_topic.detached();
 }
 
 /// Whether the topic already is the copy that `request` describes.
@@ -246,7 +249,8 @@ fn is_same_copy(topic: &Topic, request: &AlterMirrorTopicRequest) -> bool {
 
 fn grow(context: &mut Context<'_>, request: &AlterMirrorTopicRequest, topic: &Topic) -> Records {
     let Some(mirror) = topic.mirror().filter(|_| is_same_copy(topic, request)) else {
-        let (name, state) = (&topic.name, topic.mirror_state().name());
+        let name = &topic.name;
+        let state = topic.mirror_state().name();
         let message =
             format!("Topic '{name}' already exists, and is not this copy (ID {}, state {state}).", topic.id);
         return Err(ApiError::new(ErrorCode::TopicAlreadyExists, message));
@@ -324,7 +328,8 @@ fn raise(image: &Image, request: &AlterMirrorTopicRequest, topic: &Topic) -> Rec
     let mut records: Vec<_> =
         producer_ids_above(image, request).map(MetadataRecord::from).into_iter().collect();
     for asked in &request.partitions {
-        let (partition, epoch) = (find(topic, asked)?, asked.mirrored_epoch);
+        let partition = find(topic, asked)?;
+        let epoch = asked.mirrored_epoch;
         if epoch > COPIED_EPOCH_MAX {
             return Err(invalid(format!("Leader epoch {epoch} is above the limit of {COPIED_EPOCH_MAX}.")));
         }
@@ -366,7 +371,8 @@ fn stop(topic: &Topic) -> Vec<MetadataRecord> {
     let stop_one = |partition: (&i32, &PartitionRegistration)| {
         let epoch = partition.1.leader_epoch.saturating_add(PROMOTION_EPOCH_STEP);
         changed(topic, partition, epoch, |state| {
-            (state.state, state.stop_epoch) = (MirrorState::Stopping as i8, epoch);
+            state.state = MirrorState::Stopping as i8;
+            state.stop_epoch = epoch;
         })
     };
     topic.partitions.iter().map(stop_one).collect()
@@ -409,7 +415,8 @@ pub(super) fn describe(
     request: &DescribeMirrorTopicsRequest,
     voters: &[i32],
 ) -> Decision<DescribeMirrorTopicsResponse> {
-    let (image, authorization) = (context.image(), &context.authorization);
+    let image = context.image();
+    let authorization = &context.authorization;
     let named = |name: &Str| {
         let allowed = authorization.topic(Operation::Describe, name).map_err(ErrorCode::from);
         match allowed.and_then(|_| image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)) {

@@ -92,7 +92,8 @@ macro_rules! sets_topic_keys {
             fn remove_rejected(&mut self, check: &KeyCheck<'_>) -> $response {
                 let mut rejected = <$response>::default();
                 self.resources.retain(|resource| {
-                    let (resource_type, name) = (resource.resource_type, &resource.resource_name);
+                    let resource_type = resource.resource_type;
+                    let name = &resource.resource_name;
                     let settings = resource.configs.iter().filter($is_set).map(|it| (&it.name, &it.value));
                     let rejection = check.rejection(name, settings);
                     let Some(rejection) = rejection.filter(|_| check.is_topic(resource_type, name)) else {

@@ -154,8 +154,10 @@ impl<'a> PartitionChange<'a> {
         let replicas: Vec<i32> = self.replicas.iter().filter(stays).copied().collect();
         let is_done = !isr.is_empty() && !replicas.is_empty() && replicas.iter().all(|it| isr.contains(it));
         if is_done {
-            (self.isr, self.replicas) = (isr, replicas);
-            (self.removing, self.adding) = (Vec::new(), Vec::new());
+            self.isr = isr;
+            self.replicas = replicas;
+            self.removing = Vec::new();
+            self.adding = Vec::new();
         }
     }
 

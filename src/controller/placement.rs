@@ -87,9 +87,10 @@ pub(super) fn place(
     if replication_factor > brokers {
         let cordoned = image.brokers().values().filter(|broker| is_cordoned(broker));
         let cordoned: Vec<String> = cordoned.map(|broker| broker.id.to_string()).collect();
-        let hint = match cordoned.is_empty() {
-            true => String::new(),
-            false => format!(" All log directories are cordoned on broker(s) {}.", cordoned.join(", ")),
+        let hint = if cordoned.is_empty() {
+            String::new()
+        } else {
+            format!(" All log directories are cordoned on broker(s) {}.", cordoned.join(", "))
         };
         return reject(format!("{brokers} broker(s) are registered and available.{hint}"));
     }

@@ -150,7 +150,8 @@ impl Claimant {
             && let Some(voters) = &state.current_voters
             && voters.iter().any(|voter| *voter != node_id)
         {
-            let (file, voters) = (file.to_owned(), voters.clone());
+            let file = file.to_owned();
+            let voters = voters.clone();
             return Err(ControllerError::OtherVoters { file, voters, node_id });
         }
         if !state.cluster_id.is_empty() && state.cluster_id != self.cluster_id {

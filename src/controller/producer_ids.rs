@@ -18,7 +18,8 @@ pub(super) fn allocate(
     let mut response = AllocateProducerIdsResponse::default();
     let records = match next_block(context, request) {
         Ok((first, record)) => {
-            (response.producer_id_start, response.producer_id_len) = (first, BLOCK_SIZE);
+            response.producer_id_start = first;
+            response.producer_id_len = BLOCK_SIZE;
             vec![record]
         }
         Err(rejection) => {

@@ -60,7 +60,9 @@ impl QuorumState {
 
     /// Serializes the state with Kafka's field order.
     pub(super) fn render(&self) -> Vec<u8> {
-        let (leader, epoch, voted) = (self.leader_id, self.leader_epoch, self.voted.id);
+        let leader = self.leader_id;
+        let epoch = self.leader_epoch;
+        let voted = self.voted.id;
         let text = match &self.current_voters {
             Some(voters) => {
                 let voters: Vec<String> = voters.iter().map(|id| format!(r#"{{"voterId":{id}}}"#)).collect();

@@ -131,7 +131,8 @@ fn cancel(
     }
     change.replicas = original_replicas(partition);
     change.isr.retain(|replica| !partition.adding_replicas.contains(replica));
-    (change.adding, change.removing) = (Vec::new(), Vec::new());
+    change.adding = Vec::new();
+    change.removing = Vec::new();
     // The replicas that are known to have all committed records.
     let holders = [&partition.isr, &partition.eligible_leader_replicas, &partition.last_known_elr];
     let holders = holders.into_iter().find(|ids| !ids.is_empty());

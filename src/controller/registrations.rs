@@ -68,7 +68,8 @@ fn register(
     let mut records = Vec::new();
     if let (Some(existing), true) = (&existing, is_same) {
         // The same incarnation is retrying or updating its registration, so it keeps its epoch and state.
-        (record.broker_epoch, record.fenced) = (existing.epoch, existing.fenced);
+        record.broker_epoch = existing.epoch;
+        record.fenced = existing.fenced;
         record.in_controlled_shutdown = existing.in_controlled_shutdown;
     } else {
         let was_clean = existing.as_ref().is_some_and(|it| it.epoch == request.previous_broker_epoch);
@@ -152,7 +153,8 @@ fn check_duplicate_registration(
 }
 
 fn check_directories(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
-    let (id, image) = (request.broker_id, context.image());
+    let id = request.broker_id;
+    let image = context.image();
     if image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES {
         return Ok(());
     }
@@ -338,7 +340,8 @@ pub(super) fn unregister_controller(
 
 impl DecisionResponse for BrokerRegistrationResponse {
     fn reject(&mut self, rejection: &ApiError) {
-        (self.error_code, self.broker_epoch) = (rejection.code.code(), -1);
+        self.error_code = rejection.code.code();
+        self.broker_epoch = -1;
     }
 
     fn codes(&self) -> Vec<i16> {

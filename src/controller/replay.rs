@@ -178,7 +178,8 @@ impl Reader {
 }
 
 fn unreadable(file: &Path, error: &ReplayError) -> ControllerError {
-    let (file, what) = (file.to_owned(), error.to_string());
+    let file = file.to_owned();
+    let what = error.to_string();
     if error.is_newer_format() {
         ControllerError::NewerFormat { file, what }
     } else {

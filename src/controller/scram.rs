@@ -81,7 +81,8 @@ fn decide(context: &mut Context<'_>, user: &str, change: &Change<'_>) -> Result<
                 let why = "Attempt to delete a user credential that does not exist";
                 return Err(ApiError::new(ErrorCode::ResourceNotFound, why));
             }
-            let (name, mechanism) = (deletion.name.clone(), deletion.mechanism);
+            let name = deletion.name.clone();
+            let mechanism = deletion.mechanism;
             RemoveUserScramCredentialRecord { name, mechanism, ..Default::default() }.into()
         }
         Change::Upsert(upsertion) => {

@@ -130,7 +130,8 @@ impl Snapshots {
     /// the size limit.
     pub(super) fn next_log_start(&self, log_bytes: u64, now_ms: i64) -> Option<SnapshotId> {
         let mut oldest_first = self.known.iter();
-        let ((_, oldest), (next, _)) = (oldest_first.next()?, oldest_first.next()?);
+        let (_, oldest) = oldest_first.next()?;
+        let (next, _) = oldest_first.next()?;
         let snapshot_bytes: u64 = self.known.values().map(|facts| facts.bytes).sum();
         let is_over = |limit: i64, value: u64| u64::try_from(limit).is_ok_and(|limit| value > limit);
         let age_ms = u64::try_from(now_ms.saturating_sub(oldest.timestamp_ms)).unwrap_or(0);

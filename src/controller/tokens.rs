@@ -83,7 +83,8 @@ fn new_token(
     if !caller.principal.allows_token_requests() {
         return Err(rejection(ErrorCode::DelegationTokenRequestNotAllowed));
     }
-    let (owner, requester) = (owner.to_string(), caller.principal.to_string());
+    let owner = owner.to_string();
+    let requester = caller.principal.to_string();
     if owner != requester {
         context.authorization.user(Operation::CreateTokens, &owner)?;
         // A token always authenticates as a User principal, so its owner must be one.
@@ -287,7 +288,8 @@ macro_rules! reject_with_error_code {
         impl DecisionResponse for $response {
             fn reject(&mut self, rejection: &ApiError) {
                 if self.error_code == 0 {
-                    (self.error_code, self.expiry_timestamp_ms) = (rejection.code.code(), NO_TIME);
+                    self.error_code = rejection.code.code();
+                    self.expiry_timestamp_ms = NO_TIME;
                 }
             }
 

@@ -35,7 +35,8 @@ pub(super) fn delete(
         response.topic_id = state.topic_id;
         match delete_one(context, &state, &twice, may_all) {
             Ok((name, record)) => {
-                (response.name, response.topic_id) = (Some(name), record.topic_id);
+                response.name = Some(name);
+                response.topic_id = record.topic_id;
                 records.push(record.into());
             }
             Err(rejection) => {
@@ -73,7 +74,9 @@ fn delete_one(
     if !may_all {
         context.authorization.topic(Operation::Delete, topic.name.as_str())?;
     }
-    let (name, topic_id, partitions) = (topic.name.as_str().into(), topic.id, topic.partitions.len());
+    let name = topic.name.as_str().into();
+    let topic_id = topic.id;
+    let partitions = topic.partitions.len();
     if twice.contains(&topic_id) {
         return Err(ApiError::new(
             ErrorCode::InvalidRequest,
@@ -158,7 +161,8 @@ fn add_partitions(
         return reject(format!("Topic already has {has} partition(s)."));
     }
     if requested.count < has {
-        let (name, count) = (&topic.name, requested.count);
+        let name = &topic.name;
+        let count = requested.count;
         return reject(format!(
             "The topic {name} currently has {has} partition(s); {count} would not be an increase."
         ));

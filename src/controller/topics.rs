@@ -123,7 +123,9 @@ fn create_one(
         ..CreatableTopicResult::default()
     };
     if !context.authorization.allows(Operation::DescribeConfigs, (ResourceType::Topic, &topic.name)) {
-        (result.num_partitions, result.replication_factor, result.configs) = (-1, -1, Some(Vec::new()));
+        result.num_partitions = -1;
+        result.replication_factor = -1;
+        result.configs = Some(Vec::new());
         result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
     }
     if validate_only {
@@ -202,7 +204,8 @@ fn choose_replicas(context: &mut Context<'_>, topic: &CreatableTopic) -> Result<
         let message = "Replication factor was set to an invalid non-positive value.";
         return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
     }
-    let (partitions, factor) = (partitions.unsigned_abs() as usize, usize::from(factor.unsigned_abs()));
+    let partitions = partitions.unsigned_abs() as usize;
+    let factor = usize::from(factor.unsigned_abs());
     place(context.builder.image(), partitions, factor, context.next_start)
 }
 

@@ -53,7 +53,8 @@ impl ImageBuilder {
     }
 
     pub fn finish(mut self, end_offset: Offset, epoch: LeaderEpoch) -> Image {
-        (self.image.end_offset, self.image.epoch) = (end_offset, epoch);
+        self.image.end_offset = end_offset;
+        self.image.epoch = epoch;
         self.image
     }
 

@@ -165,8 +165,9 @@ impl MetadataRecord {
 
     /// Whether it has fields that this `metadata.version` cannot store.
     fn has_fields_newer_than(&self, level: i16) -> bool {
-        let (directories, replicas, cordoned) =
-            (level < LEVEL_DIRECTORIES, level < LEVEL_ELIGIBLE_REPLICAS, level < LEVEL_CORDONED_DIRECTORIES);
+        let directories = level < LEVEL_DIRECTORIES;
+        let replicas = level < LEVEL_ELIGIBLE_REPLICAS;
+        let cordoned = level < LEVEL_CORDONED_DIRECTORIES;
         match self {
             Self::RegisterBroker(record) => {
                 directories && !record.log_dirs.is_empty()
@@ -199,13 +200,15 @@ impl MetadataRecord {
                 }
             }
             Self::Partition(record) => {
-                (record.eligible_leader_replicas, record.last_known_elr) = (None, None);
+                record.eligible_leader_replicas = None;
+                record.last_known_elr = None;
                 if level < LEVEL_DIRECTORIES {
                     record.directories = Vec::new();
                 }
             }
             Self::PartitionChange(record) => {
-                (record.eligible_leader_replicas, record.last_known_elr) = (None, None);
+                record.eligible_leader_replicas = None;
+                record.last_known_elr = None;
                 if level < LEVEL_DIRECTORIES {
                     record.directories = None;
                 }

@@ -90,7 +90,8 @@ impl Replay {
     /// instead: see [`Replay::take_bootstrap_records`].
     pub fn load_snapshot(&mut self, id: SnapshotId, bytes: Bytes) -> Result<(), ReplayError> {
         let mut next = Offset::ZERO;
-        let (mut has_header, mut has_footer) = (false, false);
+        let mut has_header = false;
+        let mut has_footer = false;
         each_batch(bytes, |batch| {
             if has_footer {
                 return Err(ReplayError::NotASnapshot("has records after its footer"));
@@ -111,7 +112,8 @@ impl Replay {
         if !has_footer {
             return Err(ReplayError::NotASnapshot("has no footer"));
         }
-        (self.end_offset, self.epoch) = (id.end_offset, id.epoch);
+        self.end_offset = id.end_offset;
+        self.epoch = id.epoch;
         Ok(())
     }
 
@@ -172,7 +174,8 @@ impl Replay {
         let mut kinds = Vec::new();
         for record in batch.records(&DecompressionLimits::default())? {
             let record = record?;
-            let (offset, value) = (record.offset, record.value.unwrap_or_default());
+            let offset = record.offset;
+            let value = record.value.unwrap_or_default();
             if offset < from {
                 continue;
             }

@@ -124,7 +124,8 @@ pub struct SnapshotWriter {
 impl SnapshotWriter {
     /// Begins with the header; records are written for a cluster at `metadata_version`.
     pub fn new(head: &SnapshotHead, metadata_version: i16) -> Result<Self, SnapshotWriteError> {
-        let (epoch, now_ms) = (head.id.epoch, head.now_ms);
+        let epoch = head.id.epoch;
+        let now_ms = head.now_ms;
         let header = SnapshotHeaderRecord {
             last_contained_log_timestamp: head.last_contained_timestamp_ms,
             ..SnapshotHeaderRecord::default()

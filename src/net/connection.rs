@@ -321,7 +321,9 @@ impl<S: Service> Connection<S> {
     fn end(&mut self, reason: String) {
         self.ending = Some(Closed::Refused(reason));
         self.answers.clear();
-        (self.unanswered, self.waiting_count, self.queued_bytes) = (0, 0, 0);
+        self.unanswered = 0;
+        self.waiting_count = 0;
+        self.queued_bytes = 0;
     }
 
     fn state(&self) -> State {

@@ -136,7 +136,8 @@ impl FrameReader {
                 end += size;
             }
             if end > 0 {
-                (self.complete, self.announced) = (self.buffer.split_to(end).freeze(), None);
+                self.complete = self.buffer.split_to(end).freeze();
+                self.announced = None;
                 self.release_room();
             }
         }

@@ -240,7 +240,8 @@ impl<S: Service> SocketServer<S> {
         let (alive, drained) = mpsc::channel(1);
         let stop = watch::Sender::new(Stop::No);
         let clock = ClockHandle(clock);
-        let (limits, held) = (Arc::new(limits), Arc::new(Semaphore::new(THROTTLED_MAX)));
+        let limits = Arc::new(limits);
+        let held = Arc::new(Semaphore::new(THROTTLED_MAX));
         let failed = Repeats::default();
         let shared = Shared { service, limits, quotas, held, budget, clock, stop, alive, failed };
         Self { shared: Arc::new(shared), drained }
@@ -334,7 +335,8 @@ fn reject<S>(shared: &Shared<S>, socket: Socket, peer: &Peer, refused: Rejected)
     };
     debug!(peer, "connection rejected: its address exceeds the connection rate (connection_creation_rate)");
     let Ok(held) = Arc::clone(&shared.held).try_acquire_owned() else { return };
-    let (clock, mut stop) = (Arc::clone(&shared.clock.0), shared.stop.subscribe());
+    let clock = Arc::clone(&shared.clock.0);
+    let mut stop = shared.stop.subscribe();
     task::spawn(async move {
         tokio::select! {
             () = clock.wait(pause) => {}
@@ -378,7 +380,8 @@ fn handshake_and_serve<S: Service>(
     place: ConnectionSlot,
 ) {
     let mut stop = shared.stop.subscribe();
-    let (shared, alive) = (Arc::clone(shared), shared.alive.clone());
+    let alive = shared.alive.clone();
+    let shared = Arc::clone(shared);
     task::spawn(async move {
         let patience = shared.limits.first_request_max;
         let greeted = tokio::select! {
@@ -414,7 +417,8 @@ fn handshake_and_serve<S: Service>(
 }
 
 fn open<S: Service>(shared: &Shared<S>, socket: Socket, peer: &Peer) -> Connection<S> {
-    let (service, limits) = (Arc::clone(&shared.service), Arc::clone(&shared.limits));
+    let service = Arc::clone(&shared.service);
+    let limits = Arc::clone(&shared.limits);
     Connection::new(socket, peer, service, limits, &shared.budget, Arc::clone(&shared.clock.0))
 }
 

@@ -170,7 +170,8 @@ impl ConnectionQuotas {
             // Created before the check, so that no change is missed.
             let changed = self.shared.changed.notified();
             if self.shared.state.lock().enter(listener) {
-                let (listener, shared) = (Arc::clone(listener), Arc::clone(&self.shared));
+                let listener = Arc::clone(listener);
+                let shared = Arc::clone(&self.shared);
                 return Ok(ConnectionSlot { listener, _address: address, shared });
             }
             changed.await;

@@ -86,7 +86,8 @@ impl ControllerOnlyNode {
 
     /// Finishes the start in the background.
     pub(crate) fn run_later(&mut self, start: Boxed<'static, Result<RunningController, StartError>>) {
-        let (slot, failed) = (Arc::clone(&self.running), Arc::clone(&self.start_failed));
+        let slot = Arc::clone(&self.running);
+        let failed = Arc::clone(&self.start_failed);
         self.starting = Some(task::spawn(async move {
             match start.await {
                 Ok(running) => *slot.lock() = Some(running),

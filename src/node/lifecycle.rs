@@ -153,10 +153,7 @@ pub(crate) async fn register(
 }
 
 fn timeout_error(code: ErrorCode, time_limit: Duration) -> StartError {
-    match has_no_leader(code) {
-        true => StartError::NoLeader(time_limit),
-        false => StartError::Registration(code),
-    }
+    if has_no_leader(code) { StartError::NoLeader(time_limit) } else { StartError::Registration(code) }
 }
 
 /// Whether no active controller responded. [`klamm_server::leaderless`] logs that.
@@ -201,7 +198,8 @@ pub(crate) async fn run(core: Arc<Core>, registration: Registration, unfenced: w
 async fn send_heartbeats(core: &Core, mut registration: Registration, unfenced: &watch::Sender<bool>) {
     core.controller.membership().await;
     let mut failed_directories = core.failures.subscribe_count();
-    let (mut leader, mut applied) = (core.controller.leader(), core.partitions.applied());
+    let mut leader = core.controller.leader();
+    let mut applied = core.partitions.applied();
     loop {
         failed_directories.mark_unchanged();
         leader.mark_unchanged();
@@ -264,10 +262,13 @@ enum Standing {
 
 fn standing(image: &Image, registration: &Registration, epoch: i64) -> Standing {
     match image.broker(registration.node_id) {
-        Some(broker) if broker.epoch > epoch => match broker.incarnation_id == registration.incarnation_id {
-            true => Standing::Outdated,
-            false => Standing::Replaced,
-        },
+        Some(broker) if broker.epoch > epoch => {
+            if broker.incarnation_id == registration.incarnation_id {
+                Standing::Outdated
+            } else {
+                Standing::Replaced
+            }
+        }
         Some(broker) if !broker.log_dirs.is_empty() => Standing::Registered,
         Some(_) if image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES => Standing::Registered,
         _ => Standing::Outdated,

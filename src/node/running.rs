@@ -151,7 +151,8 @@ impl RunningNode {
     /// The inter-broker addresses of all registered brokers, and how to connect to them. `None` outside a cluster.
     pub fn inter_broker(&self) -> Option<(Vec<Address>, ConnectionOptions)> {
         let core = self.broker().map(RunningBroker::core).filter(|core| core.controller.is_member())?;
-        let (config, image) = (core.config(), core.image());
+        let config = core.config();
+        let image = core.image();
         let addresses = image.brokers().values().filter_map(|broker| inter_broker_address(&config, broker));
         Some((addresses.collect(), core.inter_broker_options.clone()))
     }

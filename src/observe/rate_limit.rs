@@ -104,7 +104,8 @@ impl Limiter {
 
     /// Whether the event is shown, and the lines with the counts that are due.
     fn admit(&self, event: &Event<'_>) -> (bool, String) {
-        let (text, now) = (comparable_text(event), self.clock.elapsed());
+        let text = comparable_text(event);
+        let now = self.clock.elapsed();
         let hash = self.hasher.hash_one(&text);
         let mut reports = String::new();
         let mut sites = self.sites.lock();

@@ -76,7 +76,8 @@ impl BatchBuilder {
     /// Sets the base offset and leader epoch.
     #[must_use]
     pub fn at(mut self, base_offset: Offset, leader_epoch: LeaderEpoch) -> Self {
-        (self.base_offset, self.leader_epoch) = (base_offset, leader_epoch);
+        self.base_offset = base_offset;
+        self.leader_epoch = leader_epoch;
         self
     }
 
@@ -108,14 +109,16 @@ impl BatchBuilder {
 
     /// Sets the base offset and leader epoch of the next batch.
     pub fn set_position(&mut self, base_offset: Offset, leader_epoch: LeaderEpoch) {
-        (self.base_offset, self.leader_epoch) = (base_offset, leader_epoch);
+        self.base_offset = base_offset;
+        self.leader_epoch = leader_epoch;
     }
 
     /// Makes the next batch a replacement for the one with `header`: it keeps the offsets, producer, epoch and flags,
     /// whichever records are appended. Also sets the delete horizon, if one is given.
     pub fn replace(&mut self, header: &BatchHeader, delete_horizon_ms: Option<i64>) {
         self.clear();
-        (self.base_offset, self.leader_epoch) = (header.base_offset, header.leader_epoch);
+        self.base_offset = header.base_offset;
+        self.leader_epoch = header.leader_epoch;
         self.producer = ProducerState {
             id: header.producer_id,
             epoch: header.producer_epoch,
@@ -282,8 +285,10 @@ impl BatchBuilder {
     /// Drops the records, and keeps settings and buffers.
     pub fn clear(&mut self) {
         self.plain.truncate(BATCH_HEADER_SIZE);
-        (self.base_timestamp_ms, self.max_timestamp_ms) = (NO_TIMESTAMP, NO_TIMESTAMP);
-        (self.last_offset_delta, self.record_count) = (-1, 0);
+        self.base_timestamp_ms = NO_TIMESTAMP;
+        self.max_timestamp_ms = NO_TIMESTAMP;
+        self.last_offset_delta = -1;
+        self.record_count = 0;
     }
 
     fn header(&self, size: usize) -> BatchHeader {

@@ -78,7 +78,8 @@ impl ControlKey {
     }
 
     pub fn to_bytes(self) -> [u8; 4] {
-        let ([v0, v1], [t0, t1]) = (self.version.to_be_bytes(), self.kind.id().to_be_bytes());
+        let [v0, v1] = self.version.to_be_bytes();
+        let [t0, t1] = self.kind.id().to_be_bytes();
         [v0, v1, t0, t1]
     }
 }

@@ -21,7 +21,8 @@ pub struct RecordPositions {
 impl RecordPositions {
     /// Returns `None` if the records are malformed.
     pub fn of(records: &[u8]) -> Option<Self> {
-        let (mut marks, mut rest) = (vec![(0, 0)], records);
+        let mut marks = vec![(0, 0)];
+        let mut rest = records;
         while !rest.is_empty() {
             let position = records.len() - rest.len();
             let (delta, _) = take_record(&mut rest)?;

@@ -22,7 +22,10 @@ pub(super) struct FastPathRun {
 /// Steps over at most `count` records.
 #[inline(always)]
 pub(super) fn step_fast_path(records: &[u8], count: i32) -> FastPathRun {
-    let (mut rest, mut index, mut latest, mut keys) = (records, 0, (0, 0), 0);
+    let mut rest = records;
+    let mut index = 0;
+    let mut latest = (0, 0);
+    let mut keys = 0;
     while index < count
         && let Some((after, time, key)) = step_one(rest, index)
     {
@@ -30,7 +33,8 @@ pub(super) fn step_fast_path(records: &[u8], count: i32) -> FastPathRun {
             latest = (time, index);
         }
         keys |= key;
-        (rest, index) = (after, index + 1);
+        rest = after;
+        index = index + 1;
     }
     let latest = (latest.0 as i64 >> 1, latest.1);
     FastPathRun { count: index, size: records.len() - rest.len(), latest, lacks_key: keys & 1 != 0 }

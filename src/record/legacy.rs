@@ -82,9 +82,10 @@ impl<'a> LegacyMessage<'a> {
     pub fn check_crc(&self) -> Result<(), BatchError> {
         let mut crc = Crc::new();
         crc.update(&self.bytes[CRC_FROM..]);
-        match crc.sum() == self.crc {
-            true => Ok(()),
-            false => Err(BatchError::CrcMismatch { stored: self.crc, computed: crc.sum() }),
+        if crc.sum() == self.crc {
+            Ok(())
+        } else {
+            Err(BatchError::CrcMismatch { stored: self.crc, computed: crc.sum() })
         }
     }
 
@@ -153,7 +154,9 @@ impl<'a> LegacyMessage<'a> {
         if self.timestamp_type() == Some(TimestampType::LogAppendTime) {
             builder = builder.log_append_time(self.timestamp_ms);
         }
-        let (mut first, mut last_delta, mut fault) = (None, -1, None);
+        let mut first = None;
+        let mut last_delta = -1;
+        let mut fault = None;
         self.for_each(&DecompressionLimits::default(), scratch, |inner| {
             if first.is_none() && inner.offset < from {
                 return;
@@ -165,7 +168,8 @@ impl<'a> LegacyMessage<'a> {
                     last_delta = delta;
                 }
                 None => {
-                    let (index, offset) = (builder.record_count(), inner.offset.0);
+                    let index = builder.record_count();
+                    let offset = inner.offset.0;
                     fault.get_or_insert(BatchError::Record {
                         index,
                         fault: RecordFault::OffsetOutOfOrder(offset),
@@ -188,10 +192,13 @@ pub fn first_replicated(bytes: &[u8]) -> Result<BatchRef<'_>, BatchError> {
         let batch = BatchRef::first(bytes)?;
         return batch.check_crc().map(|()| batch);
     }
-    let message = LegacyMessage::first(bytes).map_err(|error| match bytes.len() < frame.size() {
-        true => error,
-        // The message is all there, so fetching it again would not help.
-        false => BatchError::InvalidLength { length: frame.length },
+    let message = LegacyMessage::first(bytes).map_err(|error| {
+        if bytes.len() < frame.size() {
+            error
+        } else {
+            // The message is all there, so fetching it again would not help.
+            BatchError::InvalidLength { length: frame.length }
+        }
     })?;
     message.check_crc()?;
     let header = BatchHeader {

@@ -94,7 +94,8 @@ pub fn check_records(
 }
 
 fn check_counts(header: &BatchHeader) -> Result<(), StoredFault> {
-    let (count, last) = (header.record_count, header.last_offset_delta);
+    let count = header.record_count;
+    let last = header.last_offset_delta;
     if last < 0 {
         return Err(StoredFault::LastOffsetDelta(last));
     }

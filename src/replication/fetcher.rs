@@ -263,8 +263,10 @@ impl ReplicaFetcher {
         let (node, epoch) = self.context.identity();
         let settings = &config.replication;
         request.replica_id = node.0;
-        (request.replica_state.replica_id, request.replica_state.replica_epoch) = (node.0, epoch);
-        (request.max_wait_ms, request.min_bytes) = (settings.fetch_wait_max_ms, settings.fetch_min_bytes);
+        request.replica_state.replica_id = node.0;
+        request.replica_state.replica_epoch = epoch;
+        request.max_wait_ms = settings.fetch_wait_max_ms;
+        request.min_bytes = settings.fetch_min_bytes;
         request.max_bytes = settings.fetch_response_max_bytes;
         for topic in &mut request.topics {
             for partition in &mut topic.partitions {
@@ -446,10 +448,8 @@ impl ReplicaFetcher {
         partition: &Arc<Partition>,
         requested: &FetchPosition,
     ) -> Result<bool, PartitionError> {
-        let (start, end) = (
-            self.offset_at(connection, partition, requested, EARLIEST).await,
-            self.offset_at(connection, partition, requested, LATEST).await,
-        );
+        let start = self.offset_at(connection, partition, requested, EARLIEST).await;
+        let end = self.offset_at(connection, partition, requested, LATEST).await;
         let (Some(start), Some(end)) = (start, end) else { return Ok(false) };
         let offsets = LogOffsets { start, end, held: end, high_watermark: start };
         let resumed = partition.resume_within(requested, &offsets, self.context.clock().now_ms())?;

@@ -68,7 +68,8 @@ impl Inner {
     fn begin(&mut self, slot: (i32, usize), key: Key, partition: &Arc<Partition>, fetchers: &Fetchers) {
         let worker = self.workers.entry(slot).or_insert_with(|| {
             let inbox = Arc::new(Inbox::default());
-            let (context, throttle) = (Arc::clone(&fetchers.context), Arc::clone(&fetchers.throttle));
+            let context = Arc::clone(&fetchers.context);
+            let throttle = Arc::clone(&fetchers.throttle);
             let fetcher = ReplicaFetcher::new(BrokerId(slot.0), context, throttle, Arc::clone(&inbox));
             Worker { inbox, task: task::spawn(fetcher.run()), partitions: 0 }
         });

@@ -61,7 +61,8 @@ impl Session {
     pub fn reset(&mut self) {
         self.moved.extend(self.sent_positions.drain().map(|(key, _)| key));
         self.gone.clear();
-        (self.id, self.epoch) = (0, 0);
+        self.id = 0;
+        self.epoch = 0;
     }
 
     /// Includes the partition's current position in the next request.

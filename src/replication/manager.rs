@@ -165,7 +165,8 @@ impl Partitions {
         config: &BrokerConfig,
     ) -> Result<(), StorageError> {
         let options = LogOptions::new(&partition.config(), config.producer_id_expiration_ms);
-        let (id, topic_id) = (partition.id().clone(), partition.topic_id());
+        let id = partition.id().clone();
+        let topic_id = partition.topic_id();
         let now_ms = self.clock.now_ms();
         let future = directory.create_future_log(id, topic_id, options, random::id(), now_ms)?;
         match partition.begin_move(future) {
@@ -599,9 +600,10 @@ impl Partitions {
     /// A topic's effective configuration.
     fn settings_of(&self, image: &Image, config: &BrokerConfig, name: &TopicName) -> TopicConfig {
         let overrides = image.configs(&ConfigResource::topic(name.as_str()));
-        let settings = match overrides.is_empty() {
-            true => config.topic_defaults.clone(),
-            false => TopicConfig::resolve(config, &overrides),
+        let settings = if overrides.is_empty() {
+            config.topic_defaults.clone()
+        } else {
+            TopicConfig::resolve(config, &overrides)
         };
         if settings.flush_ms < i64::MAX {
             self.flushes_by_time.send_if_modified(|flushes| !std::mem::replace(flushes, true));

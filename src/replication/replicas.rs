@@ -55,7 +55,8 @@ impl Partition {
             return Ok((outcome, false));
         }
         let context = self.context();
-        let (now_ms, broker_statuses) = (context.now_ms(), |id| context.broker_status(id));
+        let now_ms = context.now_ms();
+        let broker_statuses = |id| context.broker_status(id);
         leader.update_follower_fetch_state(fetch, &offsets_of(log), now_ms, &broker_statuses).map_err(
             |refused| match refused {
                 FollowerFetchError::NoReplica if spec.current_leader_epoch >= 0 => {

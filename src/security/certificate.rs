@@ -139,7 +139,8 @@ fn escape(text: &str) -> String {
         return escaped;
     }
     let start = escaped.len() - escaped.trim_start_matches(is_blank).len();
-    let (before, after) = (&escaped[..start], &escaped[start + inner.len()..]);
+    let before = &escaped[..start];
+    let after = &escaped[start + inner.len()..];
     let blanks = |blanks: &str| blanks.chars().flat_map(|blank| ['\\', blank]).collect::<String>();
     [blanks(before), inner.to_owned(), blanks(after)].concat()
 }

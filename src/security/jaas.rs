@@ -152,7 +152,8 @@ pub fn parse_file(
 }
 
 fn expand(value: &str, property: impl Fn(&str) -> Option<String>) -> Result<String, JaasError> {
-    let (mut expanded, mut rest) = (String::new(), value);
+    let mut expanded = String::new();
+    let mut rest = value;
     while let Some((before, (name, after))) =
         rest.split_once("${").and_then(|(before, open)| Some((before, open.split_once('}')?)))
     {

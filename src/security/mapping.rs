@@ -91,7 +91,8 @@ fn next_rule(text: &str) -> Result<(Option<Rule>, &str), InvalidRules> {
         })
     };
     let java = as_java(pattern);
-    let (pattern, whole) = (compile(&java)?, compile(&format!(r"\A(?:{java})\z"))?);
+    let pattern = compile(&java)?;
+    let whole = compile(&format!(r"\A(?:{java})\z"))?;
     Ok((Some(Rule::Replace { pattern, whole, replacement: replacement.to_owned(), case }), rest.trim_start()))
 }
 
@@ -147,7 +148,8 @@ impl Rule {
 /// Java's `replaceAll`, which unlike the `regex` crate allows an empty match directly after a match.
 fn replace_all(pattern: &Regex, text: &str, replacement: &str) -> String {
     let mut replaced = String::with_capacity(text.len());
-    let (mut copied, mut from) = (0, 0);
+    let mut copied = 0;
+    let mut from = 0;
     while from <= text.len()
         && let Some(found) = pattern.captures_at(text, from)
         && let Some(range) = found.get(0).map(|whole| whole.range())

@@ -53,9 +53,10 @@ impl Damage {
     pub fn description(&self) -> String {
         let position = self.position.map(|position| format!("position {position}: ")).unwrap_or_default();
         let state = if self.kind == DamageKind::Corrupt { "unreadable" } else { "missing" };
-        let offsets = match self.offsets.is_empty() {
-            true => String::new(),
-            false => format!("; {} {state}", describe_offsets(&self.offsets)),
+        let offsets = if self.offsets.is_empty() {
+            String::new()
+        } else {
+            format!("; {} {state}", describe_offsets(&self.offsets))
         };
         format!("{}: {position}{}{offsets}", self.file.display(), self.why)
     }

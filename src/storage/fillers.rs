@@ -30,7 +30,8 @@ pub fn fill_offsets(
     epochs: &[(LeaderEpoch, Offset)],
     markers: &BTreeMap<Offset, MarkerBatch>,
 ) -> Vec<u8> {
-    let (mut bytes, mut next) = (Vec::new(), offsets.start);
+    let mut bytes = Vec::new();
+    let mut next = offsets.start;
     for (&offset, marker) in markers.range(offsets.start..offsets.end.max(offsets.start)) {
         bytes.extend(fillers(next, offset + -1, epochs).concat());
         let mut marker = *marker;

@@ -235,7 +235,9 @@ impl<'a> GapDetector<'a> {
 /// Counts the signs of compaction in the intact start of a segment, up to `enough`.
 fn signs_in(file: &dyn ReadFile, segment: &SegmentFile, enough: usize) -> usize {
     let mut scanner = Scanner::reading(file, 0, segment.bytes, LOOKUP_WINDOW);
-    let (mut signs, mut next, mut is_first) = (0, segment.base, true);
+    let mut signs = 0;
+    let mut next = segment.base;
+    let mut is_first = true;
     while signs < enough {
         let Ok(Some(batch)) = scanner.next() else { break };
         let expected = std::mem::replace(&mut next, batch.last_offset.next());

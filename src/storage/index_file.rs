@@ -74,7 +74,8 @@ impl<const N: usize> IndexFile<N> {
     }
 
     fn over(file: Arc<dyn DiskFile>, entries: u32, file_len: u64, sealed: bool) -> Self {
-        let (marks, map) = (OnceLock::new(), OnceLock::new());
+        let marks = OnceLock::new();
+        let map = OnceLock::new();
         Self {
             file,
             entries,
@@ -94,7 +95,8 @@ impl<const N: usize> IndexFile<N> {
         if self.get(0)? == [0; N] {
             return Ok(0);
         }
-        let (mut low, mut high) = (1, self.entries);
+        let mut low = 1;
+        let mut high = self.entries;
         while low < high {
             let middle = low + (high - low) / 2;
             if self.get(middle)? == [0; N] {
@@ -172,7 +174,8 @@ impl<const N: usize> IndexFile<N> {
 
     /// Binary search for the last entry that satisfies `fits`, which must be true for a prefix of the entries.
     pub(super) fn last_slot_where(&self, fits: impl Fn(&[u8; N]) -> bool) -> io::Result<Option<u32>> {
-        let (mut low, mut high) = (0, self.entries);
+        let mut low = 0;
+        let mut high = self.entries;
         // Most lookups are near the end, and need nothing before the tail.
         let tail_start = self.tail_start();
         if tail_start > 0 && tail_start < self.entries {

@@ -152,10 +152,11 @@ impl OffsetCheckpoints {
         let mut written = self.written.lock();
         let before = written.get(&kind);
         let offsets = points.iter().filter(|point| point.directory == self.directory).filter_map(|point| {
-            let offset = match point.generation.has_ended() {
+            let offset = if point.generation.has_ended() {
                 // Keep the value that the truncation wrote.
-                true => find(before?, &point.partition).map(|(_, offset)| offset),
-                false => kind.offset(point),
+                find(before?, &point.partition).map(|(_, offset)| offset)
+            } else {
+                kind.offset(point)
             };
             Some((point.partition.clone(), offset?))
         });

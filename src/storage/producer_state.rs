@@ -518,7 +518,8 @@ impl ProducerStateManager {
                     } else {
                         self.expire(now_ms, expiration_ms);
                     }
-                    (self.end_offset, self.last_snapshot_offset) = (offset, offset);
+                    self.end_offset = offset;
+                    self.last_snapshot_offset = offset;
                     self.set_end_offset(offset);
                     return Ok(());
                 }
@@ -528,7 +529,8 @@ impl ProducerStateManager {
                 }
             }
         }
-        (self.end_offset, self.last_snapshot_offset) = (start, start);
+        self.end_offset = start;
+        self.last_snapshot_offset = start;
         Ok(())
     }
 
@@ -631,7 +633,8 @@ impl ProducerStateManager {
         while let Some(&snapshot) = self.snapshots.last() {
             self.remove_snapshot(location, snapshot)?;
         }
-        (self.end_offset, self.last_snapshot_offset) = (offset, Offset::ZERO);
+        self.end_offset = offset;
+        self.last_snapshot_offset = Offset::ZERO;
         Ok(())
     }
 }
@@ -640,7 +643,8 @@ impl ProducerStateManager {
 /// producer's. An equal epoch is accepted only for a retried marker of a completed transaction (KAFKA-19999), or at the
 /// maximum epoch.
 fn check_epoch(header: &BatchHeader, producer: &Producer, origin: AppendOrigin) -> Result<(), AppendError> {
-    let (epoch, current) = (header.producer_epoch, producer.epoch);
+    let epoch = header.producer_epoch;
+    let current = producer.epoch;
     let is_strict =
         matches!(origin, AppendOrigin::TransactionMarker { transaction_version } if transaction_version >= 2);
     let is_late =

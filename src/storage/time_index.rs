@@ -41,7 +41,8 @@ impl TimeIndex {
         let Some(file) = IndexFile::load(file, sealed)? else { return Ok(None) };
         let index = Self { base, file };
         let Some(slot) = index.file.entries().checked_sub(1) else { return Ok(Some(index)) };
-        let (first, last) = (index.entry(0)?, index.entry(slot)?);
+        let first = index.entry(0)?;
+        let last = index.entry(slot)?;
         let fits = last.offset >= base && first.timestamp_ms <= last.timestamp_ms && first.timestamp_ms >= 0;
         Ok(fits.then_some(index))
     }

@@ -54,7 +54,8 @@ impl Verifications {
             bumps_epoch: request.bumps_epoch,
         });
         if request.epoch > verification.epoch {
-            (verification.epoch, verification.lowest_sequence) = (request.epoch, request.sequence);
+            verification.epoch = request.epoch;
+            verification.lowest_sequence = request.sequence;
             // A new instance of the producer may use another protocol version.
             verification.bumps_epoch = request.bumps_epoch;
         } else if request.epoch == verification.epoch {

@@ -147,7 +147,8 @@ pub fn listen(path: &Path, script: impl Fn(MockRequest) -> MockResponse + Send +
 /// Serves connections on the returned loopback address until the runtime shuts down.
 pub async fn listen_tcp(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, script) = (listener.local_addr().unwrap(), Arc::new(script) as Arc<Script>);
+    let address = listener.local_addr().unwrap();
+    let script = Arc::new(script) as Arc<Script>;
     tokio::spawn(async move {
         for connection in 0.. {
             let Ok((stream, _)) = listener.accept().await else { return };

@@ -16,8 +16,10 @@ pub(super) struct Line {
 impl Line {
     pub(super) fn split(typed: &str, rest: &str, variable: impl Fn(&str) -> Option<String>) -> Self {
         let text = format!("{typed}{CURSOR}{rest}");
-        let (mut line, mut characters) = (Self::default(), text.chars().peekable());
-        let (mut word, mut quote) = (None::<String>, None);
+        let mut line = Self::default();
+        let mut characters = text.chars().peekable();
+        let mut word = None::<String>;
+        let mut quote = None;
         while let Some(character) = characters.next() {
             let added = match (character, quote) {
                 (CURSOR, _) => {

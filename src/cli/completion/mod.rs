@@ -71,7 +71,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 pub fn script(shell: Shell) -> Vec<u8> {
-    let (mut tree, mut generated) = (tree::visible(), Vec::new());
+    let mut tree = tree::visible();
+    let mut generated = Vec::new();
     clap_complete::generate(shell, &mut tree, "klamm", &mut generated);
     let generated = String::from_utf8_lossy(&generated);
     let calling = |function: &str| {
@@ -92,7 +93,8 @@ pub fn script(shell: Shell) -> Vec<u8> {
 
 /// For the value of an option, fish uses only the rules that name the option.
 fn fish_options(tree: &Command) -> String {
-    let (mut rules, mut commands) = (BTreeSet::new(), vec![tree]);
+    let mut rules = BTreeSet::new();
+    let mut commands = vec![tree];
     while let Some(command) = commands.pop() {
         commands.extend(command.get_subcommands());
         for arg in command.get_arguments().filter(|arg| Kind::of(arg, "").is_some()) {

@@ -77,9 +77,11 @@ impl Question {
         let tree = tree::lenient();
         let words = line.words.iter().skip_while(|word| word.contains('=') && !word.contains(CURSOR));
         let all = tree.clone().try_get_matches_from(words).ok()?;
-        let (mut command, mut matches) = (&tree, &all);
+        let mut command = &tree;
+        let mut matches = &all;
         while let Some((name, below)) = matches.subcommand() {
-            (command, matches) = (command.find_subcommand(name)?, below);
+            command = command.find_subcommand(name)?;
+            matches = below;
         }
         let (arg, value) = command.get_arguments().find_map(|arg| {
             Some((arg, values(matches, arg.get_id().as_str()).find(|value| value.ends_with(CURSOR))?))
@@ -113,7 +115,9 @@ impl Question {
 
     /// The values, sorted; none if the lookup fails or takes too long.
     pub(super) fn answer(&self) -> Vec<String> {
-        let (kind, flags, timeout) = (self.kind, self.connection.clone(), self.timeout);
+        let kind = self.kind;
+        let flags = self.connection.clone();
+        let timeout = self.timeout;
         let (sender, receiver) = mpsc::channel();
         // The thread ends with the process, whatever it is waiting for.
         let _ = std::thread::Builder::new()
@@ -151,7 +155,8 @@ fn look_up(kind: Kind, flags: Vec<String>, timeout: Duration) -> anyhow::Result<
         let limit = |options: &mut ClientOptions| options.bootstrap_timeout = timeout;
         // The first attempt is brief, so that the user does not wait while a refused connection is retried.
         let once = |options: &mut ClientOptions| options.bootstrap_timeout = Duration::ZERO;
-        let (start, output) = (clock.elapsed(), &mut Output::discard());
+        let start = clock.elapsed();
+        let output = &mut Output::discard();
         let cluster = match connection.cluster_with(output, once).await {
             Err(_) if clock.elapsed() - start > REFUSAL_TIME => {
                 connection.cluster_with(output, limit).await?

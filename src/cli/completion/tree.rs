@@ -26,12 +26,14 @@ pub(super) fn visible() -> Command {
 /// A tree that parses any line as far as it can. It checks no value, so it reads no file.
 pub(super) fn lenient() -> Command {
     fn copy(command: &Command) -> Command {
-        let args = command.get_arguments().map(|arg| match arg.get_action().takes_values() {
-            true if arg.is_positional() => outline(arg).action(arg.get_action().clone()),
-            true => {
+        let args = command.get_arguments().map(|arg| {
+            if !arg.get_action().takes_values() {
+                outline(arg).action(ArgAction::Count)
+            } else if arg.is_positional() {
+                outline(arg).action(arg.get_action().clone())
+            } else {
                 outline(arg).action(ArgAction::Append).allow_hyphen_values(arg.is_allow_hyphen_values_set())
             }
-            false => outline(arg).action(ArgAction::Count),
         });
         bare(command).ignore_errors(true).args(args).subcommands(command.get_subcommands().map(copy))
     }

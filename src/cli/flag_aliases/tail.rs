@@ -33,7 +33,8 @@ pub(crate) fn with_tail_habits(tree: &Command, line: &[OsString]) -> Vec<OsStrin
         Word::Other(_) => false,
     };
     let mut needs_topic = !words.iter().any(is_certain_topic);
-    let (mut rewritten, mut follows_topic) = (line[..2].to_vec(), false);
+    let mut rewritten = line[..2].to_vec();
+    let mut follows_topic = false;
     for (at, word) in words.iter().enumerate() {
         match word {
             Word::Topic(word) | Word::Other(word) => rewritten.push(word.clone()),

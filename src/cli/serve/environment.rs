@@ -226,7 +226,8 @@ fn add_defaults(settings: &mut BTreeMap<String, String>, file: &[(String, String
         let in_file = file.iter().rev().find(|(key, _)| key == name).map(|(_, value)| value.clone());
         settings.get(name).cloned().or(in_file)
     };
-    let (listeners, advertised) = (said("listeners"), said("advertised.listeners"));
+    let listeners = said("listeners");
+    let advertised = said("advertised.listeners");
     let has_directory = said("log.dirs").or(said("log.dir")).is_some();
     match (listeners, advertised) {
         (Some(_), _) => {}

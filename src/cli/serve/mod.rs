@@ -162,10 +162,12 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let tls = args.tls.take();
     klamm_observe::log_to_stderr("info");
     return_large_allocations();
-    let (audit, audit_allowed) = (args.audit_log.take(), args.audit_allowed);
+    let audit = args.audit_log.take();
+    let audit_allowed = args.audit_allowed;
     let mut topics = std::mem::take(&mut args.topics.topics);
     let registry = args.registry.address.take();
-    let (is_for_image, timeout) = (args.environment.environment, args.timeout);
+    let is_for_image = args.environment.environment;
+    let timeout = args.timeout;
     let users = users::read(&args.users, |name| std::env::var(name).ok())?;
     let mut layers = args.layers(|name| std::env::var_os(name).filter(|value| !value.is_empty()))?;
     if is_for_image {
@@ -378,7 +380,8 @@ async fn complete(broker: &mut RunningNode, own: &mut Startup) -> anyhow::Result
 impl Startup {
     /// Writes the client properties files, and prints how to use them.
     fn write_client_files(&self, broker: &RunningNode, output: &mut Output) -> anyhow::Result<()> {
-        let (has_tls, has_users) = (self.tls.is_some(), self.users.is_some());
+        let has_tls = self.tls.is_some();
+        let has_users = self.users.is_some();
         // The files may be the only place that has a user's password, so any SASL listener will do.
         let other = || broker.client_endpoints(!has_tls, true).filter(|_| has_users);
         let Some((listener, endpoints)) = broker.client_endpoints(has_tls, has_users).or_else(other) else {
@@ -404,7 +407,8 @@ impl Startup {
             }
         };
         let bootstrap = &endpoints.bootstrap;
-        let (java, librdkafka) = (files.java.display(), files.librdkafka.display());
+        let java = files.java.display();
+        let librdkafka = files.librdkafka.display();
         let is_foreign = client.is_some_and(|client| client.certificate == ClientCertificate::Foreign);
         if is_foreign && !files.have_certificate() {
             output.info(format_args!(
@@ -486,8 +490,10 @@ impl Args {
             None => Vec::new(),
             Some(path) => read_properties(path)?,
         };
-        let (listen, advertise) = (self.listen, self.advertise);
-        let (quorum, cluster_id) = (self.quorum, self.cluster_id);
+        let listen = self.listen;
+        let advertise = self.advertise;
+        let quorum = self.quorum;
+        let cluster_id = self.cluster_id;
         Ok(Layers {
             file,
             flags: self.settings.into_iter().chain(self.metrics.setting()).collect(),

@@ -51,9 +51,10 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
     for error in &start.refusals {
         let finding = refusal(error);
         let is_of_listener = matches!(error, StartError::Tls(_) | StartError::Login(_));
-        match is_of_listener && (has_plugins || finding.found.contains("GSSAPI")) {
-            true => klamm_findings.push(finding),
-            false => findings.push(finding),
+        if is_of_listener && (has_plugins || finding.found.contains("GSSAPI")) {
+            klamm_findings.push(finding)
+        } else {
+            findings.push(finding)
         }
     }
     for path in &start.unformatted {

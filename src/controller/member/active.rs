@@ -86,9 +86,10 @@ impl Member {
     fn no_op_deadline_ms(&self) -> i64 {
         let interval_ms = self.config.metadata_log.max_idle_interval_ms;
         let is_idle = self.active.as_ref().is_some_and(|active| !active.is_waiting());
-        match is_idle && interval_ms > 0 && !self.is_standalone() {
-            true => self.last_append_ms.saturating_add(interval_ms),
-            false => i64::MAX,
+        if is_idle && interval_ms > 0 && !self.is_standalone() {
+            self.last_append_ms.saturating_add(interval_ms)
+        } else {
+            i64::MAX
         }
     }
 
@@ -132,7 +133,8 @@ impl Member {
             elapsed_ms,
             next_offset: self.quorum.log().end_offset().0,
         });
-        let (log, tally) = (&mut self.quorum.log_mut().inner, &self.shared.tally);
+        let log = &mut self.quorum.log_mut().inner;
+        let tally = &self.shared.tally;
         let decided = decide_all(&mut group, &mut builder, &mut decision_state, |records, level, out| {
             tally.decided(records);
             log.encode(records, level, now_ms, out)

@@ -112,7 +112,9 @@ impl ReplicaLog {
         endpoint: Endpoint,
         clock: Arc<dyn Clock>,
     ) -> Result<Opened, ControllerError> {
-        let (node_id, folder, replayed) = (home.claimant.node_id, home.claimant.folder(), &found.replayed);
+        let node_id = home.claimant.node_id;
+        let folder = home.claimant.folder();
+        let replayed = &found.replayed;
         let only_voter = |directory_id, endpoints| {
             let key = ReplicaKey::new(node_id, directory_id);
             VoterSet::from_iter([Voter { key, endpoints, kraft_versions: (0, 1) }])
@@ -284,7 +286,9 @@ impl QuorumLog for ReplicaLog {
     }
 
     fn append_as_follower(&mut self, sent: &[u8]) -> Result<(), AppendRefused> {
-        let (mut next, mut epoch, mut timestamp_ms) = (self.end_offset(), self.last_epoch(), -1);
+        let mut next = self.end_offset();
+        let mut epoch = self.last_epoch();
+        let mut timestamp_ms = -1;
         for batch in batches(sent) {
             let batch = match batch {
                 Ok(batch) => batch,
@@ -303,7 +307,8 @@ impl QuorumLog for ReplicaLog {
                     "{why}, expected offset {next} and epoch {epoch} or later"
                 )));
             }
-            (next, epoch) = (header.next_offset(), header.leader_epoch);
+            next = header.next_offset();
+            epoch = header.leader_epoch;
             timestamp_ms = timestamp_ms.max(header.max_timestamp_ms);
         }
         let now_ms = self.clock.now_ms();

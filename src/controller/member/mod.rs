@@ -171,7 +171,8 @@ impl Member {
     /// `None` if nothing is scheduled, as on an idle standalone node.
     fn until_due(&self) -> Option<Duration> {
         let now_ms = self.now_ms();
-        let (quorum_ms, active_ms) = (self.quorum.deadline_ms(now_ms), self.active_deadline_ms());
+        let quorum_ms = self.quorum.deadline_ms(now_ms);
+        let active_ms = self.active_deadline_ms();
         if self.has_failed() || quorum_ms.min(active_ms) == i64::MAX {
             return None;
         }
@@ -362,7 +363,8 @@ impl Member {
             return;
         };
         let voters = log::voters_record(self.quorum.membership(), self.image.end_offset());
-        let (image, level) = (Arc::clone(&self.image), level_of(&self.image));
+        let image = Arc::clone(&self.image);
+        let level = level_of(&self.image);
         let job = self.quorum.log_mut().inner.begin_snapshot(image, voters, level, now_ms);
         self.last_snapshot_ms = now_ms;
         self.writing = write_snapshot(job, commands);

@@ -85,8 +85,10 @@ async fn run(
     let mut calls = JoinSet::new();
     while let Some(Outgoing { call, endpoint, request }) = outgoing.recv().await {
         let slot = slots.entry((endpoint.host.clone(), endpoint.port)).or_default();
-        let (slot, options) = (Arc::clone(slot), options.clone());
-        let (cluster_id, responses) = (Arc::clone(&cluster_id), Weak::clone(&responses));
+        let slot = Arc::clone(slot);
+        let options = options.clone();
+        let cluster_id = Arc::clone(&cluster_id);
+        let responses = Weak::clone(&responses);
         let is_foreign = Arc::clone(&is_foreign);
         while calls.try_join_next().is_some() {}
         calls.spawn(async move {
@@ -125,7 +127,8 @@ async fn report_other_cluster(slot: &Slot, endpoint: &Endpoint, cluster_id: &str
     let Some(connection) = slot.lock().await.clone() else { return };
     let described = describe_cluster(&connection).await.ok().filter(|answer| answer.error_code == 0);
     let theirs = described.map(|answer| format!(", {}", answer.cluster_id)).unwrap_or_default();
-    let (host, port) = (&endpoint.host, endpoint.port);
+    let host = &endpoint.host;
+    let port = endpoint.port;
     tracing::error!(
         code = ErrorCode::InconsistentClusterId.name(),
         "the quorum at {host}:{port} belongs to another cluster{theirs}; this node's directory belongs to cluster \

@@ -184,7 +184,8 @@ impl Controller {
         }
         let (sender, receiver) = mpsc::channel();
         *commands.lock() = Some(sender);
-        let (shared, cluster_id) = (Arc::clone(&member.shared), Arc::clone(&member.cluster_id));
+        let shared = Arc::clone(&member.shared);
+        let cluster_id = Arc::clone(&member.cluster_id);
         let has_peers = cluster.is_some();
         let calls = cluster.map(|cluster| cluster.calls).unwrap_or_default();
         Ok(Self {

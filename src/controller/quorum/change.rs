@@ -170,7 +170,8 @@ impl<L: QuorumLog> Quorum<L> {
     fn check_remaining_voters(&self, now_ms: i64, rest: &VoterSet) -> Result<(), Refused> {
         let has_log =
             |voter: &&Voter| voter.key.matches(&self.local) || self.is_caught_up(now_ms, &voter.key);
-        let (count, majority) = (rest.iter().filter(has_log).count(), rest.majority());
+        let count = rest.iter().filter(has_log).count();
+        let majority = rest.majority();
         if count >= majority {
             return Ok(());
         }
@@ -229,7 +230,8 @@ impl<L: QuorumLog> Quorum<L> {
             return Ok(());
         }
         let Stage::CheckingVersions { voter, .. } = &change.stage else { return Ok(()) };
-        let (id, endpoints) = (voter.key.id, voter.endpoints.clone());
+        let id = voter.key.id;
+        let endpoints = voter.endpoints.clone();
         if let Some(endpoint) = self.reachable(&endpoints) {
             self.send(now_ms, id, endpoint, Request::ApiVersions);
         }

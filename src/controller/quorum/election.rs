@@ -146,7 +146,8 @@ impl<L: QuorumLog> Quorum<L> {
     /// Changes the role if the election is won or lost.
     fn count(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let voters = self.membership.voters();
-        let (majority, all) = (voters.majority(), voters.len());
+        let majority = voters.majority();
+        let all = voters.len();
         let count = |ids: &std::collections::BTreeSet<i32>| {
             ids.iter().filter(|id| voters.get(**id).is_some()).count()
         };
@@ -351,7 +352,9 @@ impl<L: QuorumLog> Quorum<L> {
     fn ask_for_votes(&mut self, now_ms: i64, pre_vote: bool, ballot: &Ballot) {
         for (voter, endpoint) in self.other_voters() {
             if ballot.is_open(voter.id) {
-                let (candidate, epoch, last) = (self.local, self.state.epoch, self.last());
+                let candidate = self.local;
+                let epoch = self.state.epoch;
+                let last = self.last();
                 let vote = Vote { candidate, voter, epoch, last, pre_vote };
                 self.send(now_ms, voter.id, endpoint, Request::Vote(vote));
             }

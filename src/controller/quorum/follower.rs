@@ -25,7 +25,8 @@ pub(super) struct Part {
 impl<L: QuorumLog> Quorum<L> {
     pub(super) fn tick_follower(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let Role::Follower(following) = &mut self.role else { return Ok(()) };
-        let (leader_id, endpoint) = (following.leader_id, following.endpoint.clone());
+        let leader_id = following.leader_id;
+        let endpoint = following.endpoint.clone();
         if following.fetch_deadline_ms <= now_ms {
             self.lose_leader(now_ms, endpoint)?;
             // Run the new role's timers immediately.

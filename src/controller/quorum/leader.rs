@@ -195,7 +195,8 @@ impl<L: QuorumLog> Quorum<L> {
     /// Sends BeginQuorumEpoch to the voters that have not fetched recently.
     fn send_begin_epoch(&mut self, now_ms: i64) {
         let every_ms = (self.settings.fetch_timeout_ms / 2).max(1);
-        let (local, epoch) = (self.local, self.state.epoch);
+        let local = self.local;
+        let epoch = self.state.epoch;
         let mut notify_due_ms = i64::MAX;
         for (voter, endpoint) in self.other_voters() {
             let ready = self.calls.is_ready(voter.id, now_ms);
@@ -247,7 +248,8 @@ impl<L: QuorumLog> Quorum<L> {
         let end_offset = self.log.end_offset();
         let check_quorum_ms = self.check_quorum_ms();
         let voters = self.membership.voters();
-        let (is_voter, leads_as_voter) = (voters.contains(&replica), voters.contains(&self.local));
+        let is_voter = voters.contains(&replica);
+        let leads_as_voter = voters.contains(&self.local);
         let majority = voters.majority();
         let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
         let progress = leader_state.replicas.entry(replica).or_insert(ReplicaProgress {
@@ -297,7 +299,8 @@ impl<L: QuorumLog> Quorum<L> {
 
     /// Completes the delayed fetches that have new data or have timed out.
     pub(super) fn wake_fetches(&mut self, now_ms: i64, all: bool) -> Result<(), LogFailure> {
-        let (end_offset, high_watermark) = (self.log.end_offset(), self.high_watermark);
+        let end_offset = self.log.end_offset();
+        let high_watermark = self.high_watermark;
         let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
         let is_due = |delayed: &DelayedFetch| {
             all || delayed.deadline_ms <= now_ms

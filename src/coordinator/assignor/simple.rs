@@ -43,7 +43,8 @@ pub(crate) fn assign(members: &[Subscriber<'_>], assignable: &Partitions) -> Vec
 fn distribute(before: &[&Partitions], partitions: &[Partition]) -> Vec<Vec<Partition>> {
     let sharing = before.len().div_ceil(partitions.len());
     let slots = sharing * partitions.len();
-    let (quota, mut spare) = (slots / before.len(), slots % before.len());
+    let quota = slots / before.len();
+    let mut spare = slots % before.len();
     let mut open = OpenSlots(partitions.iter().map(|partition| (*partition, sharing)).collect());
     let mut assignments = vec![Vec::new(); before.len()];
     let mut former: Vec<_> = before.iter().map(|partitions| partitions.flat()).collect();

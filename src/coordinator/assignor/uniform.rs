@@ -58,7 +58,8 @@ fn keep_within_quota<'a>(
     open: &mut Open<'a>,
 ) -> BTreeMap<&'a str, Sets> {
     let count = group.members.len();
-    let (quota_of_all, mut with_one_more) = (total / count, total % count);
+    let quota_of_all = total / count;
+    let mut with_one_more = total % count;
     let mut kept = BTreeMap::new();
     let mut claimed = BTreeSet::new();
     for (index, (id, member)) in group.members.iter().enumerate() {

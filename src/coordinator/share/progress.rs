@@ -21,7 +21,8 @@ impl ShareKey {
     /// The inverse of [`fmt::Display`]. A group id may contain colons.
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.rsplitn(3, ':');
-        let (partition, topic_id) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let partition = parts.next()?.parse().ok()?;
+        let topic_id = parts.next()?.parse().ok()?;
         let group = parts.next().filter(|group| !group.trim().is_empty())?;
         Some(Self { group: group.into(), topic_id, partition })
     }

@@ -131,8 +131,9 @@ impl State {
         let timed_out: Vec<Str> = timed_out.map(|(_, id)| id.clone()).collect();
         for id in timed_out {
             let Some(known) = self.transactions.get(&id) else { continue };
-            let (producer_id, epoch, timeout_ms) =
-                (known.producer_id, known.producer_epoch, known.timeout_ms);
+            let producer_id = known.producer_id;
+            let epoch = known.producer_epoch;
+            let timeout_ms = known.timeout_ms;
             self.abort_and_fence(step, &id)?;
             warn!(%id, producer_id, epoch, timeout_ms, "transaction aborted: it exceeded its timeout");
         }

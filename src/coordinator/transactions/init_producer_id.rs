@@ -67,7 +67,8 @@ impl State {
         };
         if known.status == Status::Ongoing {
             // The retry finds the transaction aborted. The bumped epoch is used only by the abort markers.
-            let (producer_id, epoch) = (known.producer_id, known.producer_epoch);
+            let producer_id = known.producer_id;
+            let epoch = known.producer_epoch;
             self.abort_and_fence(step, id)?;
             info!(%id, producer_id, epoch, client = %client.id, host = %client.host,
                 "transaction aborted: a new InitProducerId fenced its producer");
@@ -147,7 +148,8 @@ fn initialized(
     }
     transaction.previous_producer_id = known.producer_id;
     if known.is_exhausted() {
-        (transaction.producer_id, transaction.producer_epoch) = (step.allocate_producer_id()?, 0);
+        transaction.producer_id = step.allocate_producer_id()?;
+        transaction.producer_epoch = 0;
     } else {
         transaction.producer_epoch += 1;
     }

@@ -80,7 +80,8 @@ impl OffsetIndexFile {
     pub fn sanity_fault(&self) -> Option<String> {
         let last = self.last?;
         if last.offset < self.base {
-            let (last, base) = (last.offset, self.base);
+            let last = last.offset;
+            let base = self.base;
             return Some(format!("its last offset is {last}, before the segment's base {base}"));
         }
         odd_size(self.size_bytes, OFFSET_ENTRY_SIZE)
@@ -109,13 +110,16 @@ impl TimeIndexFile {
 
     /// The error that Kafka's sanity check at startup would find, which makes it rebuild the index.
     pub fn sanity_fault(&self) -> Option<String> {
-        let (last, first) = (self.last?, self.entries.first()?);
+        let last = self.last?;
+        let first = self.entries.first()?;
         if last.timestamp_ms < first.timestamp_ms {
-            let (last, first) = (last.timestamp_ms, first.timestamp_ms);
+            let last = last.timestamp_ms;
+            let first = first.timestamp_ms;
             return Some(format!("its last timestamp is {last}, before its first, {first}"));
         }
         if last.offset < self.base {
-            let (last, base) = (last.offset, self.base);
+            let last = last.offset;
+            let base = self.base;
             return Some(format!("its last offset is {last}, before the segment's base {base}"));
         }
         odd_size(self.size_bytes, TIME_ENTRY_SIZE)

@@ -22,7 +22,8 @@ impl Runs {
         }
         while let Some((&from, &to)) = self.0.range(..=end).next_back().filter(|(_, to)| **to >= start) {
             self.0.remove(&from);
-            (start, end) = (start.min(from), end.max(to));
+            start = start.min(from);
+            end = end.max(to);
         }
         self.0.insert(start, end);
     }
@@ -43,8 +44,8 @@ impl Runs {
     /// The parts of `within` that are not in the set.
     pub fn gaps(&self, within: Range<Offset>) -> Vec<Range<Offset>> {
         let before = self.0.range(..within.start).next_back();
-        let (mut gaps, mut next) =
-            (Vec::new(), before.map_or(within.start, |(_, end)| within.start.max(*end)));
+        let mut gaps = Vec::new();
+        let mut next = before.map_or(within.start, |(_, end)| within.start.max(*end));
         for (&start, &end) in self.0.range(within.start..).take_while(|(start, _)| **start < within.end) {
             gaps.extend((next < start).then_some(next..start));
             next = next.max(end);

@@ -275,8 +275,10 @@ impl LogCursor {
         rechecks: &mut Rechecks,
     ) -> Result<bool, StorageError> {
         let Some(current) = &self.at else { return Ok(true) };
-        let (base, position, floor, file) =
-            (current.base, current.position, current.floor, Arc::clone(&current.file));
+        let base = current.base;
+        let position = current.position;
+        let floor = current.floor;
+        let file = Arc::clone(&current.file);
         let following = self.following(base)?.map(|following| following.base);
         let end = following.map_or_else(|| self.log.log_end_offset(), Ok)?;
         if following.is_none() && end <= self.next {

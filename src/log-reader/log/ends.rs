@@ -109,8 +109,8 @@ impl LogReader {
             return Ok(Some(self.damage(DamageKind::Missing, lost, why).in_file(file)));
         }
         let start = first.max(listed.unwrap_or_default());
-        let (has_checkpoint, is_clean) =
-            (directory.size_of(LOG_START_OFFSET_FILE)? > Some(0), directory.is_clean()?);
+        let has_checkpoint = directory.size_of(LOG_START_OFFSET_FILE)? > Some(0);
+        let is_clean = directory.is_clean()?;
         // After a crash, the epochs may lag behind the checkpoint. A replica's first epoch may start after its log
         // does.
         let is_explained = has_checkpoint && (listed.is_none() || !is_clean);
@@ -171,7 +171,8 @@ impl LogReader {
         if torn.is_none() && next >= snapshot && known.is_none_or(|known| known == next) {
             return Ok(None);
         }
-        let (is_in_use, is_clean) = (directory.is_in_use()?, directory.is_clean()?);
+        let is_in_use = directory.is_in_use()?;
+        let is_clean = directory.is_clean()?;
         if torn.is_none() && !is_clean && next >= snapshot.max(known.unwrap_or_default()) {
             return Ok(None);
         }

@@ -125,7 +125,8 @@ impl LogReader {
         let after = self.files(Suffix::Snapshot)?.range(segment.base.next()..).next().copied();
         let snapshot = after.map(|offset| self.snapshot_at(offset)).unwrap_or_default();
         let mut scanner = Scanner::reading(&*file, 0, segment.bytes, SCAN_WINDOW);
-        let (mut next, mut largest_ms) = (segment.base, i64::MIN);
+        let mut next = segment.base;
+        let mut largest_ms = i64::MIN;
         loop {
             let batch = match scanner.next() {
                 Ok(None) => return Ok(Contradictions { end: Some(next), ..found }),

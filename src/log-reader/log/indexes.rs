@@ -57,7 +57,8 @@ impl LogReader {
         is_early: impl Fn(i64) -> bool,
         mut visit: impl FnMut(&ScannedBatch, &[u8]) -> bool,
     ) -> Result<(), StorageError> {
-        let (start, segments) = (self.log_start_offset()?, self.segments()?);
+        let start = self.log_start_offset()?;
+        let segments = self.segments()?;
         let mut cursor = self.cursor(start);
         for (slot, segment) in segments.iter().enumerate() {
             let end = segments.get(slot + 1).map_or(Offset(i64::MAX), |next| next.base);
@@ -172,7 +173,8 @@ impl LogReader {
         let read = |error| StorageError::io("read", &self.source.path(base, suffix))(error);
         let mut entry = vec![0; entry_bytes as usize];
         let mut found = None;
-        let (mut low, mut high) = (0, file.len().map_err(read)? / entry_bytes);
+        let mut low = 0;
+        let mut high = file.len().map_err(read)? / entry_bytes;
         while low < high {
             let middle = low + (high - low) / 2;
             let count = file.read_at(&mut entry, middle * entry_bytes).map_err(read)?;

@@ -171,7 +171,8 @@ impl Node {
                 continue;
             }
             let others = registered.assigned.iter().map(|(node, _)| *node).filter(|node| *node != node_id);
-            let (others, has_changed) = (others.collect(), registered.has_changed);
+            let others = others.collect();
+            let has_changed = registered.has_changed;
             found.push((one, Missing { partition, others, has_changed }));
         }
         found
@@ -403,7 +404,8 @@ impl<'a> CrossCheck<'a> {
         const ADVICE: &str = "name all directories of the node; if one is missing or empty, mount its disk";
         let (Some(known), Some(first)) = (self.known, self.node.members.first()) else { return };
         let Some(node_id) = first.node_id() else { return };
-        let (claimed, locations) = (self.node.claimed(), self.node.locations());
+        let claimed = self.node.claimed();
+        let locations = self.node.locations();
         let mut absent: BTreeMap<Uuid, Vec<TopicPartition>> = BTreeMap::new();
         for (topic, number, registered) in known.partitions() {
             let directory = registered.directory_on(node_id).filter(|id| !claimed.contains(id));

@@ -341,7 +341,8 @@ impl CheckpointCheck<'_> {
 
     /// Detects a log that was truncated at a batch boundary or lost its last segments, which its own bytes do not show.
     fn last_segments(&mut self, flushed: Option<Offset>, high_watermark: Option<Offset>) {
-        let (log, state) = (self.log, self.info.state());
+        let log = self.log;
+        let state = self.info.state();
         // After a power failure the high watermark may exceed the log end offset, but the log still has a segment.
         let is_gone = log.last_segment.is_none() && log.is_only_copy && state != State::Running;
         let flushed = flushed.max(high_watermark.filter(|_| is_gone));

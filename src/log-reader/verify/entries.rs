@@ -164,7 +164,8 @@ impl<T: Entry, const N: usize> Entries<T, N> {
 
     /// The first slot whose entry does not satisfy `before`. Assumes sorted entries.
     pub(super) fn partition_point(&mut self, before: impl Fn(&T) -> bool) -> io::Result<u64> {
-        let (mut low, mut high) = (0, self.end);
+        let mut low = 0;
+        let mut high = self.end;
         while low < high {
             let middle = low + (high - low) / 2;
             // Read one entry, not a whole chunk.

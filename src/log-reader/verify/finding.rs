@@ -91,9 +91,10 @@ impl Remedy {
     /// records.
     pub(super) fn of_lost(offsets: std::ops::Range<Offset>, is_only_copy: bool) -> Self {
         let fits_a_segment = offsets.end - offsets.start <= i64::from(i32::MAX);
-        match is_only_copy && fits_a_segment {
-            true => Self::Fill { first: offsets.start, last: offsets.end + -1 },
-            false => Self::RESTORE,
+        if is_only_copy && fits_a_segment {
+            Self::Fill { first: offsets.start, last: offsets.end + -1 }
+        } else {
+            Self::RESTORE
         }
     }
 
@@ -186,7 +187,8 @@ pub struct Finding {
 
 impl Finding {
     pub fn damage(file: impl Into<PathBuf>, what: impl Into<String>, remedy: Remedy) -> Self {
-        let (file, what) = (file.into(), what.into());
+        let file = file.into();
+        let what = what.into();
         Self { severity: Severity::Damage, file, position: None, offset: None, what, remedy }
     }
 

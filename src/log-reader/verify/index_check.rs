@@ -184,7 +184,8 @@ impl IndexCheck {
             let at = times.position();
             times.next();
             self.report.entries += 1;
-            let (listed_ms, offset) = (entry.timestamp_ms, entry.offset);
+            let listed_ms = entry.timestamp_ms;
+            let offset = entry.offset;
             let before = self.report.last_time.replace(entry);
             self.report.first_time.get_or_insert(entry);
             let what = if is_disordered {
@@ -268,7 +269,8 @@ fn left_over<T: Entry, const N: usize>(
     offset: impl Fn(&T) -> Offset,
 ) -> io::Result<()> {
     let finding = |what: String| Finding::damage(path, what, Remedy::RebuildIndex).with_severity(severity);
-    let (at, mut beyond) = (entries.position(), None);
+    let at = entries.position();
+    let mut beyond = None;
     while let Some(entry) = entries.peek()? {
         beyond.get_or_insert((offset(&entry), 0)).1 += 1;
         report.entries += 1;

@@ -193,7 +193,8 @@ impl MergeState {
     /// Reports missing offsets before the segment in `slot`: a segment is missing, or the previous one was truncated or
     /// emptied.
     fn gap_before(&mut self, context: &Context, slot: usize, missing: Range<Offset>) {
-        let (from, last) = (missing.start, missing.end + -1);
+        let from = missing.start;
+        let last = missing.end + -1;
         let before = context.segments[slot.saturating_sub(1)];
         let (path, what) = match before.bytes {
             0 => (before.base, format!("it is empty: offsets {from} to {last} are missing")),
@@ -209,7 +210,8 @@ impl MergeState {
     }
 
     fn gap(&mut self, path: &std::path::Path, position: u64, missing: Range<Offset>) {
-        let (from, last) = (missing.start, missing.end + -1);
+        let from = missing.start;
+        let last = missing.end + -1;
         let what = format!("offsets {from} to {last} are missing, in a log that was never compacted");
         self.gaps.push((missing, Finding::damage(path, what, Remedy::Nothing).at(position).of(from)));
     }

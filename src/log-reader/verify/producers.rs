@@ -121,7 +121,8 @@ impl ProducerEvents {
         let id = header.producer_id;
         let mut cursor = self.producers.get(&id).copied().unwrap_or_default();
         if header.is_transactional() && !cursor.is_open {
-            let (offset, has_records) = (header.base_offset, header.record_count > 0);
+            let offset = header.base_offset;
+            let has_records = header.record_count > 0;
             self.events.push(Event::Open { producer_id: id, offset, has_records });
             cursor.is_open = true;
             self.producers.insert(id, cursor);

@@ -269,7 +269,8 @@ impl SnapshotCheck {
         if self.next == Offset::ZERO && kind != Some(ControlType::SnapshotHeader) {
             return Err("it does not begin with its header".to_owned());
         }
-        (self.next, self.last) = (header.next_offset(), kind);
+        self.next = header.next_offset();
+        self.last = kind;
         Ok(())
     }
 

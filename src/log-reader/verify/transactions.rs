@@ -108,7 +108,8 @@ impl Transactions {
     ) {
         let finding = |what: String| self.finding(what).at(position).of(aborted.marker);
         if entry.producer_id != aborted.producer_id {
-            let (listed, has) = (entry.producer_id, aborted.producer_id);
+            let listed = entry.producer_id;
+            let has = aborted.producer_id;
             result.findings.push(finding(format!("an entry has producer {listed}, its marker has {has}")));
         } else if entry.first_offset > entry.last_offset {
             let what = format!("an entry has first offset {}, after its marker", entry.first_offset);

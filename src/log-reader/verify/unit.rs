@@ -430,7 +430,8 @@ impl EpochTally {
         if found == LeaderEpoch::UNKNOWN {
             return;
         }
-        let (base, last) = (header.base_offset, header.last_offset());
+        let base = header.base_offset;
+        let last = header.last_offset();
         let batch = WrongEpoch { position, offset: base, found, listed: None };
         self.first.get_or_insert(found);
         self.note(batch);

@@ -72,7 +72,8 @@ pub struct HttpServer {
 impl HttpServer {
     /// Never resolves. Dropping the future closes all connections.
     pub async fn serve(self, listener: TcpListener) {
-        let (server, mut connections) = (Arc::new(self), JoinSet::new());
+        let server = Arc::new(self);
+        let mut connections = JoinSet::new();
         loop {
             while connections.try_join_next().is_some() {}
             if connections.len() >= server.limits.connections_max {

@@ -179,7 +179,8 @@ impl Connection {
     /// Reauthenticates before `lifetime` ends, until the connection is dropped. Requests wait meanwhile.
     pub(super) fn schedule_reauthentication(&self, login: Arc<Login>, lifetime: Option<Duration>) {
         let Some(mut lifetime) = lifetime else { return };
-        let (weak, clock) = (self.downgrade(), Arc::clone(&self.options().clock));
+        let weak = self.downgrade();
+        let clock = Arc::clone(&self.options().clock);
         self.keep_by(async move {
             loop {
                 // Like Kafka's clients: at a random 85 to 95 percent of the lifetime, to spread the load.

@@ -79,7 +79,8 @@ impl Authority {
             let sections = pem::sections(text).into_iter().filter(|section| section.label == "CERTIFICATE");
             sections.filter_map(|section| section.der).collect()
         };
-        let (chain, own) = (certificates(issued), certificates(&self.certificate));
+        let chain = certificates(issued);
+        let own = certificates(&self.certificate);
         let Some(Ok(holder)) = chain.first().map(|certificate| CertificateInfo::of(certificate)) else {
             return false;
         };
@@ -99,8 +100,8 @@ fn params(name: &str, hosts: &[String], now_ms: i64) -> Result<CertificateParams
     params.distinguished_name.push(DnType::CommonName, name);
     let year = i32::try_from(1970 + now_ms / 1000 / SECONDS_IN_YEAR).unwrap_or(1970);
     // Clocks of clients may be behind.
-    (params.not_before, params.not_after) =
-        (date_time_ymd(year - 1, 1, 1), date_time_ymd(year + YEARS, 1, 1));
+    params.not_before = date_time_ymd(year - 1, 1, 1);
+    params.not_after = date_time_ymd(year + YEARS, 1, 1);
     Ok(params)
 }
 

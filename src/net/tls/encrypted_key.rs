@@ -39,7 +39,8 @@ pub(super) enum DecryptError {
 /// Decrypts an EncryptedPrivateKeyInfo.
 pub(super) fn pkcs8(der: &[u8], password: &str) -> Result<Vec<u8>, DecryptError> {
     let info = EncryptedPrivateKeyInfo::from_der(der).map_err(|_| DecryptError::Damaged)?;
-    let (algorithm, data) = (&info.encryption_algorithm, info.encrypted_data.as_bytes());
+    let algorithm = &info.encryption_algorithm;
+    let data = info.encrypted_data.as_bytes();
     let parameters = || {
         let decoded = algorithm.parameters.as_ref().and_then(|any| any.decode_as::<Pkcs12PbeParams>().ok());
         decoded.filter(|it| (1..=ITERATIONS_MAX).contains(&it.iterations)).ok_or(DecryptError::Damaged)

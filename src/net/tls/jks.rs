@@ -87,7 +87,9 @@ impl<'a> Reader<'a> {
     }
 
     fn entry(&mut self) -> Result<Entry<'a>, JksError> {
-        let (kind, alias, _date) = (self.number(4)?, self.sized(2)?, self.take(8)?);
+        let kind = self.number(4)?;
+        let alias = self.sized(2)?;
+        let _date = self.take(8)?;
         let (encrypted_key, count) = match kind {
             1 => (Some(self.sized(4)?), self.number(4)?),
             2 => (None, 1),

@@ -182,7 +182,8 @@ fn rewrite(certificate: &[u8], host: Option<&str>) -> der::Result<Rewritten> {
 }
 
 fn rewrite_extensions(extensions: &[&[u8]], host: Option<&str>) -> der::Result<Vec<u8>> {
-    let (mut kept, mut names) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut names = Vec::new();
     for extension in extensions {
         match children(extension)?[..] {
             [BASIC_CONSTRAINTS, ..] => {}

@@ -98,7 +98,8 @@ fn provider(
     // librdkafka separates them by colons.
     let wanted: Vec<&str> = wanted.iter().flat_map(|names| names.split(':')).collect();
     let name_of = |suite: &rustls::SupportedCipherSuite| suite.suite().as_str().unwrap_or_default();
-    let (mut known, mut unknown) = (Vec::new(), Vec::new());
+    let mut known = Vec::new();
+    let mut unknown = Vec::new();
     for name in &wanted {
         match provider.cipher_suites.iter().find(|suite| plain_name(name_of(suite)) == plain_name(name)) {
             Some(suite) => known.push(*suite),

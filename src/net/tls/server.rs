@@ -68,7 +68,8 @@ impl TlsServer {
     fn successor(&self, tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Current, TlsError> {
         let next = configure(tls, read)?;
         let current = self.current.load();
-        let (old, new) = (&current.holder, &next.holder);
+        let old = &current.holder;
+        let new = &next.holder;
         if !tls.allow_dn_changes && !old.name.eq_ignore_ascii_case(&new.name) {
             return Err(TlsError::OtherName { old: old.name.clone(), new: new.name.clone() });
         }

@@ -31,7 +31,8 @@ pub(super) struct Trust {
 
 impl Trust {
     pub(super) fn new(certificates: Vec<CertificateDer<'static>>, provider: &CryptoProvider) -> Self {
-        let (mut authorities, mut peers) = (Vec::new(), Vec::new());
+        let mut authorities = Vec::new();
+        let mut peers = Vec::new();
         for der in &certificates {
             // The system's truststore may contain unusable certificates.
             let (Ok(anchor), Ok(parsed)) = (webpki::anchor_from_trusted_cert(der), parse(der)) else {

@@ -91,7 +91,8 @@ impl BootstrapCertificates {
         if fs::read_to_string(public).ok().as_deref() != Some(authority.certificate()) {
             replace_with_mode(public, authority.certificate(), 0o644).map_err(at(public))?;
         }
-        let (node, hosts) = (&self.certificates.node, hosts(config, addresses_of_machine));
+        let node = &self.certificates.node;
+        let hosts = hosts(config, addresses_of_machine);
         let known = fs::read_to_string(node).unwrap_or_default();
         if !authority.still_holds(&known, &hosts, now_ms) {
             if let Some(folder) = node.parent() {

@@ -12,7 +12,8 @@ impl RunningNode {
     pub fn client_endpoints(&self, has_tls: bool, has_login: bool) -> Option<(String, ClientEndpoints)> {
         let protocol = SecurityProtocol::with(has_tls, has_login);
         let core = self.broker()?.core();
-        let (image, id) = (core.image(), core.id.0);
+        let image = core.image();
+        let id = core.id.0;
         let endpoints = image.broker(id)?.endpoints.iter();
         let fitting = endpoints.filter(|endpoint| endpoint.security_protocol == protocol.id());
         // Prefer TCP: not all clients support Unix sockets.

@@ -63,7 +63,8 @@ async fn create(
     core: &Core,
     requested: Vec<BootstrapTopic>,
 ) -> (Vec<BootstrapTopic>, Vec<BootstrapTopicError>) {
-    let (mut waiting, mut rejected) = (Vec::new(), Vec::new());
+    let mut waiting = Vec::new();
+    let mut rejected = Vec::new();
     if requested.is_empty() {
         return (waiting, rejected);
     }

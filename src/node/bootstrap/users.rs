@@ -170,7 +170,8 @@ fn fits(image: &Image, hash: Hash, user: &str, password: &Secret) -> bool {
 
 /// One request per mechanism, because a request may name a user only once.
 fn upsertion(login: &ClientLogin, hash: Hash) -> AlterUserScramCredentialsRequest {
-    let (salt, rounds) = (random::bytes::<16>(), *ITERATIONS.start());
+    let salt = random::bytes::<16>();
+    let rounds = *ITERATIONS.start();
     let upsertion = ScramCredentialUpsertion {
         name: login.user.as_str().into(),
         mechanism: hash.id(),

@@ -76,7 +76,8 @@ impl Broker {
         if let Some(unwritable) = unwritable_partition(dir) {
             return Err(unwritable.into());
         }
-        let (options, dir) = (NodeOptions::new(config(dir, Layers::default())?), dir.to_owned());
+        let options = NodeOptions::new(config(dir, Layers::default())?);
+        let dir = dir.to_owned();
         Self::spawn(expiry, async move || {
             LockHolder::try_start(NodeOptions { listens: false, ..options })
                 .await
@@ -96,7 +97,8 @@ impl Broker {
         expiry: Expiry,
         start: impl AsyncFnOnce() -> Started + Send + 'static,
     ) -> Result<Self, EmbeddedError> {
-        let ((controls, received), (states, state)) = (unbounded_channel(), watch::channel(State::Starting));
+        let (controls, received) = unbounded_channel();
+        let (states, state) = watch::channel(State::Starting);
         let thread = thread::Builder::new().name("broker".to_owned()).spawn(move || {
             let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
             let reason = runtime.map_err(EmbeddedError::from).and_then(|runtime| {

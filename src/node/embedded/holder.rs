@@ -85,7 +85,8 @@ impl LockHolder {
         let (incoming, requests) = unbounded_channel();
         let acceptor =
             Acceptor { role: Arc::new(Mutex::new(role.clone())), incoming, runtime: Handle::current() };
-        let (told, as_member) = (Arc::clone(&acceptor.role), role_in_cluster(&options.config));
+        let told = Arc::clone(&acceptor.role);
+        let as_member = role_in_cluster(&options.config);
         let on_claim: Arc<OnClaim> = Arc::new(move |dir| match acceptor.listen(dir) {
             Ok(listening) => Some(Box::new(listening)),
             Err(error) => {
@@ -208,7 +209,9 @@ impl Acceptor {
                 clock.wait(ACCEPT_BACKOFF).await;
                 continue;
             };
-            let (acceptor, directory, clock) = (self.clone(), Arc::clone(&directory), Arc::clone(&clock));
+            let acceptor = self.clone();
+            let directory = Arc::clone(&directory);
+            let clock = Arc::clone(&clock);
             task::spawn(async move {
                 // A command retries if its connection is closed.
                 tokio::select! {

@@ -195,7 +195,8 @@ impl Locator {
     ) -> io::Result<Result<UnixStream, EmbeddedError>> {
         let directory = SocketDirectory::open(&self.dir)?;
         let mut stream = directory.connect().await?;
-        let (peer, dir) = (stream.peer_cred()?, self.dir.clone());
+        let peer = stream.peer_cred()?;
+        let dir = self.dir.clone();
         let pid = peer.pid().filter(|pid| *pid > 0);
         peer_pid.store(pid.unwrap_or_default(), Ordering::Relaxed);
         if !directory.trusts(peer.uid(), lock) {

@@ -183,8 +183,8 @@ impl SocketDirectory {
     ) -> io::Result<()> {
         let line = format!("{PREFIX}{} {}\n", request.name(), self.identity);
         let send = || {
-            let (mut space, files) =
-                ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [proof.as_fd()]);
+            let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+            let files = [proof.as_fd()];
             let mut control = SendAncillaryBuffer::new(&mut space);
             control.push(SendAncillaryMessage::ScmRights(&files));
             Ok(sendmsg(stream, &[IoSlice::new(line.as_bytes())], &mut control, SendFlags::NOSIGNAL)?)
@@ -195,8 +195,8 @@ impl SocketDirectory {
     /// Receives a request; the inner error is the reason to reject it.
     pub(super) async fn receive(&self, stream: &UnixStream) -> io::Result<Result<Request, &'static str>> {
         let receive = || {
-            let (mut space, mut line) =
-                ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [0; 128]);
+            let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+            let mut line = [0; 128];
             let mut control = RecvAncillaryBuffer::new(&mut space);
             let count =
                 recvmsg(stream, &mut [IoSliceMut::new(&mut line)], &mut control, RecvFlags::CMSG_CLOEXEC)?
@@ -230,7 +230,8 @@ impl SocketDirectory {
         let connector =
             fcntl(file, FcntlArg::F_GETFL).map(|flags| OFlag::from_bits_truncate(flags) & OFlag::O_ACCMODE);
         // Looked up by name again: it may have been removed and recreated.
-        let (lock, shown) = (fstatat(&self.directory, LOCK_FILE, AtFlags::empty()), fstat(file));
+        let lock = fstatat(&self.directory, LOCK_FILE, AtFlags::empty());
+        let shown = fstat(file);
         let is_lock = matches!((lock, shown), (Ok(lock), Ok(shown)) if (lock.st_dev, lock.st_ino) == (shown.st_dev, shown.st_ino));
         is_lock && connector == Ok(OFlag::O_RDWR)
     }

@@ -146,7 +146,8 @@ impl Child {
 
     /// Kills the process if it still runs, and describes how it ended. No request of it is forwarded afterwards.
     pub(super) async fn reap(self) -> String {
-        let (pid, Self { mut process, mut calls, .. }) = (self.pid(), self);
+        let pid = self.pid();
+        let Self { mut process, mut calls, .. } = self;
         calls.shutdown().await;
         let status = spawn_blocking(move || process.0.kill().and_then(|()| process.0.wait())).await;
         match status.map_err(io::Error::from).and_then(|status| status) {

@@ -112,7 +112,8 @@ impl SupervisedRegistry {
         }
         // The child has waited for the index to reach the end of the topic.
         node.set_schema_validator(Arc::<Subjects>::clone(&supervisor.subjects));
-        let ((stop, stopped), mut supervising) = (oneshot::channel(), JoinSet::new());
+        let (stop, stopped) = oneshot::channel();
+        let mut supervising = JoinSet::new();
         supervising.spawn(async move {
             supervisor.supervise(child, stopped).await;
             indexing.shutdown().await;

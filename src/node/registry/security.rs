@@ -48,7 +48,8 @@ impl RegistrySecurity {
             listener.protocol.has_sasl() || tls.is_some_and(|tls| tls.client_auth == ClientAuth::Required)
         };
         let strictness = |listener: &&Listener| {
-            let (has_tls, has_sasl) = (listener.protocol.has_tls(), listener.protocol.has_sasl());
+            let has_tls = listener.protocol.has_tls();
+            let has_sasl = listener.protocol.has_sasl();
             let has_same_reach = is_tcp(listener) && (is_local || !listener.address.is_local());
             let is_for_clients = has_same_reach && !is_inter_broker(config, listener);
             (is_for_clients, authenticates(listener), listener.protocol == requested, has_sasl, has_tls)

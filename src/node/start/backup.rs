@@ -41,9 +41,11 @@ pub(super) fn open(
     now_ms: i64,
 ) -> Result<Option<OpenedBackup>, StartError> {
     let Some(directory) = directories.all().iter().find(|it| it.is_backup()) else { return Ok(None) };
-    let (disk, path) = (&*directory.context().disk, directory.path());
+    let disk = &*directory.context().disk;
+    let path = directory.path();
     let Some(mut marker) = Marker::read(disk, path)? else { return Ok(None) };
-    let (dir, begins_to_listen) = (path.display(), listens && !marker.has_listened);
+    let dir = path.display();
+    let begins_to_listen = listens && !marker.has_listened;
     if begins_to_listen {
         marker.has_listened = true;
         marker.write(disk, path)?;

@@ -90,7 +90,8 @@ impl StandaloneChecks<'_> {
     /// Returns the partition directories that have records but are not in the metadata, with their topic ids, and the
     /// partitions whose directories are empty. An unreadable directory is reported when its log is opened.
     fn unclaimed_partitions(&self) -> (Vec<(&PartitionDir, Option<Uuid>)>, HashSet<&TopicPartition>) {
-        let (mut unclaimed, mut emptied) = (Vec::new(), HashSet::new());
+        let mut unclaimed = Vec::new();
+        let mut emptied = HashSet::new();
         for log in self.logs().filter(|log| log.kind == DirKind::Current) {
             let Ok(id) = scan::topic_id(self.disk(), &log.path) else { continue };
             let topic = id.and_then(|id| self.found.image().topic_by_id(id));
@@ -116,7 +117,8 @@ impl StandaloneChecks<'_> {
         unclaimed: Vec<(&PartitionDir, Option<Uuid>)>,
         removed: &RemovedTopics,
     ) -> Result<Vec<(PathBuf, Uuid)>, Incomplete> {
-        let (mut unknown, mut restorable) = (Vec::new(), Vec::new());
+        let mut unknown = Vec::new();
+        let mut restorable = Vec::new();
         for (log, id) in unclaimed {
             let name = log.partition.topic.as_str();
             let topic = self
@@ -177,7 +179,9 @@ impl StandaloneChecks<'_> {
             checkpointed.entry(partition).or_default().push(file);
         }
         let mut absent: BTreeMap<Uuid, Vec<TopicPartition>> = BTreeMap::new();
-        let (mut unlocated, mut folders, mut checkpoints) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let mut unlocated = Vec::new();
+        let mut folders = BTreeSet::new();
+        let mut checkpoints = BTreeSet::new();
         for (partition, directory) in missing {
             let has_folder = emptied.contains(&partition);
             // After a crash the checkpoints may still list a deleted topic of the same name.

@@ -140,8 +140,10 @@ impl ClusterIdDiscovery {
 
     async fn wait(&mut self) -> Result<String, StartError> {
         let Prepared { config, clock, .. } = &self.prepared;
-        let (began, time_limit) = (clock.elapsed(), duration_of_ms(config.cluster.registration_timeout_ms));
-        let (mut warn_at, mut warned) = (began + FIRST_WARNING, None);
+        let began = clock.elapsed();
+        let time_limit = duration_of_ms(config.cluster.registration_timeout_ms);
+        let mut warn_at = began + FIRST_WARNING;
+        let mut warned = None;
         loop {
             let (why, quorum) = match (&self.state, &config.quorum) {
                 (State::Known(id), _) => return Ok(id.clone()),
@@ -157,7 +159,8 @@ impl ClusterIdDiscovery {
                 warn!(
                     "waiting for the quorum: {why}. This node is new, and needs the voters to learn its cluster id"
                 );
-                (warn_at, warned) = (now + WARNING_INTERVAL, Some(why.clone()));
+                warn_at = now + WARNING_INTERVAL;
+                warned = Some(why.clone());
             }
             clock.wait(RETRY_BACKOFF).await;
             self.state = query_all(&self.prepared, quorum).await?;
@@ -187,7 +190,8 @@ async fn is_joining(prepared: &Prepared, quorum: &QuorumConfig) -> bool {
 async fn query_all(prepared: &Prepared, quorum: &QuorumConfig) -> Result<State, StartError> {
     let derived = (!quorum.voters.is_empty()).then(|| cluster_id_of_voters(&quorum.voters).to_string());
     let responses = collect(prepared, quorum, derived.as_deref()).await;
-    let (mut ids, mut silent) = (BTreeSet::new(), Vec::new());
+    let mut ids = BTreeSet::new();
+    let mut silent = Vec::new();
     for (name, response) in responses {
         match (response, &prepared.config.cluster_id) {
             (ClusterIdResponse::Id { id, has_leader: true }, Some(requested)) if id != *requested => {
@@ -246,9 +250,10 @@ async fn collect(
     let mut calls = JoinSet::new();
     for (id, ControllerAddress { host, port }) in named.chain(servers.map(|address| (String::new(), address)))
     {
-        let (name, address) =
-            (format!("{id}{host}:{port}"), Address::Tcp { host: host.clone(), port: *port });
-        let (options, derived) = (options.clone(), derived.map(str::to_owned));
+        let name = format!("{id}{host}:{port}");
+        let address = Address::Tcp { host: host.clone(), port: *port };
+        let options = options.clone();
+        let derived = derived.map(str::to_owned);
         calls.spawn(async move { (name, query(&address, &options, derived).await) });
     }
     let mut responses = Vec::new();

@@ -133,15 +133,16 @@ pub(super) fn examine(
     let (found, is_alone) =
         read_metadata(&claimant, config).map_err(|error| blame_properties(error, home))?;
     let failed = paths.len() - scans.len();
-    let Findings { absent, lost_topic_ids } = match is_alone {
-        true => StandaloneChecks {
+    let Findings { absent, lost_topic_ids } = if is_alone {
+        StandaloneChecks {
             claimant: &claimant,
             found: &found,
             scans: &scans,
             has_failed_directory: failed > 0,
         }
-        .check()?,
-        false => Findings::default(),
+        .check()?
+    } else {
+        Findings::default()
     };
     if !absent.is_empty() && !may_lack_disks {
         return Err(Incomplete::AbsentDirectories(absent).into());

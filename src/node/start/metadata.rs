@@ -42,7 +42,9 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         prepared;
     directories.claim(&cluster_id, validated.node_id, random::id)?;
     validated.restore_topic_ids(&directories)?;
-    let (node_id, found, is_alone) = (validated.node_id, &validated.found, validated.is_alone);
+    let node_id = validated.node_id;
+    let found = &validated.found;
+    let is_alone = validated.is_alone;
     let is_adopted = found.is_adopted(node_id);
     let backup = backup::open(&directories, found.image(), listens, clock.now_ms())?;
     let config = topic_defaults::apply(config, &directories, &validated)?;

@@ -196,7 +196,8 @@ async fn run_controller(
         node_id, config, controller, directories, clock, certificates, calls, authenticator, ..
     } = opened;
     if let Some(metrics_listener) = &metrics_listener {
-        let (controller, certificates) = (controller.clone(), Arc::clone(&certificates));
+        let controller = controller.clone();
+        let certificates = Arc::clone(&certificates);
         metrics_listener.show(MetricsSource::of_controller(node_id, controller, directories, certificates));
     }
     let waiting = leaderless::watch(controller.clone(), config, calls.controllers);

@@ -101,7 +101,8 @@ impl StartReview {
         let client = |ConnectionOptions { tls, login, .. }: ConnectionOptions| {
             Some(ClientOptions { tls, login, ..ClientOptions::default() })
         };
-        (self.broker_client, self.controller_client) = (client(calls.brokers), client(calls.controllers));
+        self.broker_client = client(calls.brokers);
+        self.controller_client = client(calls.controllers);
     }
 
     fn scan(&mut self, disk: &Arc<dyn Disk>, paths: &[PathBuf], config: &BrokerConfig) {

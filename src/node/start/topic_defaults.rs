@@ -122,7 +122,8 @@ impl Defaults<'_> {
     }
 
     fn store(&self, recorded: &RecordedDefaults, stored: Option<&[u8]>) -> Result<(), StorageError> {
-        let (path, text) = (self.path(), recorded.render());
+        let path = self.path();
+        let text = recorded.render();
         if stored == Some(text.as_bytes()) {
             return Ok(());
         }
@@ -179,7 +180,8 @@ impl Defaults<'_> {
     /// Names the topics whose own retention or compaction a command cannot apply.
     fn warn_of_unknown(&self, config: &BrokerConfig) {
         let config = self.effective(config);
-        let (mut topics, mut keys) = (BTreeSet::new(), BTreeSet::new());
+        let mut topics = BTreeSet::new();
+        let mut keys = BTreeSet::new();
         for topic in self.image().topics().iter().filter(|topic| !topic.name.is_internal()) {
             let overrides = self.image().configs(&ConfigResource::topic(topic.name.as_str()));
             for key in TopicConfig::unknown_defaults(&config, &overrides) {

@@ -235,7 +235,8 @@ impl fmt::Display for ApiKey {
 pub fn find(key: i16) -> Option<&'static Api> {
     /// The table index of each key; out of range for an unused key.
     static INDEXES: [u8; 128] = {
-        let (mut indexes, mut index) = ([u8::MAX; 128], 0);
+        let mut indexes = [u8::MAX; 128];
+        let mut index = 0;
         while index < TABLE.len() && !TABLE[index].key.is_private() {
             indexes[TABLE[index].key as usize] = index as u8;
             index += 1;

@@ -41,7 +41,8 @@ impl<'s> Stream<'s> {
                 }
                 self.begin_member()?;
             }
-            let (read_before, written_before) = (self.inflate.total_in(), self.inflate.total_out());
+            let read_before = self.inflate.total_in();
+            let written_before = self.inflate.total_out();
             let status = self
                 .inflate
                 .decompress(self.input, out, FlushDecompress::None)

@@ -232,7 +232,8 @@ impl SpillBuffer {
         if self.block.len() > Self::KEPT_SIZE_MAX {
             self.block = Vec::new();
         }
-        (self.start, self.end) = (0, 0);
+        self.start = 0;
+        self.end = 0;
     }
 
     /// Returns space for up to `len` bytes. Call [`SpillBuffer::hold`] with the number used.
@@ -244,7 +245,8 @@ impl SpillBuffer {
     }
 
     fn hold(&mut self, len: usize) {
-        (self.start, self.end) = (0, len);
+        self.start = 0;
+        self.end = len;
     }
 
     /// Moves as much as fits into `out`.

@@ -222,7 +222,8 @@ pub(super) fn check_size(size: usize, rules: &ValidationRules) -> Result<(), Val
 }
 
 fn check_counts(header: &BatchHeader) -> Result<(), ValidationError> {
-    let (count, last) = (header.record_count, header.last_offset_delta);
+    let count = header.record_count;
+    let last = header.last_offset_delta;
     if last < 0 {
         return Err(ValidationError::invalid(format!("the last offset delta is {last}")));
     }
@@ -298,8 +299,9 @@ impl<'r> Tally<'r> {
         if fast_path.count == 0 || !is_in_time || (fast_path.lacks_key && self.rules.key_required) {
             return 0;
         }
-        (self.next_index, self.max_timestamp_ms, self.max_timestamp_delta) =
-            (fast_path.count, max_ms, fast_path.latest.1);
+        self.next_index = fast_path.count;
+        self.max_timestamp_ms = max_ms;
+        self.max_timestamp_delta = fast_path.latest.1;
         fast_path.size
     }
 
@@ -328,9 +330,10 @@ impl<'r> Tally<'r> {
             "a compacted topic cannot accept a record without a key".to_owned()
         } else {
             self.any_bad_timestamp = true;
-            let (limit_ms, direction, key) = match timestamp_ms > self.latest_ms {
-                true => (self.rules.timestamp_after_max_ms, "ahead of", "after"),
-                false => (self.rules.timestamp_before_max_ms, "behind", "before"),
+            let (limit_ms, direction, key) = if timestamp_ms > self.latest_ms {
+                (self.rules.timestamp_after_max_ms, "ahead of", "after")
+            } else {
+                (self.rules.timestamp_before_max_ms, "behind", "before")
             };
             format!(
                 "its timestamp {timestamp_ms} is out of range: it may be at most {} {direction} the broker's clock \
@@ -451,7 +454,8 @@ fn validate_window(mut window: Window<'_>, tally: &mut Tally<'_>) -> Result<u64,
     for index in 0..count {
         let begin = window.position();
         let record = step_window(&mut window)?.map_err(|fault| BatchError::Record { index, fault })?;
-        let (size, most) = (window.position() - begin, tally.rules.record_bytes_max);
+        let size = window.position() - begin;
+        let most = tally.rules.record_bytes_max;
         if size > most {
             let message = format!(
                 "record {index} is {size} bytes long once decompressed; max.decompressed.message.bytes allows {most}"

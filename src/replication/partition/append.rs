@@ -80,7 +80,8 @@ impl Partition {
         let Role::Leader(leader) = &locked.role else { return Err(PartitionError::NotLeader) };
         let is_alone = leader.is_alone();
         if !is_alone && acks == Acks::All && leader.is_under_min_isr(&self.isr_params()) {
-            let (in_sync, min) = (leader.isr().len(), self.config.load().min_insync_replicas);
+            let in_sync = leader.isr().len();
+            let min = self.config.load().min_insync_replicas;
             return Err(PartitionError::NotEnoughReplicas { in_sync, min });
         }
         Ok(Admission { leader_epoch: leader.epoch(), is_alone, acks })

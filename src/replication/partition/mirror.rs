@@ -52,7 +52,8 @@ impl Partition {
         locked.mirror.clone_from(&registration.mirror);
         let Some(mirror) = &registration.mirror else { return };
         let is_leader = registration.leader_id() == self.context.node();
-        let (log, now_ms) = (&mut locked.log, self.context.clock().now_ms());
+        let log = &mut locked.log;
+        let now_ms = self.context.clock().now_ms();
         let applied = apply_cuts(log, mirror, registration.epoch(), now_ms)
             .and_then(|()| apply_promotion(log, mirror, is_leader, now_ms));
         log.set_copy_mode(match mirror.state() {
@@ -81,7 +82,8 @@ impl Partition {
         let Role::Leader(leader) = &locked.role else { return None };
         let producer_id =
             BatchHeader::parse(marker).ok().filter(|_| locked.mirror_state().is_read_only())?.producer_id;
-        let (leader_epoch, end_offset) = (leader.epoch(), locked.log.log_end_offset());
+        let leader_epoch = leader.epoch();
+        let end_offset = locked.log.log_end_offset();
         locked.log.open_transactions().iter().all(|(id, _)| *id != producer_id).then(|| Accepted {
             base_offset: end_offset,
             log_append_time_ms: None,
@@ -102,7 +104,8 @@ impl Partition {
         now_ms: i64,
     ) -> Result<MirrorLog, PartitionError> {
         let mut locked = self.lock_copy(MirrorState::is_copying)?;
-        let (current, end) = (self.leader_epoch(), locked.log.log_end_offset());
+        let current = self.leader_epoch();
+        let end = locked.log.log_end_offset();
         let Some(batches) = batches else { return Ok(self.mirror_log(&locked)) };
         if batches.from != end {
             return Err(PartitionError::NotAtLogEnd { requested: batches.from, end });
@@ -129,7 +132,8 @@ impl Partition {
     /// Advances the log start offset of a copy, at most to the high watermark. Returns whether it moved.
     pub fn follow_source_start(&self, offset: Offset) -> Result<bool, PartitionError> {
         let mut locked = self.lock_copy(MirrorState::is_copying)?;
-        let (start, offset) = (locked.log.log_start_offset(), offset.min(locked.log.high_watermark()));
+        let start = locked.log.log_start_offset();
+        let offset = offset.min(locked.log.high_watermark());
         Ok(locked.log.delete_records_before(offset)? > start)
     }
 
@@ -239,7 +243,8 @@ fn apply_promotion(log: &mut Log, mirror: &Mirror, is_leader: bool, now_ms: i64)
     let Some(promotion) = mirror.promotion() else {
         return log.forget_producers_at(LeaderEpoch::UNKNOWN, Offset::UNKNOWN);
     };
-    let (epoch, offset) = (LeaderEpoch(promotion.leader_epoch), Offset(promotion.end_offset));
+    let epoch = LeaderEpoch(promotion.leader_epoch);
+    let offset = Offset(promotion.end_offset);
     if log.mirror_checkpoint().promotion_epoch != epoch {
         // Batches that were never committed, and that may have no epoch to tell so.
         if log.leader_epochs().latest().is_none_or(|latest| latest < epoch) {

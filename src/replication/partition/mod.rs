@@ -251,7 +251,8 @@ impl Partition {
     /// Applies the partition's metadata, and returns whether the leader epoch changed. An older registration is
     /// ignored.
     pub fn become_leader_or_follower(&self, registration: &PartitionRegistration) -> bool {
-        let (node, epoch) = (self.context.node(), registration.epoch());
+        let node = self.context.node();
+        let epoch = registration.epoch();
         let may_cut = registration.mirror.is_some() && epoch > self.leader_epoch();
         let _no_flush = may_cut.then(|| self.flushing.lock());
         let mut locked = self.lock();
@@ -435,7 +436,8 @@ impl Partition {
         let PartitionState { log, role: Role::Leader(_), .. } = &mut *locked else {
             return Err(PartitionError::NotLeader);
         };
-        let (start, end) = (log.log_start_offset(), log.high_watermark());
+        let start = log.log_start_offset();
+        let end = log.high_watermark();
         let offset = offset.unwrap_or(end);
         if offset > end || offset < Offset::ZERO {
             return Err(PartitionError::OffsetOutOfRange { requested: offset, start, end });
@@ -497,7 +499,8 @@ impl Partition {
         let mut locked = self.lock();
         locked.log.mark_flushed(&ticket);
         let has_advanced = self.maybe_increment_high_watermark(&mut locked);
-        let (high_watermark, flushed) = (locked.log.high_watermark(), locked.log.flushed_offset());
+        let high_watermark = locked.log.high_watermark();
+        let flushed = locked.log.flushed_offset();
         drop(locked);
         self.complete_delayed_operations(has_advanced, high_watermark);
         self.waiters.notify_offset(flushed);

@@ -74,7 +74,8 @@ pub(crate) fn read_log(
         let found = log.aborted_transactions(spec.from, slice.upper_bound)?;
         aborted.extend(found.iter().map(|aborted| (aborted.producer_id, aborted.first_offset)));
     }
-    (outcome.region, outcome.left_out) = (Some(slice.region), slice.left_out);
+    outcome.region = Some(slice.region);
+    outcome.left_out = slice.left_out;
     Ok(outcome)
 }
 

@@ -21,9 +21,10 @@ pub struct InvalidRange(String);
 
 /// Validates the host of a new ACL if it is a CIDR range.
 pub fn check_range(host: &str) -> Result<(), InvalidRange> {
-    match host.contains('/') && Hosts::of(host) == Hosts::Invalid {
-        true => Err(InvalidRange(host.to_owned())),
-        false => Ok(()),
+    if host.contains('/') && Hosts::of(host) == Hosts::Invalid {
+        Err(InvalidRange(host.to_owned()))
+    } else {
+        Ok(())
     }
 }
 

@@ -136,7 +136,8 @@ impl<'a> Token<'a> {
         let audiences = self.texts("aud")?;
         let is_match = |audience: &String| audiences.contains(&audience.as_str());
         if !rules.audiences.is_empty() && !rules.audiences.iter().any(is_match) {
-            let (found, expected) = (quoted(&audiences.join(",")), rules.audiences.join(","));
+            let found = quoted(&audiences.join(","));
+            let expected = rules.audiences.join(",");
             return Err(AuthenticationError::new(format!(
                 "unexpected audience {found}, expected one of {expected:?}"
             )));

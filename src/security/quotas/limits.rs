@@ -78,7 +78,8 @@ impl Limits {
         let mut limits = Self::default();
         for (entity, quotas) in settings {
             let named = |kind: &str| entity.iter().find(|(name, _)| name == kind).map(|(_, name)| name);
-            let (user, client_id) = (named("user"), named("client-id"));
+            let user = named("user");
+            let client_id = named("client-id");
             if entity.len() != usize::from(user.is_some()) + usize::from(client_id.is_some()) {
                 continue;
             }

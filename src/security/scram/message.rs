@@ -31,7 +31,8 @@ pub(super) fn escape(name: &str) -> String {
 }
 
 pub(super) fn unescape(name: &str) -> Result<String, AuthenticationError> {
-    let (mut plain, mut rest) = (String::new(), name);
+    let mut plain = String::new();
+    let mut rest = name;
     while let Some((before, after)) = rest.split_once('=') {
         let (escaped, behind) = after.split_at_checked(2).ok_or_else(malformed)?;
         plain.push_str(before);

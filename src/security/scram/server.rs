@@ -79,7 +79,8 @@ impl Server {
         let nonce = format!("{}{nonce}", first.nonce);
         let challenge = format!("r={nonce},s={},i={}", encode(&credential.salt), credential.iterations);
         let auth_message = format!("{},{challenge}", first.bare);
-        let (client_nonce, header) = (first.nonce, first.header);
+        let client_nonce = first.nonce;
+        let header = first.header;
         (
             Self { hash, credential, is_known, nonce, client_nonce, header, auth_message },
             challenge.into_bytes(),

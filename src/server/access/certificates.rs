@@ -76,7 +76,9 @@ impl Certificates {
     pub fn load(config: &BrokerConfig) -> Result<Self, ListenerTlsError> {
         let wrong =
             |listener: &str, error: TlsError| ListenerTlsError { listener: listener.to_owned(), error };
-        let (mut servers, mut clients, mut loaded_from) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let mut servers = BTreeMap::new();
+        let mut clients = BTreeMap::new();
+        let mut loaded_from = BTreeMap::new();
         for (name, tls) in &config.tls {
             let files = stamps(tls);
             loaded_from.insert(name.clone(), Loaded { tls: tls.clone(), seen: files.clone(), files });
@@ -108,7 +110,8 @@ impl Certificates {
         let by = |name: Option<&String>| -> Result<ConnectionOptions, SaslConfigError> {
             let options = ConnectionOptions { clock: Arc::clone(clock), ..ConnectionOptions::default() };
             let Some(name) = name else { return Ok(options) };
-            let (tls, login) = (self.clients.get(name).cloned(), login_to(config, name)?);
+            let tls = self.clients.get(name).cloned();
+            let login = login_to(config, name)?;
             Ok(ConnectionOptions { tls, login, ..options })
         };
         Ok(OutgoingOptions {

@@ -215,7 +215,8 @@ impl<S: Shard> Coordinators<S> {
         request: impl Fn() -> S::Request,
     ) -> Vec<PendingOutcome<S::Response>> {
         let ask = |slot: Arc<Slot<S>>| {
-            let (token, client) = (self.next_token(), Client::default());
+            let token = self.next_token();
+            let client = Client::default();
             slot.ask(ShardRequest { token, client, version, request: request() })
         };
         self.all().into_iter().map(ask).collect()

@@ -291,7 +291,9 @@ impl<S: Shard> Slot<S> {
         step: Step<'_, S>,
     ) -> Result<StepResult<S>, ErrorCode> {
         let State::Active(active) = state else { return Err(ErrorCode::NotCoordinator) };
-        let (now, config, image) = (now_of(&self.core), self.core.config(), self.core.image());
+        let now = now_of(&self.core);
+        let config = self.core.config();
+        let image = self.core.image();
         let around = ShardContext {
             now,
             image: &image,

@@ -29,7 +29,8 @@ impl Failures {
         controller: Controller,
         metadata_dir: PathBuf,
     ) -> Self {
-        let (failed, known) = (watch::Sender::new(false), watch::Sender::new(0));
+        let failed = watch::Sender::new(false);
+        let known = watch::Sender::new(0);
         Self { partitions, directories, controller, metadata_dir, failed, known }
     }
 

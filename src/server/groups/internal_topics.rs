@@ -35,7 +35,8 @@ impl InternalTopics {
         mut topics: Vec<CreatableTopic>,
         retry_after_ms: i64,
     ) -> Vec<String> {
-        let (now_ms, mut failures) = (core.clock.elapsed_ms(), Vec::new());
+        let now_ms = core.clock.elapsed_ms();
+        let mut failures = Vec::new();
         let mut attempts = self.0.lock();
         attempts
             .retain(|_, attempt| !matches!(attempt, Attempt::Failed { until_ms, .. } if *until_ms <= now_ms));

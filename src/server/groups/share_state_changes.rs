@@ -18,8 +18,8 @@ pub(super) async fn run(slot: Arc<Slot<Shard>>, errand: StateTask) {
     let mut report = errand.report();
     let mut asked = JoinSet::new();
     for (&(topic_id, partition), &change) in &errand.changes {
-        let (persister, key) =
-            (Arc::clone(&slot.services), ShareKey { group: Arc::clone(&group), topic_id, partition });
+        let persister = Arc::clone(&slot.services);
+        let key = ShareKey { group: Arc::clone(&group), topic_id, partition };
         asked.spawn(async move {
             ((topic_id, partition), make(&persister, &key, errand.state_epoch, change).await)
         });

@@ -57,6 +57,7 @@ fn description(acl: &Acl<'_>) -> AclDescription {
 }
 
 fn refused(call: &Call, error: ErrorCode, why: impl Into<String>) -> Reply {
-    let (error_code, error_message) = (error.code(), text(why));
+    let error_code = error.code();
+    let error_message = text(why);
     call.reply(&DescribeAclsResponse { error_code, error_message, ..DescribeAclsResponse::default() })
 }

@@ -32,7 +32,8 @@ pub fn handle(
     call: &Call,
 ) -> Result<Reply, DecodeError> {
     let request: ApiVersionsRequest = call.decode()?;
-    let (software, version) = (&request.client_software_name, &request.client_software_version);
+    let software = &request.client_software_name;
+    let version = &request.client_software_version;
     if call.version >= SOFTWARE_FROM && !(is_valid(software) && is_valid(version)) {
         return Ok(refused(call, ErrorCode::InvalidRequest));
     }

@@ -34,7 +34,8 @@ pub(crate) struct Described<'a> {
 }
 
 pub fn describe_configs(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
-    let (image, config) = (core.image(), core.config());
+    let image = core.image();
+    let config = core.config();
     describe_of(&Described { node_id: core.id.0, image: &image, config: &config }, call)
 }
 

@@ -203,7 +203,8 @@ impl Fetch {
         if let Some(rack) = &self.rack {
             outcome.preferred_replica = nearest_replica::choose(&broker.core, partition, spec.from, rack);
             if outcome.preferred_replica.is_some() {
-                (outcome.region, outcome.left_out) = (None, 0);
+                outcome.region = None;
+                outcome.left_out = 0;
             }
         }
         Ok(outcome)
@@ -324,7 +325,8 @@ fn read_for_replica(
     if is_throttled
         && broker.leader_throttle.is_exceeded(now_ms, broker.core.config().replication.leader_throttled_rate)
     {
-        (spec.max_bytes, spec.at_least_one) = (0, false);
+        spec.max_bytes = 0;
+        spec.at_least_one = false;
     }
     let (outcome, proposes) = partition.read_for_replica(&spec, fetch, count)?;
     if is_throttled {

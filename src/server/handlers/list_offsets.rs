@@ -91,17 +91,20 @@ fn look_up(
         let is_behind = !reader.is_replica && epoch_start.is_some_and(|start| start > log.high_watermark());
         Ok((offset_for(&partition, log, asked.timestamp, reader)?, is_behind))
     };
-    let found = match reader.is_debugger {
-        true => partition.with_log(asked.current_leader_epoch, look),
-        false => partition.with_leader_log(asked.current_leader_epoch, look),
+    let found = if reader.is_debugger {
+        partition.with_log(asked.current_leader_epoch, look)
+    } else {
+        partition.with_leader_log(asked.current_leader_epoch, look)
     };
     let (found, is_behind) = found.map_err(|error| error.code())?;
     // A newly elected leader's high watermark may still be behind.
     let depends_on_end = asked.timestamp == LATEST || (asked.timestamp != EARLIEST && found.is_none());
-    match is_behind && depends_on_end {
-        true if reader.version < OFFSET_NOT_AVAILABLE_FROM => Err(ErrorCode::LeaderNotAvailable),
-        true => Err(ErrorCode::OffsetNotAvailable),
-        false => Ok(found),
+    if !(is_behind && depends_on_end) {
+        Ok(found)
+    } else if reader.version < OFFSET_NOT_AVAILABLE_FROM {
+        Err(ErrorCode::LeaderNotAvailable)
+    } else {
+        Err(ErrorCode::OffsetNotAvailable)
     }
 }
 

@@ -101,7 +101,8 @@ pub fn alter_replica_log_dirs(
 ) -> Result<Reply, DecodeError> {
     let request: AlterReplicaLogDirsRequest = call.decode()?;
     call.forget_frame();
-    let (core, mover) = (Arc::clone(core), Arc::clone(mover));
+    let core = Arc::clone(core);
+    let mover = Arc::clone(mover);
     let authorization = call.authorization.widened_by(Operation::Alter);
     Ok(Reply::Later(Box::pin(async move {
         // Creating a log blocks on the disk.
@@ -163,11 +164,10 @@ fn begin_move(
     let Some(directory) = core.directories.log_dirs().find(|directory| *name_of(directory.path()) == *path)
     else {
         let is_known = core.directories.failed().iter().any(|(failed, _)| *name_of(failed) == *path);
-        return Err(match is_known {
-            true => failure(ErrorCode::KafkaStorageError, format!("{path} is offline")),
-            false => {
-                failure(ErrorCode::LogDirNotFound, format!("{path} is not one of this broker's log.dirs"))
-            }
+        return Err(if is_known {
+            failure(ErrorCode::KafkaStorageError, format!("{path} is offline"))
+        } else {
+            failure(ErrorCode::LogDirNotFound, format!("{path} is not one of this broker's log.dirs"))
         });
     };
     if core.directories.is_cordoned(directory) {

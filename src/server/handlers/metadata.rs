@@ -91,7 +91,8 @@ fn to_create(
 
 /// `refused` lists the missing topics that the client is not authorized to create.
 fn respond(core: &Core, call: &Call, request: &MetadataRequest, refused: &[TopicName]) -> MetadataResponse {
-    let (image, authorization) = (core.image(), &call.authorization);
+    let image = core.image();
+    let authorization = &call.authorization;
     let mut topics: Vec<MetadataResponseTopic> = match &request.topics {
         Some(asked) if !(asked.is_empty() && call.version == 0) => {
             asked.iter().map(|topic| describe_asked(core, &image, authorization, topic)).collect()

@@ -65,7 +65,8 @@ pub fn write(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     let parts: Parts = request.partitions.iter().map(find).collect();
     call.forget_frame();
     let deadline = core.clock.elapsed() + duration_of_ms(request.timeout_ms);
-    let (core, aborts) = (Arc::clone(core), request.abort_transactions);
+    let core = Arc::clone(core);
+    let aborts = request.abort_transactions;
     Ok(Reply::Later(Box::pin(async move {
         let partitions = run(&core, parts, aborts, deadline).await.into_iter().map(result_of).collect();
         call.answer(&WriteMirrorRecordsResponse { partitions, ..Default::default() })
@@ -184,12 +185,14 @@ impl Write {
 
     fn append(&mut self, core: &Core, aborts: bool) -> Result<(), Refusal> {
         let bytes = std::mem::take(&mut self.bytes);
-        let (highest_epoch, source_start) = (self.highest_epoch, self.source_start);
+        let highest_epoch = self.highest_epoch;
+        let source_start = self.source_start;
         let batches =
             self.from.map(|from| VerbatimBatches { from, bytes: &bytes, highest_epoch, source_start });
-        let appended = match aborts {
-            true => self.partition.abort_copied_transactions(core.clock.now_ms()),
-            false => self.partition.append_verbatim(batches.as_ref(), core.clock.now_ms()),
+        let appended = if aborts {
+            self.partition.abort_copied_transactions(core.clock.now_ms())
+        } else {
+            self.partition.append_verbatim(batches.as_ref(), core.clock.now_ms())
         };
         self.log = Some(appended.map_err(|error| {
             core.note_failure(&self.partition, &error);
@@ -210,7 +213,8 @@ impl Write {
 async fn raise(core: &Core, parts: &mut Parts, deadline: Duration) {
     let mut requests: BTreeMap<Uuid, AlterMirrorTopicRequest> = BTreeMap::new();
     for write in parts.iter().flatten().filter(|write| write.is_ahead_of_metadata(core)) {
-        let (id, topic_id) = (write.partition.id(), write.partition.topic_id());
+        let id = write.partition.id();
+        let topic_id = write.partition.topic_id();
         let request = requests.entry(topic_id).or_insert_with(|| AlterMirrorTopicRequest {
             action: MirrorAction::Raise as i8,
             name: id.topic.as_str().into(),
@@ -231,9 +235,10 @@ async fn raise(core: &Core, parts: &mut Parts, deadline: Duration) {
         let code = ErrorCode::from_wire(response.error_code);
         if code != ErrorCode::None {
             each(parts, |write| {
-                match write.partition.topic_id() == topic_id && write.is_ahead_of_metadata(core) {
-                    true => Err(ApiError::new(code, message).into()),
-                    false => Ok(()),
+                if write.partition.topic_id() == topic_id && write.is_ahead_of_metadata(core) {
+                    Err(ApiError::new(code, message).into())
+                } else {
+                    Ok(())
                 }
             });
         }
@@ -280,7 +285,8 @@ fn result_of(part: Result<Write, Refusal>) -> MirrorPartitionResult {
     let log = match part.and_then(|write| write.log.ok_or(ErrorCode::UnknownServerError.into())) {
         Ok(log) => log,
         Err(Refusal(failure, end)) => {
-            let (error_code, error_message) = (failure.code.code(), failure.message);
+            let error_code = failure.code.code();
+            let error_message = failure.message;
             return MirrorPartitionResult {
                 error_code,
                 error_message,

@@ -36,7 +36,8 @@ pub fn init(
     if let Some(id) = coordinator.services.producer_ids.next(&coordinator.core.image()) {
         return call.reply(&init_response(Ok(id)));
     }
-    let (core, services) = (Arc::clone(&coordinator.core), Arc::clone(&coordinator.services));
+    let core = Arc::clone(&coordinator.core);
+    let services = Arc::clone(&coordinator.services);
     Reply::Later(Box::pin(async move {
         let id = services.producer_ids.next_or_refill(&core).await;
         call.answer(&init_response(id))

@@ -62,7 +62,8 @@ pub fn end_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
 /// AddOffsetsToTxn, versions 0 to 4: adds the group's partition of `__consumer_offsets` to the transaction.
 pub fn add_offsets_to_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: AddOffsetsToTxnRequest = call.decode()?;
-    let (authorization, id) = (&call.authorization, &request.transactional_id);
+    let authorization = &call.authorization;
+    let id = &request.transactional_id;
     let allowed = authorization.transactional_id(Operation::Write, id);
     if let Err(denied) = allowed.and_then(|_| authorization.group(Operation::Read, &request.group_id)) {
         let error_code = ErrorCode::from(denied).code();
@@ -90,7 +91,8 @@ pub fn add_offsets_to_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, Dec
 /// AddPartitionsToTxn, versions 0 to 5. From version 4 on, brokers send it for several transactions at once.
 pub fn add_partitions_to_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: AddPartitionsToTxnRequest = call.decode()?;
-    let (client, version) = (client_of(&call), call.version);
+    let client = client_of(&call);
+    let version = call.version;
     let authorization = match version {
         BROKERS_FROM.. => call.authorization.as_broker(),
         _ => Ok(call.authorization.clone()),
@@ -128,7 +130,8 @@ pub fn add_partitions_to_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, 
 /// DescribeTransactions, version 0.
 pub fn describe_transactions(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeTransactionsRequest = call.decode()?;
-    let (client, version) = (client_of(&call), call.version);
+    let client = client_of(&call);
+    let version = call.version;
     let ids: BTreeSet<Str> = request.transactional_ids.iter().map(Str::detached).collect();
     let authorization = call.authorization.clone();
     let ask = |id: Str| {

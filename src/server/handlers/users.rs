@@ -18,7 +18,8 @@ pub fn describe(image: &Image, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeUserScramCredentialsRequest = call.decode()?;
     let mut known: BTreeMap<&str, Vec<CredentialInfo>> = BTreeMap::new();
     for record in image.scram_credentials() {
-        let (mechanism, iterations) = (record.mechanism, record.iterations);
+        let mechanism = record.mechanism;
+        let iterations = record.iterations;
         let info = CredentialInfo { mechanism, iterations, ..CredentialInfo::default() };
         known.entry(&record.name).or_default().push(info);
     }

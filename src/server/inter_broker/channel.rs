@@ -80,7 +80,8 @@ impl<G: Batched> BrokerChannels<G> {
         if let Some(channel) = known {
             return Arc::clone(channel);
         }
-        let (broker, channel) = (end.broker, Channel::new(end));
+        let broker = end.broker;
+        let channel = Channel::new(end);
         by_broker.insert(broker, Arc::clone(&channel));
         channel
     }
@@ -153,7 +154,8 @@ impl<G: Batched> Channel<G> {
     async fn serve(self: Arc<Self>, options: ConnectionOptions, mut changes: watch::Receiver<Arc<Image>>) {
         let mut connection = self.queue.lock().connection.take();
         while let Some(round) = self.next_round(&mut connection) {
-            let (mut requests, mut askers) = (Vec::new(), Vec::new());
+            let mut requests = Vec::new();
+            let mut askers = Vec::new();
             for waiting in round {
                 let (questions, answers): (Vec<G>, Vec<_>) = waiting.into_iter().unzip();
                 askers.push(questions.iter().map(G::key).zip(answers).collect::<Vec<_>>());

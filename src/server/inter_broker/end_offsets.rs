@@ -81,7 +81,8 @@ pub async fn ask(core: &Arc<Core>, leaders: &Arc<Leaders>, partitions: Vec<(Str,
     let mut asked = JoinSet::new();
     for (leader, question) in questions {
         let Some(broker) = image.broker(leader).filter(|broker| !broker.fenced).cloned() else { continue };
-        let (core, leaders) = (Arc::clone(core), Arc::clone(leaders));
+        let core = Arc::clone(core);
+        let leaders = Arc::clone(leaders);
         asked.spawn(async move { leaders.ask(&core, &broker, EndOffsetQuery(question)).await });
     }
     let mut deadline = core.clock.wait(TIMEOUT);

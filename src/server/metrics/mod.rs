@@ -179,8 +179,8 @@ impl PageServer {
     }
 
     async fn client_metrics(&self) -> Page {
-        let (broker, now_ms) =
-            (self.subject.load().as_ref().and_then(|it| it.broker.clone()), self.clock.elapsed_ms());
+        let broker = self.subject.load().as_ref().and_then(|it| it.broker.clone());
+        let now_ms = self.clock.elapsed_ms();
         let text = spawn_blocking(move || broker.map(|broker| broker.telemetry.page(now_ms))).await;
         Page { status: 200, content_type: CONTENT_TYPE, text: text.ok().flatten().unwrap_or_default() }
     }
@@ -191,7 +191,8 @@ impl PageServer {
         let broker = match &subject.broker {
             None => None,
             Some(broker) => {
-                let (reader, unread) = (Arc::clone(broker), Arc::clone(&self.unread));
+                let reader = Arc::clone(broker);
+                let unread = Arc::clone(&self.unread);
                 let mut reading = spawn_blocking(move || BrokerReading::take(&reader, &unread)).await.ok()?;
                 let missing = reading.missing_ends();
                 if !missing.is_empty() {

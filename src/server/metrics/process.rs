@@ -19,7 +19,8 @@ pub struct Process {
 
 impl Process {
     pub fn now() -> Self {
-        let (status, io) = (read("/proc/self/status"), read("/proc/self/io"));
+        let status = read("/proc/self/status");
+        let io = read("/proc/self/io");
         let usage = getrusage(UsageWho::RUSAGE_SELF).ok();
         let micros =
             usage.map(|usage| usage.user_time().num_microseconds() + usage.system_time().num_microseconds());

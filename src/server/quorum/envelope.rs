@@ -32,7 +32,8 @@ pub(super) fn handle(
         Ok(client) => client,
         Err(code) => return Ok(call.reply(&refused(code))),
     };
-    let (ip, address) = (Some(host), format!("{host} by {}", session.peer.address).into());
+    let ip = Some(host);
+    let address = format!("{host} by {}", session.peer.address).into();
     let client = Arc::new(Peer { principal, ip, address, ..(*session.peer).clone() });
     let inner = Call::parse(request.request_data, &client);
     let controller = service.controller.for_envelope();
@@ -51,9 +52,10 @@ pub(super) fn handle(
         Ok(Reply::Now(answer)) => call.reply(&wrapped(answer)),
         Ok(Reply::Later(answer)) => Reply::Later(Box::pin(async move {
             let answer = answer.await;
-            match controller.has_rejected_as_inactive() {
-                true => call.answer(&refused(ErrorCode::NotController)),
-                false => call.answer(&wrapped(answer)),
+            if controller.has_rejected_as_inactive() {
+                call.answer(&refused(ErrorCode::NotController))
+            } else {
+                call.answer(&wrapped(answer))
             }
         })),
         Err(refusal) => {

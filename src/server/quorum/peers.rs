@@ -36,7 +36,8 @@ fn answer<M: Message + 'static>(
     call.forget_frame();
     match asked {
         Err(code) => {
-            let (peer, api) = (&*call.peer.address, call.key.name());
+            let peer = &*call.peer.address;
+            let api = call.key.name();
             warn!(peer, api, code = code.name(), "rejected a quorum request");
             call.reply(&refused(code))
         }
@@ -68,9 +69,10 @@ pub(super) fn vote(
     if let Err(denied) = call.authorization.cluster(Operation::ClusterAction) {
         let is_probe =
             request.topics.is_empty() && request.cluster_id.is_some_and(|id| *id == *service.cluster_id);
-        return match is_probe {
-            true => Ok(call.reply(&voted::refused(ErrorCode::InvalidRequest))),
-            false => refuse::<VoteRequest>(&call, &denied),
+        return if is_probe {
+            Ok(call.reply(&voted::refused(ErrorCode::InvalidRequest)))
+        } else {
+            refuse::<VoteRequest>(&call, &denied)
         };
     }
     let asked = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)

@@ -49,7 +49,8 @@ impl ConnectionCounts {
     fn enter(&self, mut kind: Kind) -> Kind {
         let mut kinds = self.0.lock();
         if kinds.len() >= KINDS_MAX && !kinds.contains_key(&kind) {
-            (kind.software, kind.version) = (OTHER.into(), OTHER.into());
+            kind.software = OTHER.into();
+            kind.version = OTHER.into();
         }
         *kinds.entry(kind.clone()).or_default() += 1;
         kind

@@ -81,7 +81,8 @@ impl Held {
     /// Whether an older ticket holds one of the places of `number`.
     fn is_behind(&self, number: u64) -> bool {
         let Some(at) = self.tickets.iter().position(|ticket| ticket.number == number) else { return false };
-        let (older, own) = (&self.tickets[..at], &self.tickets[at].partition_keys);
+        let older = &self.tickets[..at];
+        let own = &self.tickets[at].partition_keys;
         older.iter().any(|ticket| ticket.partition_keys.iter().any(|place| own.contains(place)))
     }
 }

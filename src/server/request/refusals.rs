@@ -66,7 +66,8 @@ macro_rules! by_code_and_message {
         impl Refusable for $request {
             fn refused(&self, denied: &AuthorizationError) -> Self::Response {
                 let mut response = Self::Response::default();
-                (response.error_code, response.error_message) = (code(denied).code(), text(denied.to_string()));
+                response.error_code = code(denied).code();
+                response.error_message = text(denied.to_string());
                 response
             }
         }

@@ -223,7 +223,8 @@ impl SaslSession {
     /// Sends `last` and closes the connection, after a delay that slows down password guessing.
     fn refuse(&self, last: Answer, reason: String) -> SaslOutcome {
         let pieces = if let Answer::Send(pieces) = last { pieces } else { Vec::new() };
-        let (clock, delay) = (Arc::clone(&self.authenticator.clock), self.authenticator.rules.refusal_delay);
+        let clock = Arc::clone(&self.authenticator.clock);
+        let delay = self.authenticator.rules.refusal_delay;
         SaslOutcome::Answered(Reply::Later(Box::pin(async move {
             clock.wait(delay).await;
             Answer::Last { pieces, reason }

@@ -16,7 +16,8 @@ pub struct AbsentDirectory {
 
 impl fmt::Display for AbsentDirectory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (id, partitions) = (self.id, abbreviated_list(self.partitions.iter()));
+        let id = self.id;
+        let partitions = abbreviated_list(self.partitions.iter());
         write!(
             f,
             "the log directory with directory.id={id} in its meta.properties is missing; it holds {partitions}"

@@ -31,7 +31,8 @@ use crate::transactions::{TransactionCoordinator, TransactionServices};
 /// Opens the logs that the metadata assigns to this broker, on up to `threads` threads. Blocks.
 pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<Core>, BrokerError> {
     let BrokerOptions { node_id, controller, directories, clock, .. } = options;
-    let (id, image) = (BrokerId(*node_id), controller.image());
+    let id = BrokerId(*node_id);
+    let image = controller.image();
     let config = Arc::new(image.broker_config(&options.config, id.0));
     warn_of_ignored_settings(&options.config, &config);
     let partitions = Arc::new(Partitions::open(
@@ -103,7 +104,8 @@ pub(super) fn start_flusher(core: &Core) -> Result<Flusher, BrokerError> {
 }
 
 pub(super) fn assemble(core: Arc<Core>, options: &BrokerOptions) -> Arc<Broker> {
-    let (config, image) = (core.config(), core.image());
+    let config = core.config();
+    let image = core.image();
     let share_states = ShareCoordinator::new(&core, Arc::new(()));
     let persister = Persister::new(&share_states);
     let groups = GroupCoordinator::new(&core, Arc::clone(&persister));

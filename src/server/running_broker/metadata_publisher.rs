@@ -25,12 +25,14 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
         // An idle cluster has a new image for every no-op record.
         let same_configs =
             previous.replace(Arc::clone(&image)).is_some_and(|it| it.shares_configs_with(&image));
-        let (worker, quotas) = (Arc::clone(&broker), quotas.clone());
+        let worker = Arc::clone(&broker);
+        let quotas = quotas.clone();
         let applied = spawn_blocking(move || {
             let before = worker.core.config();
-            let config = match same_configs {
-                true => Arc::clone(&before),
-                false => Arc::new(image.broker_config(&before, worker.core.id.0)),
+            let config = if same_configs {
+                Arc::clone(&before)
+            } else {
+                Arc::new(image.broker_config(&before, worker.core.id.0))
             };
             let config = if *before == *config {
                 // Keep the same `Arc`, so that nothing is reconfigured.

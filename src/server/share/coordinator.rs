@@ -75,7 +75,9 @@ impl Shard for state::Shard {
         let ShardContext { now, image, record_bytes_max, log_end, .. } = *around;
         let settings = &around.config.groups.share.coordinator;
         let around = StepContext { now, image, settings, record_bytes_max, log_end };
-        let (mut records, mut answers, mut errands) = (Vec::new(), Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut answers = Vec::new();
+        let mut errands = Vec::new();
         match step {
             Step::Loaded => self.loaded(&around),
             Step::Handle(ShardRequest { token, request, .. }) => {

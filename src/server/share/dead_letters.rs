@@ -30,7 +30,8 @@ const HEADER_OVERHEAD: usize = 4;
 /// Writes the dead letters, and returns whether their records can be archived. Backs off before it returns `false`.
 pub(super) async fn write(shares: &SharePartitionManager, slot: &ShareSlot, letters: &[DeadLetters]) -> bool {
     let settings = shares.delivery_settings(&slot.key.group);
-    let (group, partition) = (&*slot.key.group, slot.partition.id());
+    let group = &*slot.key.group;
+    let partition = slot.partition.id();
     let topic = settings.dead_letter_topic.as_deref().unwrap_or_default();
     let write =
         async |copies| DeadLetterWriter::open(shares, slot, topic).await?.write(letters, copies).await;
@@ -133,7 +134,8 @@ impl<'a> DeadLetterWriter<'a> {
 
     async fn write(mut self, all: &[DeadLetters], copies: bool) -> Result<(), ApiError> {
         for letters in all {
-            let (mut originals, mut read_to) = (BTreeMap::new(), -1);
+            let mut originals = BTreeMap::new();
+            let mut read_to = -1;
             for offset in letters.offsets.clone() {
                 if copies && offset > read_to {
                     (originals, read_to) = self.originals(offset, *letters.offsets.end())?;

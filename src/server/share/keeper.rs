@@ -31,7 +31,8 @@ pub(super) async fn run(shares: Arc<SharePartitionManager>, slot: Arc<ShareSlot>
     };
     shares.forget(slot);
     let mut held = slot.lock();
-    (held.share, held.end) = (None, Some(end.unwrap_or_else(|| ErrorCode::NotLeaderOrFollower.into())));
+    held.share = None;
+    held.end = Some(end.unwrap_or_else(|| ErrorCode::NotLeaderOrFollower.into()));
     held.receipts.clear();
     drop(held);
     slot.waiters.notify_all();
@@ -97,7 +98,8 @@ impl SharePartitionTask {
             share.want_write();
         }
         let mut held = slot.lock();
-        (held.share, held.is_confirmed) = (Some(share), !is_new);
+        held.share = Some(share);
+        held.is_confirmed = !is_new;
         Ok(())
     }
 
@@ -166,7 +168,8 @@ impl SharePartitionTask {
         if letters.is_empty() || std::mem::replace(&mut held.is_writing_dead_letters, true) {
             return;
         }
-        let (shares, slot) = (Arc::clone(&self.shares), Arc::clone(&self.slot));
+        let shares = Arc::clone(&self.shares);
+        let slot = Arc::clone(&self.slot);
         task::spawn(async move {
             let is_done = dead_letters::write(&shares, &slot, &letters).await;
             let mut held = slot.lock();

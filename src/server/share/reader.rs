@@ -177,9 +177,10 @@ impl<'a> Reader<'a> {
 
     fn stretch_from(&self, offset: i64) -> Result<Stretch, ApiError> {
         self.with_slice(offset, STRETCH_BYTES, |log, slice| {
-            let aborted = match self.reads_committed {
-                true => log.aborted_transactions(Offset(offset), slice.upper_bound)?,
-                false => Vec::new(),
+            let aborted = if self.reads_committed {
+                log.aborted_transactions(Offset(offset), slice.upper_bound)?
+            } else {
+                Vec::new()
             };
             Ok(Stretch {
                 rest: slice.region,
@@ -255,14 +256,17 @@ impl Stretch {
                 read(&self.rest.part(0, ahead + BATCH_HEADER_SIZE)).map_err(|error| unreadable(&error))?;
         }
         let header = BatchHeader::parse(&self.front).map_err(|error| damaged(self.next_offset, &error))?;
-        let (first, last, size) = (header.base_offset.0, header.last_offset().0, header.size());
+        let first = header.base_offset.0;
+        let last = header.last_offset().0;
+        let size = header.size();
         if size > self.rest.len() || last < self.next_offset.max(first) {
             return Ok(None);
         }
         let region = self.rest.part(0, size);
         self.rest = self.rest.part(size, usize::MAX);
         self.front = self.front.slice(size.min(self.front.len())..);
-        (self.next_offset, self.size_before) = (last + 1, size);
+        self.next_offset = last + 1;
+        self.size_before = size;
         let is_skipped = header.is_control() || header.record_count == 0 || self.is_aborted(&header);
         Ok(Some(LocatedBatch { batch: LogBatch { first, last, size, is_skipped }, header, region }))
     }

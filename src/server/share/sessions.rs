@@ -258,7 +258,8 @@ impl SharePartitionManager {
         turn: &SessionRequest,
         partition: &Arc<Partition>,
     ) -> Result<Arc<ShareSlot>, ErrorCode> {
-        let (topic_id, index) = (partition.topic_id(), partition.id().partition);
+        let topic_id = partition.topic_id();
+        let index = partition.id().partition;
         let mut groups = self.groups.lock();
         let group = groups.get_mut(&turn.group).filter(|group| !group.sessions.is_empty());
         let slots = &mut group.ok_or(ErrorCode::NotLeaderOrFollower)?.slots;
@@ -270,7 +271,8 @@ impl SharePartitionManager {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let key = ShareKey { group: Arc::clone(&turn.group), topic_id, partition: index };
-        let (core, excerpts) = (Arc::clone(&self.core), Arc::clone(&self.excerpts));
+        let core = Arc::clone(&self.core);
+        let excerpts = Arc::clone(&self.excerpts);
         let slot = Arc::new(ShareSlot::new(core, excerpts, key, Arc::clone(partition), epoch));
         if let Some(replaced) = slots.insert((topic_id, index), Arc::clone(&slot)) {
             replaced.work.notify_one();
@@ -347,7 +349,8 @@ impl Drop for ShareConnection {
     fn drop(&mut self) {
         // A broker shutdown must not increase delivery counts.
         let Some(shares) = self.0.upgrade().filter(|shares| !shares.core.is_stopping()) else { return };
-        let (mut groups, mut ended) = (shares.groups.lock(), Vec::new());
+        let mut groups = shares.groups.lock();
+        let mut ended = Vec::new();
         for (id, group) in groups.iter_mut() {
             let orphans = group.sessions.iter().filter(|(_, session)| session.connection.strong_count() == 0);
             for member in orphans.map(|(member, _)| Arc::clone(member)).collect::<Vec<_>>() {

@@ -35,7 +35,8 @@ impl FetcherContext for BrokerFetcherContext {
     }
 
     fn is_in_sync(&self, partition: &Partition) -> bool {
-        let (image, id) = (self.0.image(), partition.id());
+        let image = self.0.image();
+        let id = partition.id();
         let registration = image.partition(id.topic.as_str(), id.partition);
         registration.is_some_and(|registration| registration.isr.contains(&self.0.id.0))
     }

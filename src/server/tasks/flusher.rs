@@ -32,7 +32,8 @@ struct Pool {
 impl Flusher {
     /// Starts serving the flush queue of `surroundings`.
     pub fn start(surroundings: &Arc<ReplicaContext>, on_failure: &Arc<OnFailure>) -> io::Result<Self> {
-        let (surroundings, on_failure) = (Arc::clone(surroundings), Arc::clone(on_failure));
+        let surroundings = Arc::clone(surroundings);
+        let on_failure = Arc::clone(on_failure);
         let flusher = Self { pool: Arc::new(Pool { surroundings, on_failure, threads: Mutex::default() }) };
         for _ in 0..THREADS {
             flusher.pool.grow()?;

@@ -217,7 +217,8 @@ fn has_segment_below_start(log: &Log) -> bool {
 ///
 /// [`Log::retire`]: klamm_storage::Log::retire
 fn retain_all(core: &Core, expiry: Expiry, now_ms: i64) {
-    let (mut due, is_held) = (Vec::new(), core.directories.holds_records());
+    let mut due = Vec::new();
+    let is_held = core.directories.holds_records();
     // A backup loses only what DeleteRecords has asked for.
     let expire = |log: &mut Log, kept_from| {
         if is_held {

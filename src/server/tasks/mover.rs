@@ -81,7 +81,8 @@ async fn carry_out(core: &Arc<Core>, partition: &Arc<Partition>) {
 /// Returns `false` if the move was cancelled meanwhile.
 async fn copy_and_swap(core: &Arc<Core>, partition: &Arc<Partition>) -> Result<bool, StorageError> {
     loop {
-        let (worker, moved) = (Arc::clone(core), Arc::clone(partition));
+        let worker = Arc::clone(core);
+        let moved = Arc::clone(partition);
         match blocking(move || copy(&worker, &moved)).await? {
             Step::Rest(rest) => tokio::select! {
                 () = core.clock.wait(rest) => {}
@@ -98,7 +99,8 @@ async fn copy_and_swap(core: &Arc<Core>, partition: &Arc<Partition>) -> Result<b
         ReplicaDirectory { topic_id: partition.topic_id(), partition: partition.id().partition, directory };
     let assigned = core.controller.assign_directories(vec![there]).await;
     assigned.map_err(|code: ErrorCode| StorageError::Refused(code.message().to_owned()))?;
-    let (worker, moved) = (Arc::clone(core), Arc::clone(partition));
+    let worker = Arc::clone(core);
+    let moved = Arc::clone(partition);
     let swapped = blocking(move || swap(&worker, &moved)).await;
     if let (Err(_) | Ok(false), Some(here)) = (&swapped, here) {
         // The replica stays where it was. If this cannot be recorded, the next start corrects it.

@@ -223,7 +223,8 @@ impl State {
         if client.subscription_id != subscription_id {
             client.subscription_id = subscription_id;
             client.interval_ms = i64::from(wanted.interval_ms);
-            (client.asked_ms, client.pushed_ms) = (None, None);
+            client.asked_ms = None;
+            client.pushed_ms = None;
             self.bytes -= std::mem::take(&mut client.bytes);
             client.series = Arc::default();
         }

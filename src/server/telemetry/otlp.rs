@@ -135,7 +135,8 @@ pub(super) fn samples(
     bytes_max: usize,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<BTreeMap<Series, Sample>, PushError> {
-    let (mut samples, mut bytes) = (BTreeMap::new(), 0);
+    let mut samples = BTreeMap::new();
+    let mut bytes = 0;
     for pushed in MetricsData::decode(body)?.resources {
         let common = pushed.resource.map(|resource| labels(resource.attributes)).unwrap_or_default();
         for metric in

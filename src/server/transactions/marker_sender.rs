@@ -62,7 +62,8 @@ fn write_here(slot: &Arc<Slot<Shard>>, marker: &Marker, partitions: &[Partition]
     if !marker_writer::is_waiting(&written) {
         return Some(marked(marker, written.into_iter().map(result_of)));
     }
-    let (slot, marker) = (Arc::clone(slot), marker.clone());
+    let slot = Arc::clone(slot);
+    let marker = marker.clone();
     task::spawn(async move {
         marker_writer::until_committed(&slot.core, &mut written).await;
         let results = written.into_iter().map(result_of);

@@ -33,8 +33,10 @@ impl Written {
 /// Appends one marker to each partition that it names. Partitions succeed or fail independently.
 pub fn write(core: &Core, groups: &GroupCoordinator, marker: &WritableTxnMarker) -> Vec<Written> {
     let mut written = Vec::new();
-    let (id, epoch) = (ProducerId(marker.producer_id), ProducerEpoch(marker.producer_epoch));
-    let (now_ms, commits) = (core.clock.now_ms(), marker.transaction_result);
+    let id = ProducerId(marker.producer_id);
+    let epoch = ProducerEpoch(marker.producer_epoch);
+    let now_ms = core.clock.now_ms();
+    let commits = marker.transaction_result;
     let end = BatchBuilder::end_marker(id, epoch, now_ms, commits, marker.coordinator_epoch);
     let writer = Writer::Marker { transaction_version: marker.transaction_version.into() };
     let end = end.map(|batch| EndOfTransaction { producer_id: id, commits, writer, batch });

@@ -143,7 +143,8 @@ impl Marker {
         }
         let mut parents = Vec::new();
         for (from, to) in std::mem::take(&mut self.renames) {
-            let (from, to) = (dir.join(from), dir.join(to));
+            let from = dir.join(from);
+            let to = dir.join(to);
             if disk.stat(&from).map_err(StorageError::io("stat", &from))?.is_some() {
                 disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
             }

@@ -124,14 +124,16 @@ impl Cleaning {
         now_ms: i64,
     ) -> Result<Option<Self>, StorageError> {
         let dirtiness = log.dirtiness(rules, now_ms)?;
-        let (first_dirty, upper) = (dirtiness.first_dirty_offset, dirtiness.first_uncleanable_offset);
+        let first_dirty = dirtiness.first_dirty_offset;
+        let upper = dirtiness.first_uncleanable_offset;
         if first_dirty >= upper {
             return Ok(None);
         }
         let Some(source) = log.begin_cleaning(upper)? else { return Ok(None) };
         let slot = source.segments.partition_point(|segment| segment.end <= first_dirty);
         let records = (upper - first_dirty).unsigned_abs();
-        let (key_map_bytes, load_factor) = (limits.key_map_bytes, limits.key_map_load_factor);
+        let key_map_bytes = limits.key_map_bytes;
+        let load_factor = limits.key_map_load_factor;
         let buffer_bytes = limits.buffer_bytes.max(BUFFER_BYTES_MIN);
         Ok(Some(Self {
             partition: log.partition().clone(),
@@ -459,6 +461,7 @@ impl Cleaning {
 }
 
 fn damaged(path: &std::path::Path, scanned: &ScannedBatch, error: &BatchError) -> CleanError {
-    let (offset, position) = (scanned.base_offset, scanned.position);
+    let offset = scanned.base_offset;
+    let position = scanned.position;
     StorageError::corrupt(path, format!("batch at offset {offset}, position {position}: {error}")).into()
 }

@@ -55,7 +55,8 @@ impl Filter {
         upper: Offset,
         last_records: BTreeMap<ProducerId, LastRecord>,
     ) -> Self {
-        let (scratch, builders) = (Scratch::new(), std::array::from_fn(|_| None));
+        let scratch = Scratch::new();
+        let builders = std::array::from_fn(|_| None);
         Self { now_ms, delete_retention_ms, upper, last_records, scratch, builders }
     }
 

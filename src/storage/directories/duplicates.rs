@@ -25,7 +25,8 @@ pub(super) fn resolve(
     now_ms: i64,
 ) -> Result<PlannedLog, StorageError> {
     let ids = (preferred.topic_id()?, other.topic_id()?);
-    let (first, second) = (Segments::of(&preferred)?, Segments::of(&other)?);
+    let first = Segments::of(&preferred)?;
+    let second = Segments::of(&other)?;
     let (keeps_preferred, is_redundant) = match ids {
         // One of them is left from a deleted topic of the same name.
         (Some(one), Some(another)) if one != another && Some(another) == topic_id => {
@@ -38,7 +39,8 @@ pub(super) fn resolve(
         _ => (true, false),
     };
     let (kept, spare) = if keeps_preferred { (preferred, other) } else { (other, preferred) };
-    let (partition, served) = (kept.partition(), kept.dir().display());
+    let partition = kept.partition();
+    let served = kept.dir().display();
     if is_redundant {
         warn!(%partition, "{} is deleted: {served} has all of its records", spare.dir().display());
         spare.rename_for_delete(unique, now_ms)?;
@@ -62,7 +64,8 @@ struct Segments<'a> {
 
 impl<'a> Segments<'a> {
     fn of(log: &'a PlannedLog) -> Result<Self, StorageError> {
-        let (disk, dir) = (&*log.directory().context().disk, log.dir());
+        let disk = &*log.directory().context().disk;
+        let dir = log.dir();
         let entries = disk.list(dir).map_err(StorageError::io("list", dir))?;
         let segment = |name: &str| match parse_file_name(name)? {
             (base, Suffix::Log) => Some((base, dir.join(name))),
@@ -83,7 +86,8 @@ impl<'a> Segments<'a> {
 
     /// Whether this log has every batch of `other`; `false` if either is unreadable.
     fn contains(&self, other: &Self) -> bool {
-        let (mut own, mut wanted) = (self.batches(), other.batches());
+        let mut own = self.batches();
+        let mut wanted = other.batches();
         loop {
             let (offset, batch) = match wanted.next() {
                 Ok(Some(next)) => next,

@@ -377,9 +377,12 @@ impl LogDirectories {
         Checkpoint::ALL.into_iter().for_each(|kind| self.write_checkpoint(kind, points));
         // As in Apache Kafka, a metadata-only directory gets no clean shutdown file: a later run of Kafka would not
         // remove it.
-        let is_clean = |directory: &&Arc<LogDirectory>| match self.is_metadata_only(directory) {
-            true => directory.health().check_segments().is_ok(),
-            false => directory.mark_clean(broker_epoch).unwrap_or_default(),
+        let is_clean = |directory: &&Arc<LogDirectory>| {
+            if self.is_metadata_only(directory) {
+                directory.health().check_segments().is_ok()
+            } else {
+                directory.mark_clean(broker_epoch).unwrap_or_default()
+            }
         };
         self.directories.iter().filter(is_clean).count()
     }

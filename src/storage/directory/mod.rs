@@ -214,7 +214,8 @@ impl LogDirectory {
                     if matches!(kind, DirKind::Current | DirKind::Future) =>
                 {
                     let is_future = kind == DirKind::Future;
-                    let (directory, topic_id) = (Arc::clone(self), Cell::default());
+                    let directory = Arc::clone(self);
+                    let topic_id = Cell::default();
                     planned.push(PlannedLog {
                         directory,
                         dir,

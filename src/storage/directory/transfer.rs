@@ -74,7 +74,8 @@ fn move_dir(
         Err(error) if error.kind() == ErrorKind::CrossesDevices => {}
         Err(error) => return Err(error),
     }
-    let (copy, original) = (target.join(temporary), source.join(temporary));
+    let copy = target.join(temporary);
+    let original = source.join(temporary);
     copy_dir(disk, from, &copy).inspect_err(|_| {
         // If this fails, the next startup removes it.
         let _ = disk.remove_dir(&copy);
@@ -97,7 +98,8 @@ fn copy_dir(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
 }
 
 fn copy_file(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
-    let (original, copy) = (disk.open(from, Access::Read)?, disk.open(to, Access::Replace)?);
+    let original = disk.open(from, Access::Read)?;
+    let copy = disk.open(to, Access::Replace)?;
     let mut buffer = vec![0; COPY_BYTES];
     let mut position = 0;
     loop {

@@ -90,7 +90,8 @@ impl Locks {
             Ok(_) => {
                 let mark = Mark::set(directory, Mark::HELD);
                 self.held.lock().push((path.to_owned(), Arc::clone(&file)));
-                let (held, on_claim) = (Arc::clone(&self.held), self.on_claim.clone());
+                let held = Arc::clone(&self.held);
+                let on_claim = self.on_claim.clone();
                 Ok(Box::new(RealLock {
                     file,
                     mark,

@@ -108,7 +108,8 @@ impl TransactionScan<'_> {
         // Compaction may leave an empty transactional batch without its marker.
         let header = batch.header.filter(|it| it.is_transactional() && it.record_count > 0 && !is_corrupt);
         let Some(header) = header else { return Ok(()) };
-        let (producer, offset) = (header.producer_id, header.base_offset);
+        let producer = header.producer_id;
+        let offset = header.base_offset;
         if self.interrupted.iter().any(|it| it.producer_id == producer && it.offsets.contains(&offset)) {
             return Ok(());
         }
@@ -292,7 +293,8 @@ impl Log {
         to: Offset,
         interrupted: &'a [InterruptedTransaction],
     ) -> Result<TransactionScan<'a>, StorageError> {
-        let (open, ended) = (HashMap::new(), Vec::new());
+        let open = HashMap::new();
+        let ended = Vec::new();
         let mut scan = TransactionScan {
             to,
             interrupted,
@@ -343,7 +345,8 @@ impl Log {
             return Ok(known.transactions.clone());
         }
         let base_of = |slot: usize| self.segments.get(slot).map_or(Offset(i64::MAX), |segment| segment.base);
-        let (start, last) = (base_of(self.segment_slot(from)), self.segment_slot(loss));
+        let start = base_of(self.segment_slot(from));
+        let last = self.segment_slot(loss);
         let offsets = start..base_of(last + 2);
         let outcomes = TransactionOutcomes::of_log(
             &PartitionFiles::at(&self.location),

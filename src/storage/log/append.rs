@@ -90,7 +90,8 @@ impl Log {
                     checked => checked?,
                 }
             }
-            (batch.header.base_offset, batch.header.leader_epoch) = (next, epoch);
+            batch.header.base_offset = next;
+            batch.header.leader_epoch = epoch;
             next = batch.header.next_offset();
         }
         let is_record = matches!(origin, AppendOrigin::Client | AppendOrigin::Coordinator);

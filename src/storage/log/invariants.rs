@@ -8,7 +8,8 @@ impl Log {
     /// After a change of an offset. Takes constant time.
     #[track_caller]
     pub(super) fn assert_offsets(&self) {
-        let (start, local_start) = (self.log_start_offset, self.local_log_start_offset);
+        let start = self.log_start_offset;
+        let local_start = self.local_log_start_offset;
         let offsets =
             [start, local_start, self.last_stable_offset(), self.high_watermark, self.log_end_offset];
         assert!(offsets.is_sorted(), "{}: the log's offsets are out of order: {offsets:?}", self.partition);
@@ -32,7 +33,8 @@ impl Log {
     #[track_caller]
     pub(super) fn assert_appended(&self, size_before: u64) {
         self.assert_offsets();
-        let (active, end) = (&self.segments[self.segments.len() - 1], self.log_end_offset);
+        let active = &self.segments[self.segments.len() - 1];
+        let end = self.log_end_offset;
         assert!(active.size > size_before, "{}: the append added no bytes", self.partition);
         assert_eq!(self.producers.end_offset(), end, "{}: the producer state is behind", self.partition);
         debug_assert!(active.can_hold(end + -1), "{}: offset {end} is beyond its segment", self.partition);
@@ -56,7 +58,8 @@ impl Log {
     #[track_caller]
     pub(super) fn assert_invariants(&self) {
         self.assert_offsets();
-        let (partition, end) = (&self.partition, self.log_end_offset);
+        let partition = &self.partition;
+        let end = self.log_end_offset;
         debug_assert!(self.segments.is_sorted_by(|a, b| a.base < b.base), "{partition}: unordered segments");
         debug_assert!(
             self.segments.last().is_some_and(|active| active.base <= end),

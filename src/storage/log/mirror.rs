@@ -102,8 +102,9 @@ impl Log {
         if checkpoint == self.mirror_checkpoint() {
             return Ok(());
         }
-        let (disk, path, text) =
-            (&*self.location.disk, self.location.named(MIRROR_FILE), checkpoint.render());
+        let disk = &*self.location.disk;
+        let path = self.location.named(MIRROR_FILE);
+        let text = checkpoint.render();
         let written = if self.has_unsynced_topic_id && self.log_end_offset == Offset::ZERO {
             // The first flush syncs it together with the topic ID.
             self.dir_changes += 1;
@@ -134,7 +135,8 @@ impl Log {
         let open: Vec<_> =
             self.active_producers().filter(|it| it.transaction_first_offset.is_some()).collect();
         for producer in open {
-            let (id, coordinator_epoch) = (producer.producer_id, producer.coordinator_epoch.max(0));
+            let id = producer.producer_id;
+            let coordinator_epoch = producer.coordinator_epoch.max(0);
             let marker = BatchBuilder::end_marker(id, producer.epoch, now_ms, false, coordinator_epoch)
                 .map_err(|source| AppendError::Batch { position: 0, source })?;
             self.append_as_leader(

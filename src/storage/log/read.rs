@@ -72,7 +72,8 @@ impl Log {
         let start = start.into();
         let from = start.offset;
         if from < self.log_start_offset || from > self.log_end_offset {
-            let (start, end) = (self.log_start_offset, self.log_end_offset);
+            let start = self.log_start_offset;
+            let end = self.log_end_offset;
             return Err(ReadError::OutOfRange { requested: from, start, end });
         }
         if from < self.local_log_start_offset() {

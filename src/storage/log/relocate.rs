@@ -38,8 +38,9 @@ pub struct CopyChunk {
 impl Log {
     /// Reads about `max_bytes`, and at least one batch, for a future log that ends at `from`.
     pub fn copy_chunk(&self, from: Offset, max_bytes: usize) -> Result<CopyChunk, StorageError> {
-        let (start, end, mirror) =
-            (self.local_log_start_offset, self.log_end_offset, self.mirror_checkpoint());
+        let start = self.local_log_start_offset;
+        let end = self.log_end_offset;
+        let mirror = self.mirror_checkpoint();
         // The current log may have been trimmed or truncated since, and the future log follows it.
         let from = from.max(start).min(end);
         let slice = match self.read(from, end, max_bytes, true) {
@@ -93,10 +94,12 @@ impl Log {
         );
         self.high_watermark = self.high_watermark.max(current.high_watermark);
         self.advance_log_start(current.log_start_offset);
-        (self.cleaner_point, self.copy_mode) = (current.cleaner_point, current.copy_mode);
+        self.cleaner_point = current.cleaner_point;
+        self.copy_mode = current.copy_mode;
         self.producers.adopt(&current.producers);
         self.epochs.clone_from(&current.epochs);
-        (self.has_unstored_epochs, self.has_unwritten_epoch) = (true, current.has_unwritten_epoch);
+        self.has_unstored_epochs = true;
+        self.has_unwritten_epoch = current.has_unwritten_epoch;
         self.assert_invariants();
         self.flush()
     }

@@ -77,7 +77,8 @@ impl Log {
     /// DeleteRecords: advances the log start offset. The next retention check deletes the segments.
     pub fn delete_records_before(&mut self, offset: Offset) -> Result<Offset, ReadError> {
         if offset > self.high_watermark {
-            let (start, end) = (self.log_start_offset, self.high_watermark);
+            let start = self.log_start_offset;
+            let end = self.high_watermark;
             return Err(ReadError::OutOfRange { requested: offset, start, end });
         }
         if offset > self.log_start_offset {
@@ -105,7 +106,8 @@ impl Log {
     fn count_while(&self, mut is_due: impl FnMut(&Segment, Option<&Segment>) -> bool) -> usize {
         let mut slots = 0..self.segments.len();
         let count = slots.position(|slot| {
-            let (segment, next) = (&self.segments[slot], self.segments.get(slot + 1));
+            let segment = &self.segments[slot];
+            let next = self.segments.get(slot + 1);
             let end = next.map_or(self.log_end_offset, |next| next.base);
             let is_last_and_empty = next.is_none() && segment.size == 0;
             is_last_and_empty || self.high_watermark < end || !is_due(segment, next)

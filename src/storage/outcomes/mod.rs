@@ -54,7 +54,8 @@ pub struct InterruptedTransaction {
 impl InterruptedTransaction {
     /// Names the records of a transaction whose outcome is unknown.
     pub fn describe_unknown(&self) -> String {
-        let (first, last) = (self.offsets.start, self.offsets.end + -1);
+        let first = self.offsets.start;
+        let last = self.offsets.end + -1;
         let offsets =
             if first == last { format!("offset {first}") } else { format!("offsets {first} to {last}") };
         format!(
@@ -198,7 +199,8 @@ impl TransactionOutcomes {
     }
 
     fn add_records(&mut self, header: &BatchHeader) {
-        let (offsets, epoch) = (header.base_offset..header.next_offset(), header.producer_epoch);
+        let offsets = header.base_offset..header.next_offset();
+        let epoch = header.producer_epoch;
         let last_sequence = header.last_sequence();
         if let Some(part) = self.open.get_mut(&header.producer_id) {
             part.offsets.end = offsets.end;

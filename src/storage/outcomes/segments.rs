@@ -115,7 +115,8 @@ impl TransactionOutcomes {
     }
 
     fn add_batches(&mut self, file: &dyn ReadFile, base: Option<Offset>) -> io::Result<()> {
-        let (mut is_first, mut follows_marker) = (true, false);
+        let mut is_first = true;
+        let mut follows_marker = false;
         walk(file, base, |step| {
             let batch = match step {
                 Step::Batch { batch, .. } => batch,
@@ -159,7 +160,8 @@ impl TransactionOutcomes {
         bytes: Range<u64>,
         resumes: Option<Offset>,
     ) -> io::Result<()> {
-        let (mut position, end) = (bytes.start, resumes.unwrap_or(OPEN_END));
+        let mut position = bytes.start;
+        let end = resumes.unwrap_or(OPEN_END);
         while position < bytes.end {
             let Some(next) = self.next.filter(|next| *next < end) else { return Ok(()) };
             let mut head = [0; MARKER_BYTES];

@@ -196,7 +196,8 @@ fn swap_in(
         }
         for name in names {
             let Some((base, suffix)) = parse_swap(name) else { continue };
-            let (from, to) = (location.named(name), location.file(base, suffix));
+            let from = location.named(name);
+            let to = location.file(base, suffix);
             location.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
             files.of(suffix).insert(base);
         }

@@ -64,7 +64,8 @@ pub(crate) fn is_loss(
 /// Detects and logs missing first segments. A deletion advances the checkpoint or the first leader epoch, or else was
 /// interrupted and has left its renamed files.
 pub(super) fn lost_start(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) -> Option<LostStart> {
-    let (location, checkpointed) = (loader.location, loader.hints.log_start_offset);
+    let location = loader.location;
+    let checkpointed = loader.hints.log_start_offset;
     let (_, first_epoch) = loaded.epochs.entries().first().filter(|_| loader.is_partition())?;
     let lost = missing_at_start(loaded.log_start_offset, Some(*first_epoch), checkpointed)?;
     if files.deleted.first().is_some_and(|base| *base <= lost.start) {
@@ -135,7 +136,8 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
     let start = loaded.log_start_offset;
     let is_compacted = options.compact || hints.cleaner_point.is_some();
     for pair in loaded.segments.windows(2) {
-        let (base, end) = (pair[0].base, pair[1].base);
+        let base = pair[0].base;
+        let end = pair[1].base;
         if pair[0].size == 0 && !is_compacted {
             log(base, base.max(start)..end, "the segment is empty");
         } else if let Some(gone) =
@@ -149,7 +151,8 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
 /// Logs an error if the log ends before its recovery point or its latest producer snapshot.
 pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files, is_filled: bool) {
     let LogLoader { location, hints, .. } = loader;
-    let (dir, end) = (location.dir.display(), loaded.log_end_offset);
+    let dir = location.dir.display();
+    let end = loaded.log_end_offset;
     let snapshot = files.snapshots.last().copied().unwrap_or_default();
     let lost = end..if hints.clean { hints.recovery_point.max(snapshot) } else { hints.recovery_point };
     if lost.is_empty() {
@@ -181,7 +184,8 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
 
 /// Whether the log should continue after flushed offsets that it has lost.
 fn skips_lost_offsets(loader: &LogLoader<'_>, loaded: &LoadedLog) -> bool {
-    let (hints, end) = (loader.hints, loaded.log_end_offset);
+    let hints = loader.hints;
+    let end = loaded.log_end_offset;
     // If the high watermark checkpoint agrees with the log, the recovery point is what is wrong.
     let is_contradicted = hints.clean && hints.high_watermark == Some(end);
     let is_plausible = !is_contradicted && hints.recovery_point < Offset(i64::MAX / 2);
@@ -204,7 +208,8 @@ pub(super) fn complete_end(
     loaded: &mut LoadedLog,
     files: &Files,
 ) -> Result<(), StorageError> {
-    let (end, synced) = (loaded.log_end_offset, loader.hints.recovery_point);
+    let end = loaded.log_end_offset;
+    let synced = loader.hints.recovery_point;
     if !skips_lost_offsets(loader, loaded) {
         log_missing_end(loader, loaded, files, false);
         let markers = transactions::markers_after_truncation(loader, loaded)?;
@@ -228,7 +233,8 @@ fn roll_with(
     offsets: Range<Offset>,
     markers: &[MarkerBatch],
 ) -> Result<(), StorageError> {
-    let (location, base) = (loader.location, offsets.start);
+    let location = loader.location;
+    let base = offsets.start;
     let end = offsets.end.max(base + markers.len() as i64);
     if end == base {
         return Ok(());
@@ -245,8 +251,8 @@ fn roll_with(
         let synced = files.iter().try_for_each(|file| file.sync());
         synced.map_err(StorageError::io("sync a file of", &location.dir))?;
     }
-    let (path, bytes) =
-        (location.file(base, Suffix::Log), fill_offsets(base..end, loaded.epochs.entries(), &markers));
+    let path = location.file(base, Suffix::Log);
+    let bytes = fill_offsets(base..end, loaded.epochs.entries(), &markers);
     replace_file(&*location.disk, &path, &bytes).map_err(StorageError::io("create", &path))?;
     let slot = loaded.segments.len();
     loaded.segments.push(Segment::existing(base, bytes.len() as u64, false, loader.now_ms));

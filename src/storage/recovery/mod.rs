@@ -268,7 +268,8 @@ impl LogLoader<'_> {
                 }
             };
             if let Some(fault) = fault {
-                let (dir, end) = (self.location.dir.display(), loaded.log_end_offset);
+                let dir = self.location.dir.display();
+                let end = loaded.log_end_offset;
                 tracing::warn!(directory = %dir, %end, fault, "the log was truncated after its last valid batch");
                 loaded.recovered.fault = Some(fault);
                 loaded.recovered.segments_dropped = last + 1 - kept;
@@ -315,7 +316,8 @@ impl LogLoader<'_> {
     /// Why a segment cannot follow the previous one. Above the recovery point, a crash may have lost the end of the
     /// previous segment, or restored a deleted one.
     fn discontinuity(&self, loaded: &LoadedLog, slot: usize) -> Option<String> {
-        let (base, end) = (loaded.segments[slot].base, loaded.log_end_offset);
+        let base = loaded.segments[slot].base;
+        let end = loaded.log_end_offset;
         // An unreplicated log continues past a flushed segment that overlaps the previous one.
         let is_tolerated = base < self.synced_to() && !self.options.is_replicated;
         if base < end && !is_tolerated {
@@ -472,7 +474,8 @@ pub(super) fn close_stale_transactions(
     producers: &mut ProducerStateManager,
 ) -> Result<(), StorageError> {
     let Some((first, mut unseen)) = producers.ongoing() else { return Ok(()) };
-    let (from, end) = (first.max(log_start_offset), producers.end_offset());
+    let from = first.max(log_start_offset);
+    let end = producers.end_offset();
     visit_batches(location, segments, from..end, |_, scanned| {
         if let Some(header) = scanned.header.filter(|header| header.is_transactional())
             && !header.is_control()

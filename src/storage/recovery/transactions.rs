@@ -32,7 +32,8 @@ pub(super) struct StateReplay<'a> {
 
 impl Replay for StateReplay<'_> {
     fn accept(&mut self, batch: &BatchRef<'_>) -> Result<Option<AbortedTransaction>, String> {
-        let (epoch, newest) = (batch.header.leader_epoch, *self.newest);
+        let epoch = batch.header.leader_epoch;
+        let newest = *self.newest;
         if epoch < newest && epoch >= LeaderEpoch(0) {
             if !self.rules.continues_at(batch.header.next_offset()) {
                 return Err(format!("a batch of leader epoch {epoch} follows one of {newest}"));
@@ -63,7 +64,8 @@ fn outcomes<'a>(
     let Some((first, _)) = producers.open_transactions().next() else { return Ok(None) };
     if loader.outcomes.get().is_none() {
         let files = PartitionFiles::at(loader.location);
-        let (offsets, end) = (first..Offset(i64::MAX), loader.hints.recovery_point);
+        let offsets = first..Offset(i64::MAX);
+        let end = loader.hints.recovery_point;
         let outcomes = TransactionOutcomes::of_log(&files, offsets, end, |gap| loader.is_loss(gap))?;
         drop(loader.outcomes.set(outcomes));
     }

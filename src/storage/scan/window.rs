@@ -81,7 +81,8 @@ impl<'a> Window<'a> {
         self.start = position;
         self.filled = kept;
         let buffer = if self.owned.is_empty() { &mut *self.lent } else { &mut self.owned };
-        let (room, from) = (&mut buffer[kept..length], position + kept as u64);
+        let room = &mut buffer[kept..length];
+        let from = position + kept as u64;
         if self.waits_for_disk {
             self.filled += self.file.read_at(room, from)?;
             return Ok(());

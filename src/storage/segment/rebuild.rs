@@ -80,7 +80,8 @@ impl Segment {
             let synced = sealed.and_then(|()| offsets.file().sync()).and_then(|()| times.file().sync());
             synced.map_err(StorageError::io("write", &path))?;
             for suffix in [Suffix::OffsetIndex, Suffix::TimeIndex] {
-                let (from, to) = (written_at.file(self.base, suffix), location.file(self.base, suffix));
+                let from = written_at.file(self.base, suffix);
+                let to = location.file(self.base, suffix);
                 location.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
             }
         }

@@ -161,7 +161,8 @@ impl Segment {
             self.log_file(location)?.set_len(position).map_err(StorageError::io("truncate", &path))?;
         }
         self.largest = Cell::new(Some(marks.largest));
-        (self.offset_index, self.time_index) = (OnceCell::from(offsets), OnceCell::from(times));
+        self.offset_index = OnceCell::from(offsets);
+        self.time_index = OnceCell::from(times);
         Ok(RecoveredSegment { next_offset, bytes_truncated, fault, lost_aborts: old_aborted })
     }
 
@@ -179,7 +180,8 @@ impl Segment {
         if unsynced.bytes.is_empty() {
             return Ok(());
         }
-        let (file, path) = (self.log_file(location)?, location.file(self.base, Suffix::Log));
+        let file = self.log_file(location)?;
+        let path = location.file(self.base, Suffix::Log);
         let written = file.write_at(&mut [IoSlice::new(&unsynced.bytes)], unsynced.position);
         written.map_err(StorageError::io("write", &path))?;
         unsynced.bytes.clear();
@@ -216,7 +218,8 @@ impl Segment {
         position: u64,
         expected: Offset,
     ) -> Result<bool, StorageError> {
-        let (file, path) = (self.log_file(location)?, location.file(self.base, Suffix::Log));
+        let file = self.log_file(location)?;
+        let path = location.file(self.base, Suffix::Log);
         let mut found = [0; MARKER_BYTES];
         let filled = file.read_at(&mut found, position).map_err(|error| self.read_error(location, error))?;
         let is_candidate = filled == MARKER_BYTES && found.starts_with(&expected.0.to_be_bytes());
@@ -252,7 +255,8 @@ impl Segment {
             if !rules.is_only_copy {
                 return Ok(Some(why));
             }
-            let (bad, expected) = (rebuilt.position, rebuilt.next_offset);
+            let bad = rebuilt.position;
+            let expected = rebuilt.next_offset;
             if self.restore_marker_at(location, bad, expected)? {
                 continue;
             }
@@ -374,14 +378,16 @@ impl Segment {
     ) -> Result<(), StorageError> {
         let path = || location.file(self.base, Suffix::Log);
         if batch.base_offset != written {
-            let (is, due) = (written, batch.base_offset);
+            let is = written;
+            let due = batch.base_offset;
             tracing::warn!(file = %path().display(), position = batch.position, %is, %due, "the base offset is corrected");
             let result =
                 self.log_file(location)?.write_at(&mut [IoSlice::new(&due.0.to_be_bytes())], batch.position);
             result.map_err(StorageError::io("write", &path()))?;
         }
         rebuilt.marks.add(location, batch, &mut rebuilt.offsets, &mut rebuilt.times)?;
-        (rebuilt.position, rebuilt.next_offset) = (batch.end(), batch.last_offset.next());
+        rebuilt.position = batch.end();
+        rebuilt.next_offset = batch.last_offset.next();
         Ok(())
     }
 }

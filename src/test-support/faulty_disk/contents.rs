@@ -154,7 +154,8 @@ impl Contents {
 
     /// Flips one bit, both on disk and in the page cache.
     pub(super) fn flip(&mut self, bit: u64) {
-        let (index, within) = (bit / 8 / SECTOR as u64, (bit / 8 % SECTOR as u64) as usize);
+        let index = bit / 8 / SECTOR as u64;
+        let within = (bit / 8 % SECTOR as u64) as usize;
         for image in [&mut self.live, &mut self.durable] {
             let mut sector = image.sector(index);
             sector[within] ^= 1 << (bit % 8);

@@ -150,7 +150,8 @@ impl Tree {
 
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let id = self.existing(from)?;
-        let ((old_dir, old_name), (dir, name)) = (self.parent(from)?, self.parent(to)?);
+        let (old_dir, old_name) = self.parent(from)?;
+        let (dir, name) = self.parent(to)?;
         if let Some(there) = self.find(to)?
             && self.dir(there).is_ok_and(|there| !there.live.is_empty())
         {

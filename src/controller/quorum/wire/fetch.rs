@@ -128,14 +128,16 @@ pub fn answered(response: &fetch_response::FetchResponse) -> Response {
         let error = if error == ErrorCode::None { ErrorCode::InvalidRequest } else { error };
         return Response::Fetch(Fetched::refusing(error, Leadership::default()));
     };
-    let (diverging, snapshot) = (&partition.diverging_epoch, &partition.snapshot_id);
+    let diverging = &partition.diverging_epoch;
+    let snapshot = &partition.snapshot_id;
     let content = if diverging.epoch >= 0 {
         Content::Diverging(EpochEnd {
             epoch: LeaderEpoch(diverging.epoch),
             end_offset: Offset(diverging.end_offset),
         })
     } else if snapshot.end_offset >= 0 {
-        let (end_offset, epoch) = (Offset(snapshot.end_offset), LeaderEpoch(snapshot.epoch));
+        let end_offset = Offset(snapshot.end_offset);
+        let epoch = LeaderEpoch(snapshot.epoch);
         Content::Snapshot(SnapshotId { end_offset, epoch })
     } else {
         Content::Records(match &partition.records {

@@ -29,7 +29,8 @@ impl Balancer {
         self.members.clear();
         self.members.extend_from_slice(subscribers);
         self.members.sort_by_key(|member| (loads[*member], *member));
-        let (least, most) = (self.load_at(0, loads), self.load_at(self.members.len() - 1, loads));
+        let least = self.load_at(0, loads);
+        let most = self.load_at(self.members.len() - 1, loads);
         self.least_end = 0;
         self.least_load = least - 1;
         self.next_least = 0;

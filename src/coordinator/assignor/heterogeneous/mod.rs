@@ -106,8 +106,10 @@ impl Plan {
 impl Topic {
     /// Topics with the most partitions for each subscriber first, then those with the fewest subscribers.
     fn order(&self, other: &Self) -> Ordering {
-        let (partitions, subscribers) = (self.owners.len(), self.subscribers.len());
-        let (other_partitions, other_subscribers) = (other.owners.len(), other.subscribers.len());
+        let partitions = self.owners.len();
+        let subscribers = self.subscribers.len();
+        let other_partitions = other.owners.len();
+        let other_subscribers = other.subscribers.len();
         (other_partitions * subscribers)
             .cmp(&(partitions * other_subscribers))
             .then(subscribers.cmp(&other_subscribers))

@@ -192,9 +192,10 @@ impl ClassicGroup {
             group_instance_id: member.instance_id.clone(),
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
-            member_metadata: match is_stable {
-                true => member.metadata(self.protocol_name.as_ref()),
-                false => Bytes::new(),
+            member_metadata: if is_stable {
+                member.metadata(self.protocol_name.as_ref())
+            } else {
+                Bytes::new()
             },
             member_assignment: member.assignment.clone(),
             ..DescribedGroupMember::default()

@@ -48,7 +48,8 @@ impl State {
         for pending in &group.pending_members {
             step.timers.cancel(&group.id, Timer::Session(pending.clone()));
         }
-        let (group_id, generation) = (group.id.clone(), group.generation);
+        let group_id = group.id.clone();
+        let generation = group.generation;
         let key = GroupMetadataKey { group: group_id.clone() };
         self.write(step, GroupRecord::GroupMetadata(key, None));
         if !members.is_empty() {
@@ -191,7 +192,8 @@ impl ClassicGroup {
         let protocol = self.protocol_name.as_ref().and_then(voted).or_else(|| classic.protocols.first())?;
         let subscription = consumer_protocol::subscription(&protocol.metadata)?;
         let mut member = Member::new(classic.id.clone());
-        (member.epoch, member.previous_epoch) = (self.generation, self.generation);
+        member.epoch = self.generation;
+        member.previous_epoch = self.generation;
         member.instance_id.clone_from(&classic.instance_id);
         member.rack_id = subscription.rack_id.filter(|rack| !rack.is_empty());
         member.rebalance_timeout_ms = classic.rebalance_timeout_ms;

@@ -313,7 +313,8 @@ impl ConsumerGroup {
             Some(held) if joins => {
                 let mut member = held.clone();
                 member.id = member_id.detached();
-                (member.epoch, member.previous_epoch) = (0, 0);
+                member.epoch = 0;
+                member.previous_epoch = 0;
                 Ok(MemberLookup { member, replaces: Some(held.id.clone()) })
             }
             held => {

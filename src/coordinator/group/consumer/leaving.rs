@@ -26,7 +26,8 @@ impl State {
         step: &mut Step<'_>,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<ConsumerGroupHeartbeatResponse, ApiError> {
-        let (group_id, member_id) = (&request.group_id, &request.member_id);
+        let group_id = &request.group_id;
+        let member_id = &request.member_id;
         let group = match self.groups.get(group_id) {
             Some(Group::Consumer(group)) => group,
             Some(_) => return Err(not_a_consumer_group(group_id)),

@@ -51,7 +51,8 @@ pub(super) fn member_tombstone(group_id: &Str, member_id: &Str) -> GroupRecord {
 }
 
 fn member_key(group_id: &Str, member_id: &Str) -> ConsumerGroupMemberMetadataKey {
-    let (group_id, member_id) = (group_id.clone(), member_id.clone());
+    let group_id = group_id.clone();
+    let member_id = member_id.clone();
     ConsumerGroupMemberMetadataKey { group_id, member_id }
 }
 
@@ -88,7 +89,8 @@ pub(super) fn target_tombstone(group_id: &Str, member_id: &Str) -> GroupRecord {
 }
 
 fn target_key(group_id: &Str, member_id: &Str) -> ConsumerGroupTargetAssignmentMemberKey {
-    let (group_id, member_id) = (group_id.clone(), member_id.clone());
+    let group_id = group_id.clone();
+    let member_id = member_id.clone();
     ConsumerGroupTargetAssignmentMemberKey { group_id, member_id }
 }
 
@@ -102,7 +104,8 @@ pub(super) fn current_assignment_tombstone(group_id: &Str, member_id: &Str) -> G
 }
 
 fn current_assignment_key(group_id: &Str, member_id: &Str) -> ConsumerGroupCurrentMemberAssignmentKey {
-    let (group_id, member_id) = (group_id.clone(), member_id.clone());
+    let group_id = group_id.clone();
+    let member_id = member_id.clone();
     ConsumerGroupCurrentMemberAssignmentKey { group_id, member_id }
 }
 
@@ -121,6 +124,7 @@ pub(super) fn regex_tombstone(group_id: &Str, regex: &Str) -> GroupRecord {
 }
 
 fn regex_key(group_id: &Str, regex: &Str) -> ConsumerGroupRegularExpressionKey {
-    let (group_id, regular_expression) = (group_id.clone(), regex.clone());
+    let group_id = group_id.clone();
+    let regular_expression = regex.clone();
     ConsumerGroupRegularExpressionKey { group_id, regular_expression }
 }

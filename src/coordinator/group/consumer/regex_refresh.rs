@@ -36,7 +36,8 @@ impl State {
         after: &Member,
     ) -> PatternChange {
         let Some(group) = self.consumer_group(group_id) else { return PatternChange::None };
-        let (old, new) = (before.pattern(), after.pattern());
+        let old = before.pattern();
+        let new = after.pattern();
         let mut change = PatternChange::None;
         let mut is_new_here = false;
         let mut forgotten = None;

@@ -97,9 +97,10 @@ impl ConsumerGroup {
                 self.count(member);
             }
             (Some(mut member), None) => {
-                (member.epoch, member.previous_epoch) = (LEAVE, LEAVE);
-                (member.assigned, member.pending_revocation) =
-                    (AssignedPartitions::default(), AssignedPartitions::default());
+                member.epoch = LEAVE;
+                member.previous_epoch = LEAVE;
+                member.assigned = AssignedPartitions::default();
+                member.pending_revocation = AssignedPartitions::default();
                 self.count(member);
             }
         }

@@ -28,7 +28,8 @@ impl State {
 
     fn expire_group(&mut self, step: &mut Step<'_>, group_id: &Str) {
         let Some(group) = self.groups.get(group_id) else { return };
-        let (now_ms, retention_ms) = (step.now.wall_ms, step.settings.offsets_retention_ms);
+        let now_ms = step.now.wall_ms;
+        let retention_ms = step.settings.offsets_retention_ms;
         if let Some(since) = retention_of(group) {
             let is_expired = |topic: &Str, partition: i32, committed: &CommittedOffset| {
                 has_expired(committed, since, now_ms, retention_ms)

@@ -73,8 +73,8 @@ impl State {
         version: i16,
         request: &OffsetCommitRequest,
     ) -> Result<(), ErrorCode> {
-        let (instance_id, generation) =
-            (request.group_instance_id.as_ref(), request.generation_id_or_member_epoch);
+        let instance_id = request.group_instance_id.as_ref();
+        let generation = request.generation_id_or_member_epoch;
         match self.groups.get(&request.group_id) {
             Some(Group::Classic(group)) => {
                 group.check_offset_commit(&request.member_id, instance_id, generation)
@@ -98,7 +98,8 @@ impl State {
             group_id: group.group_id.clone(),
             ..OffsetFetchResponseGroup::default()
         };
-        let (member_id, epoch) = (group.member_id.as_ref(), group.member_epoch);
+        let member_id = group.member_id.as_ref();
+        let epoch = group.member_epoch;
         let is_readable = match self.groups.get(&group.group_id) {
             Some(Group::Consumer(known)) => known.check_offset_fetch(member_id, epoch).map(|()| true),
             Some(Group::Streams(known)) => known.check_offset_fetch(member_id, epoch).map(|()| true),

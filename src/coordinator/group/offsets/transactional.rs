@@ -53,8 +53,8 @@ impl State {
         version: i16,
         request: &OffsetCommitRequest,
     ) -> Result<(), ErrorCode> {
-        let (instance_id, generation) =
-            (request.group_instance_id.as_ref(), request.generation_id_or_member_epoch);
+        let instance_id = request.group_instance_id.as_ref();
+        let generation = request.generation_id_or_member_epoch;
         let is_anonymous = generation < 0 && request.member_id.is_empty() && instance_id.is_none();
         let for_old_versions = |code| match code {
             ErrorCode::StaleMemberEpoch if version < SPECIFIC_ERRORS_FROM => ErrorCode::IllegalGeneration,

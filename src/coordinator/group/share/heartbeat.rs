@@ -122,7 +122,8 @@ impl ShareGroup {
         client: &Client,
         request: &ShareGroupHeartbeatRequest,
     ) -> ShareGroupHeartbeatResponse {
-        let (member_id, times) = (&request.member_id, self.times(step));
+        let member_id = &request.member_id;
+        let times = self.times(step);
         let has_resubscribed = self.update_member_metadata(step, client, request);
         let needs_bump = std::mem::take(&mut self.metadata_is_stale) && self.needs_epoch_bump(step.image);
         let initializations = self.due_initializations(step);
@@ -179,7 +180,8 @@ impl ShareGroup {
     /// partitions changed.
     fn reconcile(&mut self, step: &mut Step<'_>, member_id: &Str, has_resubscribed: bool) -> bool {
         let Some(member) = self.members.get(member_id) else { return false };
-        let (before, epoch) = (&member.current_assignment, self.assignment_epoch);
+        let before = &member.current_assignment;
+        let epoch = self.assignment_epoch;
         if before.epoch == epoch && !has_resubscribed {
             return false;
         }

@@ -58,7 +58,8 @@ pub(super) fn target(group_id: &Str, member_id: &Str, target: Option<&Partitions
         topic_partitions: target.listed(topic),
         ..Default::default()
     });
-    let (group_id, member_id) = (group_id.clone(), member_id.clone());
+    let group_id = group_id.clone();
+    let member_id = member_id.clone();
     (ShareGroupTargetAssignmentMemberKey { group_id, member_id }, value).into()
 }
 
@@ -75,7 +76,8 @@ pub(super) fn current_assignment(
         assigned_partitions: current_assignment.assigned.listed(topic),
         ..Default::default()
     });
-    let (group_id, member_id) = (group_id.clone(), member_id.clone());
+    let group_id = group_id.clone();
+    let member_id = member_id.clone();
     (ShareGroupCurrentMemberAssignmentKey { group_id, member_id }, value).into()
 }
 

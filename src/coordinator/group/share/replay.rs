@@ -62,7 +62,8 @@ impl ShareGroup {
     fn apply(&mut self, record: &GroupRecord) {
         match record {
             GroupRecord::ShareGroupMetadata(_, Some(value)) => {
-                (self.group_epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
+                self.group_epoch = value.epoch;
+                self.metadata_hash = value.metadata_hash;
             }
             GroupRecord::ShareGroupMemberMetadata(key, value) => {
                 self.apply_member_metadata(&key.member_id, value.as_ref());

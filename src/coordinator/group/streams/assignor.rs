@@ -85,7 +85,8 @@ impl<'a> Placement<'a> {
     fn new(members: &[&Member], tasks: &'a [TaskSpec]) -> Self {
         let mut history = vec![History::default(); tasks.len()];
         let index_of = |task: &Task| tasks.binary_search_by(|spec| spec.task.cmp(task)).ok();
-        let (mut processes, mut process_of) = (Vec::<Process>::new(), Vec::new());
+        let mut processes = Vec::<Process>::new();
+        let mut process_of = Vec::new();
         let mut process_ids = HashMap::new();
         for (at, member) in members.iter().enumerate() {
             let process = *process_ids.entry(&member.metadata.process_id).or_insert(processes.len());
@@ -164,7 +165,8 @@ impl<'a> Placement<'a> {
     }
 
     fn place(&mut self, task: usize, role: Role, member: usize) {
-        let (at, count) = (self.process_of[member], self.task_counts[member]);
+        let at = self.process_of[member];
+        let count = self.task_counts[member];
         let process = &mut self.processes[at];
         self.by_load.remove(&(process.load(), at));
         process.members.remove(&(count, member));

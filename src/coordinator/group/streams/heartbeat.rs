@@ -77,7 +77,9 @@ impl State {
         let mut response = group.heartbeat(step, client, version, &heartbeat, accepted);
         let missing_topics = group.missing_topics();
         // As in Kafka, a new group starts like one that was loaded from these records.
-        (group.configured, group.endpoint_epoch, response.endpoint_information_epoch) = (None, 0, 0);
+        group.configured = None;
+        group.endpoint_epoch = 0;
+        response.endpoint_information_epoch = 0;
         self.groups.insert(group.id.clone(), Group::Streams(Box::new(group)));
         Ok((response, missing_topics))
     }
@@ -92,7 +94,8 @@ impl StreamsGroup {
         heartbeat: &Heartbeat<'_>,
         accepted: Accepted,
     ) -> StreamsGroupHeartbeatResponse {
-        let (request, settings) = (heartbeat.request, self.settings(step));
+        let request = heartbeat.request;
+        let settings = self.settings(step);
         let member_id = &request.member_id;
         if self.is_empty() {
             self.delay_first_assignment(step, &settings);
@@ -147,7 +150,8 @@ impl StreamsGroup {
         client: &Client,
         heartbeat: &Heartbeat<'_>,
     ) -> (bool, bool) {
-        let (request, newcomer) = (heartbeat.request, Member::default());
+        let request = heartbeat.request;
+        let newcomer = Member::default();
         let before =
             self.members.get(&request.member_id).map_or(&newcomer.metadata, |member| &member.metadata);
         let after = updated_metadata(before, heartbeat, client);
@@ -166,7 +170,8 @@ impl StreamsGroup {
     /// Keeps what is not stored in records.
     fn remember(&mut self, member_id: &Str, accepted: Accepted) {
         if accepted.configured.is_some() {
-            (self.configured, self.metadata_is_stale) = (accepted.configured, false);
+            self.configured = accepted.configured;
+            self.metadata_is_stale = false;
         }
         let Some(member) = self.members.get_mut(member_id) else { return };
         if let Some(offsets) = accepted.offsets {
@@ -269,8 +274,10 @@ fn updated_metadata(
     heartbeat: &Heartbeat<'_>,
     client: &Client,
 ) -> StreamsGroupMemberMetadataValue {
-    let (request, mut after) = (heartbeat.request, before.clone());
-    (after.client_id, after.client_host) = (client.id.clone(), client.host.clone());
+    let request = heartbeat.request;
+    let mut after = before.clone();
+    after.client_id = client.id.clone();
+    after.client_host = client.host.clone();
     after.instance_id = request.instance_id.clone().or(after.instance_id);
     after.rack_id = request.rack_id.clone().or(after.rack_id);
     after.process_id = request.process_id.clone().unwrap_or(after.process_id);

@@ -29,7 +29,8 @@ impl StreamsGroup {
         let mut progress = progress?;
         if request.member_epoch == LEAVE_STATIC {
             // It retains its tasks until its session times out.
-            (progress.epoch, progress.pending_revocation) = (LEAVE_STATIC, Tasks::default());
+            progress.epoch = LEAVE_STATIC;
+            progress.pending_revocation = Tasks::default();
             progress.assigned.reset_epochs();
             self.write(step, records::progress(&self.id, member_id, Some(&progress)));
             self.time_revocation(step, member_id);

@@ -37,7 +37,8 @@ impl Reconciliation<'_> {
 
     /// `revoking_epoch` is the member's epoch if it has tasks to revoke.
     fn next(&self, revoking_epoch: i32) -> Progress {
-        let (before, target) = (&self.member.progress, self.target);
+        let before = &self.member.progress;
+        let target = self.target;
         let mut after = Progress { previous_epoch: before.epoch, ..Progress::default() };
         let mut free = Tasks::default();
         for (role, task, _) in target.iter() {
@@ -62,9 +63,11 @@ impl Reconciliation<'_> {
             }
         }
         if !after.pending_revocation.is_empty() && self.has_any_of(&after.pending_revocation) {
-            (after.state, after.epoch) = (MemberState::UnrevokedTasks, revoking_epoch);
+            after.state = MemberState::UnrevokedTasks;
+            after.epoch = revoking_epoch;
         } else {
-            (after.pending_revocation, after.epoch) = (Tasks::default(), self.group.assignment_epoch);
+            after.pending_revocation = Tasks::default();
+            after.epoch = self.group.assignment_epoch;
             free.iter().for_each(|(role, task, epoch)| after.assigned.insert(role, task, epoch));
         }
         for (role, task) in promoted {

@@ -160,7 +160,8 @@ impl Member {
     /// A member is told its tasks when it joins and when they change. If that response is lost, it would never run
     /// them, so it is also told after it has reported other tasks for a while.
     fn needs_its_tasks(&mut self, heartbeat: &Heartbeat<'_>, outcome: &Outcome) -> bool {
-        let (assigned, since_ms) = (&self.progress.assigned, &mut self.reported.differs_since_ms);
+        let assigned = &self.progress.assigned;
+        let since_ms = &mut self.reported.differs_since_ms;
         if let Some(owned) = &heartbeat.owned {
             let differs = !(owned.is_subset_of(assigned) && assigned.is_subset_of(owned));
             *since_ms = differs.then(|| since_ms.unwrap_or(outcome.now_ms));

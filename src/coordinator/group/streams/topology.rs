@@ -27,7 +27,8 @@ impl Topology {
     pub(super) fn new(value: &StreamsGroupTopologyValue) -> Self {
         let StreamsGroupTopologyValue { epoch, mut subtopologies, .. } = detached(value);
         sort_as_java_hash_map(&mut subtopologies);
-        let (mut readers, mut required_topics) = (BTreeMap::new(), BTreeSet::new());
+        let mut readers = BTreeMap::new();
+        let mut required_topics = BTreeSet::new();
         for subtopology in &subtopologies {
             readers
                 .extend(inputs(subtopology).map(|topic| (topic.clone(), subtopology.subtopology_id.clone())));

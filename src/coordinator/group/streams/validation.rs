@@ -53,7 +53,8 @@ impl<'a> Heartbeat<'a> {
                 "a streams group cannot subscribe to a pattern; use group.protocol=classic",
             ));
         }
-        let (instance_id, rack_id) = (request.instance_id.as_ref(), request.rack_id.as_ref());
+        let instance_id = request.instance_id.as_ref();
+        let rack_id = request.rack_id.as_ref();
         check_ids(&request.group_id, Some(&request.member_id), instance_id, rack_id, request.member_epoch)?;
         let lists = match task_lists(request) {
             [Some(active), Some(standby), Some(warmup)] => Some([active, standby, warmup]),

@@ -216,7 +216,8 @@ impl SharePartition {
         context: ShareContext<'_>,
     ) -> Vec<Acquired> {
         let mut acquired: Vec<Acquired> = Vec::new();
-        let (mut from, mut left) = (0, request.records_max);
+        let mut from = 0;
+        let mut left = request.records_max;
         while left > 0 {
             let Some(first) = self.window.available_from(from).next().map(|run| run.first) else { break };
             let Some(batch) = log.batch(first.max(from)) else { break };

@@ -235,7 +235,8 @@ impl SharePartition {
     }
 
     fn change(&mut self, mut run: Run, state: State) {
-        (run.state, run.is_written) = (state, false);
+        run.state = state;
+        run.is_written = false;
         self.window.put(run);
         self.want_write();
     }

@@ -92,7 +92,8 @@ impl Shard {
 
     pub fn handle(&mut self, context: &StepContext<'_>, request: Request) -> (Option<StateRecord>, Response) {
         let Request { operation, key, state: requested } = request;
-        let (sequence, start_offset) = (requested.sequence, requested.progress.start_offset);
+        let sequence = requested.sequence;
+        let start_offset = requested.progress.start_offset;
         let record = match self.decide(context, operation, &key, requested) {
             Ok(change) => change.map(|change| StateRecord { key: key.clone(), change }),
             Err(refusal) => return (None, Err(refusal)),
@@ -159,8 +160,10 @@ impl Shard {
         match change {
             Change::Snapshot { snapshot_epoch, created_ms, state, .. } => {
                 let entry = self.entries.entry(key.clone()).or_default();
-                (entry.snapshot_epoch, entry.snapshot_offset) = (*snapshot_epoch, offset);
-                (entry.created_ms, entry.updates) = (*created_ms, 0);
+                entry.snapshot_epoch = *snapshot_epoch;
+                entry.snapshot_offset = offset;
+                entry.created_ms = *created_ms;
+                entry.updates = 0;
                 entry.state.progress =
                     Progress { state_epoch: state.progress.state_epoch, ..Progress::default() };
                 entry.take(state);
@@ -285,11 +288,13 @@ fn check_change(operation: Operation, before: &State, after: &State) {
 fn merge(state: &mut State, update: &State) {
     state.leader_epoch = state.leader_epoch.max(update.leader_epoch);
     state.sequence = update.sequence;
-    let (progress, update) = (&mut state.progress, &update.progress);
+    let progress = &mut state.progress;
+    let update = &update.progress;
     if update.start_offset != NO_OFFSET {
         progress.start_offset = update.start_offset;
     }
-    (progress.complete_count, progress.delay) = (update.complete_count, update.delay);
+    progress.complete_count = update.complete_count;
+    progress.delay = update.delay;
     combine(progress, &update.batches);
 }
 

@@ -33,7 +33,8 @@ impl Hole {
                 Some(Self { bytes: position..end, offsets: first..last.next() })
             }
             Remedy::Truncate => {
-                let (stat, first) = (disk.stat(&finding.file)?, finding.offset.unwrap_or_default());
+                let stat = disk.stat(&finding.file)?;
+                let first = finding.offset.unwrap_or_default();
                 stat.map(|stat| Self { bytes: position..stat.len, offsets: first..first })
             }
             _ => None,
@@ -92,7 +93,8 @@ pub(super) fn replace_holes(
         } else {
             String::new()
         };
-        let (position, count) = (bytes.start, bytes.end - bytes.start);
+        let position = bytes.start;
+        let count = bytes.end - bytes.start;
         let what = format!("position {position}: {count} bytes moved to {}{filler_note}", kept.display());
         done.push(RepairAction::new(path, what));
     }
@@ -118,7 +120,8 @@ fn rewrite(
 ) -> io::Result<()> {
     let fresh_path = suffixed(path, ".tmp");
     let fresh = disk.open(&fresh_path, Access::Replace)?;
-    let (mut from, mut to) = (0, 0);
+    let mut from = 0;
+    let mut to = 0;
     for hole in holes {
         to = copy(&**file, from..hole.bytes.start, &*fresh, to)?;
         let batches = replacements.batches(&hole.offsets);
@@ -140,7 +143,8 @@ pub(super) fn fill(
     offsets: &Range<Offset>,
     replacements: &Replacements,
 ) -> io::Result<Option<RepairAction>> {
-    let (first, last) = (offsets.start, offsets.end + -1);
+    let first = offsets.start;
+    let last = offsets.end + -1;
     let path = dir.join(file_name(first, Suffix::Log));
     if disk.stat(&path)?.is_some_and(|stat| stat.len > 0) {
         return Ok(None);

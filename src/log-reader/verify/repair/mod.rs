@@ -126,7 +126,8 @@ pub fn repair_partition(
 /// Repairs the `.log` files, replaces the corrupt small files, and fills the remaining gaps.
 fn repair_files(files: &PartitionFiles, log: &LogOutcome, all: &[&Finding]) -> io::Result<PartitionRepair> {
     let disk = &**files.disk();
-    let (mut gaps, mut findings) = (Vec::new(), Vec::new());
+    let mut gaps = Vec::new();
+    let mut findings = Vec::new();
     for finding in all {
         match finding.remedy {
             Remedy::Fill { first, last } => gaps.push(first..last.next()),
@@ -140,7 +141,8 @@ fn repair_files(files: &PartitionFiles, log: &LogOutcome, all: &[&Finding]) -> i
             logs.entry(&finding.file).or_default().push(finding);
         }
     }
-    let (mut repair, mut holes) = (PartitionRepair::default(), Holes::new());
+    let mut repair = PartitionRepair::default();
+    let mut holes = Holes::new();
     for (path, findings) in logs {
         repair.done.extend(edits::correct_fields(disk, path, &findings)?);
         for finding in findings {

@@ -109,7 +109,8 @@ impl Replacements {
         let advice = match free {
             Some(offset) => {
                 self.markers.insert(offset, new_marker(producer_id, epoch, commits)?);
-                let (kind, first) = (if commits { "commit" } else { "abort" }, offsets.start);
+                let kind = if commits { "commit" } else { "abort" };
+                let first = offsets.start;
                 let what = format!(
                     "offset {offset}: {kind} marker written for the transaction of producer {producer_id} that \
                     starts at offset {first}"

@@ -171,7 +171,8 @@ impl Connection {
         loop {
             let is_last = match endpoints.next() {
                 Some(endpoint) => {
-                    let (peer, options) = (Arc::clone(peer), options.clone());
+                    let peer = Arc::clone(peer);
+                    let options = options.clone();
                     attempts.spawn(async move {
                         let halves = endpoint.connect().await.map_err(|error| refused(&peer, error))?;
                         Self::open(peer, halves, options).await
@@ -425,7 +426,8 @@ impl<R: Request> Pending<R> {
         self,
         start: Option<Boxed<'static, ()>>,
     ) -> Result<R::Response, ConnectionError> {
-        let (peer, version) = (Arc::clone(&self.asked.shared.peer), self.version());
+        let peer = Arc::clone(&self.asked.shared.peer);
+        let version = self.version();
         let frame = self.asked.frame(start).await?;
         decode::<R>(&peer, frame, version)
     }
@@ -495,8 +497,8 @@ impl Shared {
         let pieces = frame::encode_any_request(correlation_id, Some(&self.client_id), api, version, request)
             .map_err(|source| ConnectionError::Encode { api, version, source })?;
         queue.next_correlation_id = correlation_id.wrapping_add(1) & i32::MAX;
-        let (request, waiting) =
-            (Outgoing { pieces, written }, answer.map(|answer| Waiting { correlation_id, answer }));
+        let request = Outgoing { pieces, written };
+        let waiting = answer.map(|answer| Waiting { correlation_id, answer });
         let is_of_login = matches!(api, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
         if let Some(held) = queue.held.as_mut().filter(|_| !is_of_login) {
             held.push((request, waiting));

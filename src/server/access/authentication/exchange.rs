@@ -200,7 +200,8 @@ fn accept(bearer: &Bearer, check: &Check, now_ms: i64) -> Result<jwt::Accepted, 
         }
     }?;
     if !bearer.authzid.is_empty() && bearer.authzid != accepted.subject {
-        let (user, wanted) = (shown(&accepted.subject), shown(&bearer.authzid));
+        let user = shown(&accepted.subject);
+        let wanted = shown(&bearer.authzid);
         return Err(AuthenticationError::new(format!(
             "authorization id {wanted:?} differs from the token's subject {user:?}"
         )));

@@ -255,7 +255,8 @@ fn credential_of_nodes(config: &BrokerConfig) -> Option<(Hash, Credential)> {
 
 /// The most specific form of a configuration key: for one mechanism on one listener.
 pub(crate) fn own_key(listener: &str, settings: &SaslMechanism, name: &str) -> String {
-    let (listener, mechanism) = (listener.to_ascii_lowercase(), settings.name.to_ascii_lowercase());
+    let listener = listener.to_ascii_lowercase();
+    let mechanism = settings.name.to_ascii_lowercase();
     format!("listener.name.{listener}.{mechanism}.{name}")
 }
 

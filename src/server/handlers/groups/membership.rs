@@ -28,8 +28,9 @@ const PROTOCOL_SAID_FROM: i16 = 5;
 /// JoinGroup, versions 0 to 9.
 pub fn join_group(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: JoinGroupRequest = call.decode()?;
-    let (group_id, member_id, version) =
-        (request.group_id.clone(), request.member_id.detached(), call.version);
+    let group_id = request.group_id.clone();
+    let member_id = request.member_id.detached();
+    let version = call.version;
     let allowed = call.authorization.group(Operation::Read, &group_id);
     let asking = coordinator.ask(allowed, client_of(&call), version, Request::JoinGroup(request));
     Ok(answer(call, asking, move |outcome: Outcome<Response>| {
@@ -40,10 +41,8 @@ pub fn join_group(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, D
             }
         };
         let protocol = response.protocol_name.take().filter(|name| !name.is_empty());
-        response.protocol_name = match version < PROTOCOL_NULLABLE_FROM {
-            true => Some(protocol.unwrap_or_default()),
-            false => protocol,
-        };
+        response.protocol_name =
+            if version < PROTOCOL_NULLABLE_FROM { Some(protocol.unwrap_or_default()) } else { protocol };
         response
     }))
 }

@@ -81,9 +81,10 @@ pub(super) fn split_commit(
     known: &mut Vec<OffsetCommitRequestTopic>,
     refused: &mut Vec<OffsetCommitResponseTopic>,
 ) {
-    let missing = match by_id && topic.name.is_empty() {
-        true => ErrorCode::UnknownTopicId,
-        false => ErrorCode::UnknownTopicOrPartition,
+    let missing = if by_id && topic.name.is_empty() {
+        ErrorCode::UnknownTopicId
+    } else {
+        ErrorCode::UnknownTopicOrPartition
     };
     let is_unknown_id = missing == ErrorCode::UnknownTopicId;
     let denied = if is_unknown_id { None } else { authorization.topic(Operation::Read, &topic.name).err() };
@@ -161,7 +162,8 @@ pub(super) fn merged(
 /// OffsetFetch, versions 1 to 10.
 pub fn offset_fetch(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetFetchRequest = call.decode()?;
-    let (version, image) = (call.version, coordinator.core.image());
+    let version = call.version;
+    let image = coordinator.core.image();
     if version < MANY_GROUPS_FROM {
         request.groups = vec![single_group(&request)];
     }

@@ -51,7 +51,8 @@ pub fn share_group_describe(coordinator: &GroupCoordinator, call: Call) -> Resul
         let allowed = call.authorization.group(Operation::Describe, id);
         (id.detached(), ask(coordinator, &call, allowed, Request::ShareGroupDescribe(id.detached())))
     });
-    let (asked, authorization) = (asked.collect(), call.authorization.clone());
+    let asked = asked.collect();
+    let authorization = call.authorization.clone();
     Ok(answer_all(call, asked, move |outcomes| {
         let groups = outcomes.into_iter().map(|(group_id, outcome)| {
             let mut group = described(&authorization, group_id, outcome);

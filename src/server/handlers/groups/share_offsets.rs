@@ -46,7 +46,9 @@ pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> 
     if in_flight::is_requested(&request) {
         return Ok(call.reply(&super::in_flight::answer(&broker.shares, &call.authorization, &request)));
     }
-    let (broker, authorization, version) = (Arc::clone(broker), call.authorization.clone(), call.version);
+    let broker = Arc::clone(broker);
+    let authorization = call.authorization.clone();
+    let version = call.version;
     Ok(Reply::Later(Box::pin(async move {
         let mut response = DescribeShareGroupOffsetsResponse::default();
         for asked in request.groups {
@@ -142,8 +144,8 @@ impl RequestedTopic {
         let Some(key) = self.key(group, partition_index) else { return described };
         match offsets.summary(&key) {
             Ok(summary) => {
-                (described.start_offset, described.leader_epoch) =
-                    (summary.start_offset, summary.leader_epoch);
+                described.start_offset = summary.start_offset;
+                described.leader_epoch = summary.leader_epoch;
             }
             failed => (described.error_code, described.error_message) = refusal(&failed),
         }

@@ -62,8 +62,10 @@ pub fn heartbeat(
     };
     let asking =
         coordinator.ask(Ok(allowed), client_of(&call), call.version, Request::StreamsGroupHeartbeat(request));
-    let (core, internal_topics) = (Arc::clone(&coordinator.core), Arc::clone(internal_topics));
-    let (authorization, controller) = (call.authorization.clone(), call.controller(&core.controller));
+    let core = Arc::clone(&coordinator.core);
+    let internal_topics = Arc::clone(internal_topics);
+    let authorization = call.authorization.clone();
+    let controller = call.controller(&core.controller);
     Ok(answer(call, asking, move |outcome| match outcome {
         Ok(Response::StreamsGroupHeartbeat { mut response, missing_topics }) => {
             let retry_after_ms = RETRY_AFTER_HEARTBEATS * i64::from(response.heartbeat_interval_ms);

@@ -93,7 +93,8 @@ fn to_offset_commit(
 ) -> (Str, TransactionalCommit, Vec<OffsetCommitResponseTopic>) {
     let image = broker.groups.newest_image();
     let by_id = version >= TOPIC_IDS_FROM;
-    let (mut known, mut refused) = (Vec::with_capacity(request.topics.len()), Vec::new());
+    let mut known = Vec::with_capacity(request.topics.len());
+    let mut refused = Vec::new();
     for topic in request.topics {
         let mut topic = plain(topic);
         if by_id {

@@ -152,7 +152,8 @@ impl Job {
     }
 
     fn find_topic(&self, broker: &Broker, data: &TopicProduceData) -> Result<TopicLookup, ProduceError> {
-        let (authorization, partitions) = (&self.call.authorization, data.partition_data.len());
+        let authorization = &self.call.authorization;
+        let partitions = data.partition_data.len();
         let (here, name) = if self.call.version < TOPIC_IDS_FROM {
             let name = authorization.topic_with(Operation::Write, &data.name, partitions)?;
             let here = broker.core.topic_by_name(name);

@@ -198,7 +198,8 @@ impl Run {
         batches: &[Cow<'_, [u8]>],
         now_ms: i64,
     ) -> Vec<Result<Accepted, ProduceError>> {
-        let (partition, acks) = (&*self.partition, acks_of(self.target.acks));
+        let partition = &*self.partition;
+        let acks = acks_of(self.target.acks);
         let failed = |error: PartitionError| {
             broker.core.note_failure(partition, &error);
             ProduceError::from(error)

@@ -75,7 +75,8 @@ impl Job {
     ) -> Option<(VerificationQuery, Vec<usize>)> {
         let now_ms = broker.core.clock.now_ms();
         let mut producer = None;
-        let (mut partitions, mut asked) = (Vec::new(), Vec::new());
+        let mut partitions = Vec::new();
+        let mut asked = Vec::new();
         for (at, part) in self.parts.iter_mut().enumerate() {
             let State::Unverified(batch) = &mut part.state else { continue };
             let Some(opening) = batch.opening else { continue };

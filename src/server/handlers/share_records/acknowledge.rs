@@ -101,7 +101,8 @@ fn response(
         }
     }
     let node_endpoints = hints.endpoints(&shares.core, call, |node_id, endpoint, rack| {
-        let (host, port) = (endpoint.host.as_str().into(), endpoint.port.into());
+        let host = endpoint.host.as_str().into();
+        let port = endpoint.port.into();
         NodeEndpoint { node_id, host, port, rack, ..Default::default() }
     });
     let acquisition_lock_timeout_ms = turn.settings.lock_duration_ms;

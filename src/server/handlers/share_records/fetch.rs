@@ -157,7 +157,8 @@ impl Fetch {
         call: &Call,
         request: &ShareFetchRequest,
     ) -> Result<(), ApiError> {
-        let (mut added, mut forgotten) = (Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut forgotten = Vec::new();
         for topic in &request.topics {
             added
                 .extend(topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index)));
@@ -227,7 +228,9 @@ impl Fetch {
 
     /// Tries each share partition once. Returns the time after which one may have more records without being woken.
     fn acquire(&mut self) -> Option<Duration> {
-        let (member, batch_size, is_strict) = (&self.turn.member, self.batch_size, self.is_strict);
+        let member = &self.turn.member;
+        let batch_size = self.batch_size;
+        let is_strict = self.is_strict;
         let mut again_after_ms = None;
         self.slots.retain(|(id, slot)| {
             if self.records_max <= 0 {
@@ -242,7 +245,8 @@ impl Fetch {
                     self.records_max -= acquisition.records.iter().map(Acquired::count).sum::<i64>();
                     self.room = self.room.after(&batches);
                     let part = self.parts.entry(*id).or_default();
-                    (part.acquired, part.batches) = (acquisition.records, Some(batches));
+                    part.acquired = acquisition.records;
+                    part.batches = Some(batches);
                 }
                 Err(failure) => {
                     self.parts.entry(*id).or_default().failure = Some(failure);
@@ -259,7 +263,8 @@ impl Fetch {
             self.parts.entry(id).or_default().acknowledge_failure = outcome.err();
         }
         let mut responses: Vec<ShareFetchableTopicResponse> = Vec::new();
-        let (mut regions, mut hints) = (Vec::new(), LeaderHints::default());
+        let mut regions = Vec::new();
+        let mut hints = LeaderHints::default();
         for (id @ (topic_id, index), part) in self.parts {
             let mut data = part.into_data(index, &mut regions);
             let hint = hint(shares, &mut hints, id, &[data.error_code, data.acknowledge_error_code]);
@@ -275,7 +280,8 @@ impl Fetch {
             }
         }
         let node_endpoints = hints.endpoints(&shares.core, call, |node_id, endpoint, rack| {
-            let (host, port) = (endpoint.host.as_str().into(), endpoint.port.into());
+            let host = endpoint.host.as_str().into();
+            let port = endpoint.port.into();
             NodeEndpoint { node_id, host, port, rack, ..Default::default() }
         });
         let acquisition_lock_timeout_ms = self.turn.settings.lock_duration_ms;
