@@ -106,10 +106,14 @@ impl StdoutClosed {
 
 /// Formats an error with its causes, omitting those that the text already contains.
 pub fn in_one_line(error: &anyhow::Error) -> String {
-    error.chain().map(ToString::to_string).fold(String::new(), |line, cause| match line.is_empty() {
-        true => cause,
-        false if line.contains(&cause) => line,
-        false => format!("{line}: {cause}"),
+    error.chain().map(ToString::to_string).fold(String::new(), |line, cause| {
+        if line.is_empty() {
+            cause
+        } else if line.contains(&cause) {
+            line
+        } else {
+            format!("{line}: {cause}")
+        }
     })
 }
 

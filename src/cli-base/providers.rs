@@ -47,7 +47,8 @@ pub fn resolve_strictly<const N: usize>(
     let effective: BTreeMap<String, String> = lists.iter().flat_map(|list| list.iter().cloned()).collect();
     let mut settings = effective.clone();
     settings.retain(|key, _| key.starts_with(PREFIX));
-    let (mut providers, mut warnings) = (BTreeMap::new(), Vec::new());
+    let mut providers = BTreeMap::new();
+    let mut warnings = Vec::new();
     let names = effective.get(NAMES).map_or("", String::as_str).split(',').map(str::trim);
     for name in names.filter(|name| !name.is_empty()) {
         let mut take = |end: &str| settings.remove(&format!("{PREFIX}{name}.{end}"));
@@ -105,7 +106,8 @@ fn unknown_provider<'a>(value: &'a str, providers: &BTreeMap<&str, Provider>) ->
 
 /// What a provider returns is not searched for further references.
 fn replace(value: &str, providers: &BTreeMap<&str, Provider>) -> Result<String, String> {
-    let (mut resolved, mut rest) = (String::new(), value);
+    let mut resolved = String::new();
+    let mut rest = value;
     while let Some((before, (reference, after))) =
         rest.split_once("${").and_then(|(before, open)| Some((before, open.split_once('}')?)))
     {
@@ -179,9 +181,12 @@ fn read(path: &Path) -> Result<String, String> {
 
 impl AllowedPaths {
     fn new(list: &str) -> Result<Self, String> {
-        let real = |path: &str| match path.starts_with('/') {
-            true => fs::canonicalize(path).map_err(|error| format!("allowed.paths: {path}: {error}")),
-            false => Err(format!("allowed.paths: {path:?} is not an absolute path")),
+        let real = |path: &str| {
+            if path.starts_with('/') {
+                fs::canonicalize(path).map_err(|error| format!("allowed.paths: {path}: {error}"))
+            } else {
+                Err(format!("allowed.paths: {path:?} is not an absolute path"))
+            }
         };
         let paths = || list.split(',').map(str::trim).map(real).collect();
         (!list.trim().is_empty()).then(paths).transpose().map(Self)
@@ -190,9 +195,10 @@ impl AllowedPaths {
     fn check(&self, path: &str) -> Result<PathBuf, String> {
         let Some(allowed) = &self.0 else { return Ok(path.into()) };
         let real = fs::canonicalize(path).map_err(|error| error.to_string())?;
-        match allowed.iter().any(|root| real.starts_with(root)) {
-            true => Ok(real),
-            false => Err("the path is outside the provider's allowed.paths".to_owned()),
+        if allowed.iter().any(|root| real.starts_with(root)) {
+            Ok(real)
+        } else {
+            Err("the path is outside the provider's allowed.paths".to_owned())
         }
     }
 }

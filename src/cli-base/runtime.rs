@@ -21,7 +21,8 @@ impl Runtime {
     }
 
     pub fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
-        let (mut work, mut outcome) = (pin!(work), None);
+        let mut work = pin!(work);
+        let mut outcome = None;
         self.finish(pin!(std::future::poll_fn(|context| {
             work.as_mut().poll(context).map(|done| outcome = Some(done))
         })));

@@ -52,9 +52,10 @@ pub fn read(path: &Path) -> anyhow::Result<String> {
     let is_stdin = path == Path::new("-");
     let name = if is_stdin { "standard input".to_owned() } else { path.display().to_string() };
     let mut bytes = Vec::new();
-    let outcome = match is_stdin {
-        true => std::io::stdin().read_to_end(&mut bytes).map(drop),
-        false => std::fs::read(path).map(|read| bytes = read),
+    let outcome = if is_stdin {
+        std::io::stdin().read_to_end(&mut bytes).map(drop)
+    } else {
+        std::fs::read(path).map(|read| bytes = read)
     };
     outcome.with_context(|| name.clone())?;
     decode(&bytes).map_err(|why| anyhow!("{name}: {why}"))

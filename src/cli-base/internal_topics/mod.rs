@@ -49,7 +49,8 @@ impl InternalTopic {
     }
 
     fn try_decode(self, record: &RecordRef<'_>) -> Result<(Option<Value>, Option<Value>), String> {
-        let (key, value) = (record.key.unwrap_or_default(), record.value.unwrap_or_default());
+        let key = record.key.unwrap_or_default();
+        let value = record.value.unwrap_or_default();
         // In the metadata log, only control records have keys.
         let is_control = self == Self::ClusterMetadata || (key.len(), value.len()) == MARKER_SIZES;
         if is_control && ControlKey::parse(key).is_some() {

@@ -100,7 +100,8 @@ fn open_field(member: &mut Map<String, Value>, name: &str, schema: &Schema) {
 pub fn metadata_record(value: &[u8]) -> Result<Value, String> {
     let mut decoder = Decoder::new(Bytes::copy_from_slice(value));
     let frame = decoder.unsigned_varint();
-    let (kind, version) = (decoder.unsigned_varint(), decoder.unsigned_varint());
+    let kind = decoder.unsigned_varint();
+    let version = decoder.unsigned_varint();
     if let Some((_, fault)) = decoder.take_fault() {
         return Err(fault.to_string());
     }
@@ -108,7 +109,8 @@ pub fn metadata_record(value: &[u8]) -> Result<Value, String> {
         return Err(format!("Could not deserialize metadata record due to unknown frame version {frame}"));
     }
     let number = |raw: u32| i16::try_from(raw).map_err(|_| format!("{raw} is out of range"));
-    let (kind, version) = (number(kind)?, number(version)?);
+    let kind = number(kind)?;
+    let version = number(version)?;
     let schema =
         messages::find(Kind::Metadata, kind, None).ok_or_else(|| format!("Unknown metadata id {kind}"))?;
     let data = schema.json(&mut decoder, version).map_err(|error| error.to_string())?;
@@ -121,7 +123,8 @@ pub fn metadata_record(value: &[u8]) -> Result<Value, String> {
 /// A record of the remote log manager: API key and version as unsigned varints, then the message.
 pub fn remote_log_record(value: &[u8]) -> Result<Value, String> {
     let mut decoder = Decoder::new(Bytes::copy_from_slice(value));
-    let (kind, version) = (decoder.unsigned_varint() as i16, decoder.unsigned_varint() as i16);
+    let kind = decoder.unsigned_varint() as i16;
+    let version = decoder.unsigned_varint() as i16;
     let schema =
         messages::find(Kind::RemoteLog, kind, None).ok_or_else(|| format!("unknown record type {kind}"))?;
     let data = schema.json(&mut decoder, version).map_err(|error| error.to_string())?;

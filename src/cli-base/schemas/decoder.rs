@@ -90,7 +90,8 @@ impl Decoded {
     /// `record` with its decoded parts substituted.
     #[inline]
     pub fn over<'a>(&'a self, record: &RecordRef<'a>) -> RecordRef<'a> {
-        let (key, value) = (self.key.as_deref(), self.value.as_deref());
+        let key = self.key.as_deref();
+        let value = self.value.as_deref();
         RecordRef { key: key.or(record.key), value: value.or(record.value), ..*record }
     }
 
@@ -133,7 +134,8 @@ impl Decoder {
             part.map(Option::unzip)
                 .map_err(|error| format!("the {name}: {error:#} ('--no-schemas' turns decoding off)"))
         };
-        let ((key_id, key), (value_id, value)) = (part(Side::Key, "key")?, part(Side::Value, "value")?);
+        let (key_id, key) = part(Side::Key, "key")?;
+        let (value_id, value) = part(Side::Value, "value")?;
         let (value, compared) = value.map(|part| (part.json, part.compared)).unzip();
         let schema_ids = [key_id, value_id];
         Ok(Decoded { key: key.map(|part| part.json), value, schema_ids, compared: compared.flatten() })
@@ -243,7 +245,8 @@ impl Decoder {
             Some(indexes) => (prefix::split_indexes(indexes).map_or(vec![0], |(indexes, _)| indexes), data),
             None => document.split_message(data).context("the data has no valid Protobuf message indexes")?,
         };
-        let (current, legacy) = (document.message(&indexes), document.message_counting_map_entries(&indexes));
+        let current = document.message(&indexes);
+        let legacy = document.message_counting_map_entries(&indexes);
         let read = |is_legacy: bool| {
             let message = if is_legacy { legacy } else { current };
             let message = message.with_context(|| {

@@ -44,8 +44,8 @@ impl StoredTransactions {
         let mut records = batch.records(&DecompressionLimits::default(), &mut scratch)?;
         while let Some(record) = records.next().filter(|_| !batch.header.is_control()) {
             let record = record?;
-            let (key, value) =
-                (record.key.map(Bytes::copy_from_slice), record.value.map(Bytes::copy_from_slice));
+            let key = record.key.map(Bytes::copy_from_slice);
+            let value = record.value.map(Bytes::copy_from_slice);
             let decoded = TransactionRecord::decode(key.as_ref(), value.as_ref())?;
             let TransactionRecord::Transaction { transactional_id, transaction, .. } = decoded else {
                 continue;

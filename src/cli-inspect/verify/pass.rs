@@ -162,7 +162,8 @@ impl Checked {
         self.findings.retain(stays);
         self.damage -= passed;
         if again.damage == 0 {
-            (self.damage, self.hidden) = (0, 0);
+            self.damage = 0;
+            self.hidden = 0;
         }
     }
 }

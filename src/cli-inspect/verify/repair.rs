@@ -58,7 +58,8 @@ pub(super) fn run(
         }
         for place in &places {
             let Some(one) = found.iter().find(|one| one.target == place.target) else { continue };
-            let (disk, directory) = (Arc::clone(disk), place.directory.clone());
+            let disk = Arc::clone(disk);
+            let directory = place.directory.clone();
             let state = place.state;
             let mut repair = Repair {
                 disk,

@@ -95,10 +95,12 @@ impl PartitionState {
     /// the topic was missing for a while or its leader epoch went back.
     pub(super) fn match_topic(&self, topic_id: Uuid, leader_epoch: i32) -> TopicMatch {
         if !topic_id.is_zero() && !self.topic_id.is_zero() {
-            return match self.previous_ids.contains(&topic_id) {
-                true => TopicMatch::Previous,
-                false if topic_id == self.topic_id => TopicMatch::Same,
-                false => TopicMatch::Recreated,
+            return if self.previous_ids.contains(&topic_id) {
+                TopicMatch::Previous
+            } else if topic_id == self.topic_id {
+                TopicMatch::Same
+            } else {
+                TopicMatch::Recreated
             };
         }
         let is_back = self.missing_since.is_some() && self.was_found && leader_epoch <= self.leader_epoch;

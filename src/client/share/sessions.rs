@@ -66,10 +66,12 @@ impl ShareConsumer {
                 records_max,
                 is_exact,
                 bytes_max: self.options.fetch_bytes_max,
-                wait: match skips_wait {
-                    true => Duration::ZERO,
-                    false if take_turns || self.locks.has_unacknowledged(leader) => TICK,
-                    false => self.options.fetch_wait_max,
+                wait: if skips_wait {
+                    Duration::ZERO
+                } else if take_turns || self.locks.has_unacknowledged(leader) {
+                    TICK
+                } else {
+                    self.options.fetch_wait_max
                 },
             });
             if fetch.is_some() || !due.is_empty() {

@@ -254,13 +254,13 @@ impl Transactions {
     ) -> Result<(), TransactionError> {
         let Some(identity) = self.identity else { return Err(self.fenced()) };
         let has_ids = offsets.keys().all(|one| topic_ids.get(&one.topic).is_some_and(|id| !id.is_zero()));
-        let version_max = match self.is_implicit {
-            false => {
-                self.add_offsets(identity, group.id()).await?;
-                COMMIT_EXPLICIT_MAX
-            }
-            true if has_ids => i16::MAX,
-            true => COMMIT_NAMES_MAX,
+        let version_max = if !self.is_implicit {
+            self.add_offsets(identity, group.id()).await?;
+            COMMIT_EXPLICIT_MAX
+        } else if has_ids {
+            i16::MAX
+        } else {
+            COMMIT_NAMES_MAX
         };
         let topics = topics_of(offsets, topic_ids);
         let request = |_| TxnOffsetCommitRequest {
