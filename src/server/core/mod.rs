@@ -35,10 +35,16 @@ pub struct Core {
     pub failures: Failures,
     /// TLS and SASL for connections to other brokers.
     pub inter_broker_options: ConnectionOptions,
-    /// In the broker of a command, the end offset that each log had at the start, by topic id and partition.
-    pub(crate) command_start: Option<BTreeMap<(Uuid, i32), Offset>>,
+    /// In the broker of a command, each log as it was at the start, by topic id and partition.
+    pub(crate) command_start: Option<BTreeMap<(Uuid, i32), LogAtStart>>,
     pub(crate) config: ArcSwap<BrokerConfig>,
     pub(crate) stopping: watch::Sender<bool>,
+}
+
+pub(crate) struct LogAtStart {
+    pub end_offset: Offset,
+    /// `None` is forever.
+    pub retention_ms: Option<i64>,
 }
 
 /// Why a requested partition is not available on this broker.

@@ -8,7 +8,7 @@ use klamm_metadata::Image;
 use klamm_metadata::authorization::authorizer_of;
 use klamm_replication::{Partitions, SessionCache, Throttle};
 use klamm_storage::Log;
-use klamm_types::{BrokerId, Offset, TopicPartition, Uuid, random};
+use klamm_types::{BrokerId, TopicPartition, Uuid, random};
 use tokio::sync::watch;
 use tracing::error;
 
@@ -17,7 +17,7 @@ use super::metadata_publisher::warn_of_ignored_settings;
 use super::{BrokerError, BrokerOptions};
 use crate::access::client_quotas::ClientQuotas;
 use crate::broker::Broker;
-use crate::core::{Core, Failures};
+use crate::core::{Core, Failures, LogAtStart};
 use crate::groups::GroupCoordinator;
 use crate::request::request_times::RequestTimes;
 use crate::schema_check::SchemaCheck;
@@ -56,7 +56,7 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
             controller.clone(),
             metadata_dir,
         ),
-        command_start: config.is_command().then(|| end_offsets(&partitions)),
+        command_start: config.is_command().then(|| logs_at_start(&partitions)),
         partitions,
         directories: Arc::clone(directories),
         inter_broker_options: options.calls.brokers.clone(),
@@ -65,9 +65,15 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
     }))
 }
 
-fn end_offsets(partitions: &Partitions) -> BTreeMap<(Uuid, i32), Offset> {
-    let all = partitions.all();
-    all.iter().map(|it| ((it.topic_id(), it.id().partition), it.peek_log(Log::log_end_offset))).collect()
+
+fn logs_at_start(partitions: &Partitions) -> BTreeMap<(Uuid, i32), LogAtStart> {
+    let mut logs = BTreeMap::new();
+    for partition in partitions.all() {
+        let end_offset = partition.peek_log(Log::log_end_offset);
+        let log = LogAtStart { end_offset, retention_ms: partition.config().retention_ms };
+        logs.insert((partition.topic_id(), partition.id().partition), log);
+    }
+    logs
 }
 
 /// Logs the directories that hold offline partitions according to the metadata, but that this node was not started

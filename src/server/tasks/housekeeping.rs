@@ -10,7 +10,7 @@ use klamm_types::{Offset, duration_of_ms};
 use tokio::task::spawn_blocking;
 use tracing::{error, info};
 
-use crate::core::Core;
+use crate::core::{Core, LogAtStart};
 
 /// How often `flush.ms` is checked if a topic sets it. Kafka's flush scheduler does not run by default.
 const FLUSH_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -42,11 +42,21 @@ impl Expiry {
             (Self::Scheduled, _) if partition.config().retention_ms.is_some_and(has_run_longer) => {
                 Offset(i64::MAX)
             }
-            (_, Some(ends)) => {
-                ends.get(&(partition.topic_id(), partition.id().partition)).copied().unwrap_or(Offset::ZERO)
-            }
+            (_, Some(_)) => at_start(core, partition).map_or(Offset::ZERO, |log| log.end_offset),
         }
     }
+}
+
+fn at_start<'a>(core: &'a Core, partition: &Partition) -> Option<&'a LogAtStart> {
+    core.command_start.as_ref()?.get(&(partition.topic_id(), partition.id().partition))
+}
+
+/// Whether a topic's retention has been extended through the broker of this command.
+fn has_extended_retention(core: &Core) -> bool {
+    core.partitions.all().iter().any(|partition| {
+        let before = at_start(core, partition).and_then(|log| log.retention_ms);
+        before.is_some_and(|before| partition.config().retention_ms.is_none_or(|now| now > before))
+    })
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -217,6 +227,9 @@ fn has_segment_below_start(log: &Log) -> bool {
 ///
 /// [`Log::retire`]: klamm_storage::Log::retire
 fn retain_all(core: &Core, expiry: Expiry, now_ms: i64) {
+    // The user may be about to extend the retention of another topic, with the next command.
+    let is_deferred = expiry == Expiry::OfEarlierRecords && has_extended_retention(core);
+    let expiry = if is_deferred { Expiry::BySizeOnly } else { expiry };
     let mut due = Vec::new();
     let is_held = core.directories.holds_records();
     // A backup loses only what DeleteRecords has asked for.

@@ -81,6 +81,22 @@ fn only_serve_applies_the_builtin_retention_of_its_own_directory() {
 }
 
 #[test]
+fn extending_one_retention_leaves_time_to_extend_another() {
+    let dir = Dir::new();
+    for topic in ["first", "second", "expiring"] {
+        dir.output_of(&format!("topics create {topic} --config retention.ms=7d"), "");
+    }
+    let line = |topic| format!("{{\"topic\":\"{topic}\",\"value\":\"old\",\"timestamp\":1000}}\n");
+    dir.output_of("produce --json", &["first", "second", "expiring"].map(line).concat());
+
+    dir.output_of("configs set topic:first retention.ms=-1", "");
+    dir.output_of("configs set topic:second retention.ms=-1", "");
+    write_elsewhere(&dir);
+    let left = ["first", "second", "expiring"].map(|topic| dir.output_of(&format!("consume {topic} -e"), ""));
+    assert_eq!(left, ["old\n", "old\n", ""]);
+}
+
+#[test]
 fn commands_apply_the_retention_of_the_last_serve() {
     let dir = Dir::new();
     serve_a_round(&dir, "--set log.retention.minutes=60");
