@@ -15,22 +15,22 @@ const PIPE_PROBE_BYTES: u64 = 128 << 20;
 
 /// Reads the pipe at `path`, or standard input for `-`, to its end.
 pub fn copy_of_stream(disk: &dyn Disk, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
-    match path.as_os_str() == "-" {
-        true if io::stdin().is_terminal() => {
-            Err(io::Error::other("it is a terminal: pipe a segment into it, or name a file"))
-        }
-        true => spool(disk, &mut io::stdin().lock()),
-        false => spool(disk, &mut File::open(path)?),
+    if path.as_os_str() != "-" {
+        return spool(disk, &mut File::open(path)?);
     }
+    if io::stdin().is_terminal() {
+        return Err(io::Error::other("it is a terminal: pipe a segment into it, or name a file"));
+    }
+    spool(disk, &mut io::stdin().lock())
 }
 
 /// Copies a pipe to an unlinked temporary file, because handling damage and transactions reads a log more than once.
 fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn ReadFile>> {
-    let partition_dir = std::env::temp_dir();
+    let temp_dir = std::env::temp_dir();
     let in_dir = |error: io::Error| {
-        io::Error::other(format!("cannot copy the input to {} (TMPDIR): {error}", partition_dir.display()))
+        io::Error::other(format!("cannot copy the input to {} (TMPDIR): {error}", temp_dir.display()))
     };
-    let path = partition_dir.join(format!("klamm-{}", random::id()));
+    let path = temp_dir.join(format!("klamm-{}", random::id()));
     let mut copy = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(in_dir)?;
     let file = disk.open(&path, Access::Read);
     std::fs::remove_file(&path).map_err(in_dir)?;

@@ -128,7 +128,8 @@ impl TransactionOutcomes {
             if let Some(end) = self.end.filter(|end| is_at_marker && !is_first && header.base_offset < *end) {
                 self.misplaced.extend([header.base_offset, end]);
             }
-            if is_first {
+            // A file without its original name may be several segments in a row, as from `cat`.
+            if is_first || (base.is_none() && self.next.is_some_and(|next| next < header.base_offset)) {
                 self.skip_to(header.base_offset, LossKind::BeforeFirstBatch);
             }
             is_first = false;
