@@ -82,6 +82,26 @@ impl Directory {
         damage.for_each(|damage| self.finding_of(damage).report());
     }
 
+    /// Fails if the partition's directory belongs to another topic, or to an earlier one of this name. A salvage reads
+    /// whatever is there.
+    pub(super) fn check_topic_id(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<()> {
+        let Ok(Some(found)) = log.topic_id() else { return Ok(()) };
+        let other_id = |directory: &Self| {
+            directory.image()?.topic(partition.topic.as_str()).map(|topic| topic.id).filter(|id| *id != found)
+        };
+        if self.salvage.is_some() || other_id(self).is_none() || self.reader.is_in_use()? {
+            return Ok(());
+        }
+        // The topic may have been recreated since the metadata was read.
+        let Some(expected) = other_id(&Self::open(self.path())?) else { return Ok(()) };
+        let dir = log.dir().display();
+        bail!(
+            "{dir} has the topic id {found}, but topic {} has {expected}: the directory is from another topic, or from \
+             an earlier one of this name. Restore the right one; 'klamm consume {dir}' prints the records of this one",
+            partition.topic
+        )
+    }
+
     /// The damage in a partition from offset `from` on, as far as the segment boundaries reveal it.
     pub(crate) fn findings_from(&self, partition: &TopicPartition, from: Offset) -> Vec<Finding> {
         let found = self.log(partition).and_then(|log| match log {

@@ -68,6 +68,7 @@ impl PartitionReader {
     ) -> anyhow::Result<Self> {
         let partition = &assignment.partition;
         let log = directory.log(partition)?.with_context(|| directory.absence(partition).text)?;
+        directory.check_topic_id(partition, &log)?;
         Ok(Self::on(directory, log, assignment, read_bytes))
     }
 

@@ -95,9 +95,12 @@ impl StandaloneChecks<'_> {
         for log in self.logs().filter(|log| log.kind == DirKind::Current) {
             let Ok(id) = scan::topic_id(self.disk(), &log.path) else { continue };
             let topic = id.and_then(|id| self.found.image().topic_by_id(id));
-            // Under another topic name it is a copy, or its partition is reported as missing.
             let is_known = topic.is_some_and(|topic| {
-                topic.name != log.partition.topic || topic.partitions.contains_key(&log.partition.partition)
+                if topic.name == log.partition.topic {
+                    return topic.partitions.contains_key(&log.partition.partition);
+                }
+                // Under another topic name it is a copy, or its partition is reported as missing.
+                !self.is_only_directory_of_a_partition(log)
             });
             if is_known {
                 continue;
@@ -109,6 +112,14 @@ impl StandaloneChecks<'_> {
             }
         }
         (unclaimed, emptied)
+    }
+
+    /// Whether setting `log` aside would leave the partition of its name without a directory.
+    fn is_only_directory_of_a_partition(&self, log: &PartitionDir) -> bool {
+        let topic = self.found.image().topic(log.partition.topic.as_str());
+        let registered = topic.and_then(|topic| topic.partitions.get(&log.partition.partition));
+        registered.is_some_and(|registered| registered.replicas.contains(&self.claimant.node_id))
+            && self.logs().filter(|other| other.partition == log.partition).count() == 1
     }
 
     /// Allows only the directories of deleted topics to become stray. Returns those whose topic id can be restored.
