@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use klamm_client::{Committed, ShareOffsets, Subscription, read_assignment, read_subscribed_topics};
 use klamm_coordinator::GroupRecord;
@@ -48,37 +48,58 @@ pub struct StoredGroups {
 
 /// Reports gaps and torn tails in the subscribed records that a group has not yet read. Call it before a broker opens
 /// the directory, because log recovery repairs them without notifying consumers.
-pub fn report_unread_damage(dir: &Path, group: &str, subscription: &Subscription) {
+///
+/// Fails if they include a segment of another partition. A broker would serve it, and the group would commit offsets
+/// past records that it has never seen.
+pub fn report_unread_damage(dir: &Path, group: &str, subscription: &Subscription) -> anyhow::Result<()> {
     let matches = |topic: &str| subscription.pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic));
+    let foreign = report_unread(dir, group, |topic| subscription.topics.contains(topic) || matches(topic));
     // If this is not a log directory, the broker rejects or formats it.
-    let _ = report_unread(dir, group, |topic| subscription.topics.contains(topic) || matches(topic));
+    reject_foreign(foreign.unwrap_or_default(), group)
 }
 
 /// Like [`report_unread_damage`], for a list of topics.
 pub fn report_unread_damage_of(dir: &Path, group: &str, topics: &[TopicName]) -> anyhow::Result<()> {
-    report_unread(dir, group, |topic| topics.iter().any(|name| name.as_str() == topic))
+    let foreign = report_unread(dir, group, |topic| topics.iter().any(|name| name.as_str() == topic))?;
+    reject_foreign(foreign, group)
 }
 
-fn report_unread(dir: &Path, group: &str, is_read: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+fn reject_foreign(partition: Option<TopicPartition>, group: &str) -> anyhow::Result<()> {
+    let Some(partition) = partition else { return Ok(()) };
+    bail!(
+        "group {group} would read another partition's records as those of {partition}: restore or remove that segment"
+    )
+}
+
+/// Returns a partition in which the group has yet to read a segment of another one.
+fn report_unread(
+    dir: &Path,
+    group: &str,
+    is_read: impl Fn(&str) -> bool,
+) -> anyhow::Result<Option<TopicPartition>> {
     let directory = Directory::open(dir)?;
     // Reported because lost commits make the group read records again.
     let _ = directory.coordinator_partitions(OFFSETS_TOPIC);
     let mut damaged = directory.own_partitions(is_read);
     damaged.retain(|partition| !directory.findings_before_start(partition, Offset::ZERO).is_empty());
     if damaged.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
     let StoredGroups { directory, mut groups } = StoredGroups::read(directory)?;
     let group = groups.remove(group).unwrap_or_default();
-    for partition in &damaged {
-        let shared = group.share_offsets.get(partition).and_then(|it| it.as_ref().ok()?.start);
-        let from = group.offsets.get(partition).map(|committed| committed.offset).or(shared);
-        directory
-            .findings_before_start(partition, Offset(from.unwrap_or(0)))
-            .iter()
-            .for_each(Finding::report);
+    let mut foreign = None;
+    for partition in damaged {
+        let shared = group.share_offsets.get(&partition).and_then(|it| it.as_ref().ok()?.start);
+        let from = group.offsets.get(&partition).map(|committed| committed.offset).or(shared);
+        let from = Offset(from.unwrap_or(0));
+        directory.findings_before_start(&partition, from).iter().for_each(Finding::report);
+        // A log that cannot be read has just been reported.
+        let log = directory.log(&partition).ok().flatten();
+        if log.is_some_and(|log| log.has_foreign_segment(from).unwrap_or(false)) {
+            foreign.get_or_insert(partition);
+        }
     }
-    Ok(())
+    Ok(foreign)
 }
 
 impl StoredGroups {

@@ -40,7 +40,7 @@ impl GroupSession {
     ) -> anyhow::Result<Self> {
         if let Target::Dir(dir) = connection.target()? {
             require_log_directory(&dir)?;
-            report_unread_damage(&dir, group, subscription);
+            report_unread_damage(&dir, group, subscription)?;
             let options = &mut config.group;
             let default = GroupOptions::default();
             if (options.session_timeout, options.heartbeat_interval)

@@ -48,6 +48,19 @@ impl LogReader {
         Ok(found.filter(|_| is_settled))
     }
 
+    /// Whether a segment with offsets from `from` on is certainly from another log.
+    pub fn has_foreign_segment(&self, from: Offset) -> Result<bool, StorageError> {
+        let segments = self.segments()?;
+        let first = segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
+        for slot in first..segments.len() {
+            let damage = self.foreign_segment(&segments, slot)?;
+            if damage.is_some_and(|damage| damage.kind == DamageKind::Corrupt && from < damage.offsets.end) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     fn is_suspect(&self, segments: &[SegmentFile], slot: usize) -> Result<bool, StorageError> {
         let segment = segments[slot];
         let end = self.segment_end(segment)?;

@@ -65,7 +65,6 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
     }))
 }
 
-
 fn logs_at_start(partitions: &Partitions) -> BTreeMap<(Uuid, i32), LogAtStart> {
     let mut logs = BTreeMap::new();
     for partition in partitions.all() {

@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 use std::path::Path;
+use std::process::Command;
 
 use super::{WorkingDir, copy, of_kafka, segment};
 use crate::support::{CommandOutput, KLAMM, run};
@@ -193,6 +194,53 @@ fn a_damaged_checkpoint_is_rewritten_while_a_segment_is_from_another_partition()
     cwd.klamm(&["verify", "--repair", "d"]).failed(3);
     assert!(fs::read_to_string(cwd.path("d/cleaner-offset-checkpoint")).unwrap().starts_with("0\n"));
     cwd.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]).failed(1);
+}
+
+#[test]
+fn a_group_does_not_start_before_a_segment_of_another_partition() {
+    let cwd = two_partitions([3, 3, 3]);
+    let file = cwd.path("d/t-0/00000000000000000003.log");
+    let original = fs::read(&file).unwrap();
+    cwd.copy_in(3, &["log"]);
+    let consume = ["consume", "t", "-g", "g", "-e", "-d", "d"];
+    for line in [&consume[..], &["pipe", "t", "out", "-g", "g", "-e", "-d", "d", "--", "cat"]] {
+        let output = cwd.klamm(line);
+        assert!(output.code == Some(1) && output.out.is_empty(), "{output:?}");
+        assert!(output.err.contains("restore or remove that segment"), "{output:?}");
+    }
+
+    fs::write(file, original).unwrap();
+    assert_eq!(cwd.klamm(&consume).succeeded().lines().count(), 18);
+}
+
+#[test]
+fn a_partition_directory_of_another_topic_is_neither_read_nor_replaced() {
+    let cwd = two_partitions([1, 1, 1]);
+    cwd.klamm(&["produce", "u", "input", "-d", "d"]).succeeded();
+    fs::remove_dir_all(cwd.path("d/t-0")).unwrap();
+    run(Command::new("cp").arg("-a").arg(cwd.path("d/u-0")).arg(cwd.path("d/t-0"))).succeeded();
+
+    for line in [&["consume", "t", "-p", "0", "-e"][..], &["tail", "t:0", "-e"], &["produce", "u", "input"]] {
+        let output = cwd.klamm(&[line, &["-d", "d"]].concat());
+        assert!(output.code == Some(1) && output.out.is_empty(), "{output:?}");
+        assert!(output.err.contains("t-0") && output.err.contains(" id "), "{output:?}");
+    }
+    assert_eq!(cwd.klamm(&["consume", "d/t-0"]).out, "other0:other0\n");
+}
+
+#[test]
+fn a_marker_that_is_missing_between_concatenated_segments_commits_nothing() {
+    let cwd = WorkingDir::with_topic(&[]);
+    for value in ["first", "undecided", "last"] {
+        cwd.save("input", value);
+        cwd.klamm(&["produce", "t", "input", "-p", "0", "--transactional-id", "x", "-d", "d"]).succeeded();
+    }
+    // Each record and each marker has a segment. The second marker is left out.
+    let bytes = |base: i64| fs::read(cwd.path(&format!("d/t-0/{base:020}.log"))).unwrap();
+    cwd.save("joined", [0, 1, 2, 4, 5].map(bytes).concat());
+
+    let output = run(cwd.command(&["consume", "-"]).stdin(File::open(cwd.path("joined")).unwrap()));
+    assert_eq!((output.code, output.out.as_str()), (Some(3), "first\nlast\n"), "{output:?}");
 }
 
 #[test]
