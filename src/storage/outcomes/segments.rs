@@ -179,7 +179,7 @@ impl TransactionOutcomes {
             let header = BatchHeader::parse(head).ok();
             let Some(data_end) = header.and_then(|header| end_of_records(&header, next, left, resumes))
             else {
-                let is_marker = header.is_some_and(|it| it.is_control() && it.size() as u64 <= left);
+                let is_marker = header.is_some_and(|it| may_be_marker(&it) && it.size() as u64 <= left);
                 let may_be_unfinished = resumes.is_none() && !is_marker;
                 let kind = if may_be_unfinished { LossKind::UnfinishedWrite } else { LossKind::Unknown };
                 self.add_loss(next..end, kind);
@@ -208,12 +208,16 @@ impl TransactionOutcomes {
     }
 }
 
+/// For a damaged batch, whose control bit may be what is wrong.
+fn may_be_marker(header: &BatchHeader) -> bool {
+    header.is_control()
+        || (header.size() == MARKER_BYTES && header.has_producer() && header.base_sequence == NO_SEQUENCE)
+}
+
 /// The offset after a damaged batch that certainly held records, and no marker. Any one field of its header may be
 /// wrong, so several must agree. `left` bytes are damaged from its start on.
 fn end_of_records(header: &BatchHeader, next: Offset, left: u64, resumes: Option<Offset>) -> Option<Offset> {
-    let resembles_marker =
-        header.size() == MARKER_BYTES && header.has_producer() && header.base_sequence == NO_SEQUENCE;
-    if header.is_control() || resembles_marker {
+    if may_be_marker(header) {
         return None;
     }
     let is_consistent = header.base_offset == next

@@ -138,7 +138,9 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
     for pair in loaded.segments.windows(2) {
         let base = pair[0].base;
         let end = pair[1].base;
-        if pair[0].size == 0 && !is_compacted {
+        // The cleaner may leave an empty segment.
+        let is_lost = || !is_compacted || is_loss(location, options, hints.cleaner_point, &(base..end));
+        if pair[0].size == 0 && is_lost() {
             log(base, base.max(start)..end, "the segment is empty");
         } else if let Some(gone) =
             files.orphans.range(base..end).next().filter(|_| hints.clean || !is_compacted)

@@ -244,6 +244,32 @@ fn a_marker_that_is_missing_between_concatenated_segments_commits_nothing() {
 }
 
 #[test]
+fn a_last_marker_that_has_lost_its_control_bit_is_damage_and_no_open_transaction() {
+    let cwd = WorkingDir::new();
+    cwd.save("input", "committed");
+    cwd.klamm(&["produce", "t", "input", "--transactional-id", "x", "-d", "d"]).succeeded();
+    let file = cwd.path("d/t-0/00000000000000000000.log");
+    let mut bytes = fs::read(&file).unwrap();
+    // A marker has 78 bytes, and the low byte of its attributes is at 22.
+    let attributes = bytes.len() - 78 + 22;
+    bytes[attributes] ^= 0x20;
+    fs::write(file, bytes).unwrap();
+
+    let output = cwd.klamm(&["consume", "t", "-e", "-d", "d"]);
+    assert!(matches!(output.code, Some(1 | 3)) && !output.err.contains("open transaction"), "{output:?}");
+}
+
+#[test]
+fn an_emptied_segment_is_logged_at_every_start_also_once_the_topic_is_compacted() {
+    let cwd = two_partitions([1, 1, 1]);
+    cwd.save("d/t-0/00000000000000000003.log", "");
+    cwd.klamm(&["configs", "set", "topic:t", "cleanup.policy=compact", "-d", "d"]);
+
+    let output = cwd.klamm(&["topics", "create", "other", "-d", "d"]);
+    assert!(output.err.contains("00000000000000000003.log") && output.err.contains("empty"), "{output:?}");
+}
+
+#[test]
 fn a_segment_that_only_a_snapshot_contradicts_gets_a_warning() {
     let cwd = two_partitions([3, 3, 3]);
     cwd.copy_in(3, &["log", "index", "timeindex"]);
