@@ -41,6 +41,7 @@ impl Log {
             let before_kept =
                 self.count_while(|_, next| next.map_or(self.log_end_offset, |next| next.base) <= kept_from);
             let too_old = self.count_retention_ms_breached(now_ms)?.min(before_kept);
+            let too_old = too_old - usize::from(self.is_loss_before(too_old)?);
             due = due.max(too_old).max(self.count_retention_size_breached());
         }
         if due == self.segments.len() {
@@ -132,6 +133,17 @@ impl Log {
             }
         });
         failure.map_or(Ok(count), Err)
+    }
+
+    /// Whether records are lost right before the segment in `slot`. They may be as recent as that segment, so the
+    /// previous one stays until both have expired. Otherwise the log start offset would pass the loss, and hide it.
+    fn is_loss_before(&self, slot: usize) -> Result<bool, StorageError> {
+        let Some([previous, next]) = slot.checked_sub(1).and_then(|before| self.segments.get(before..=slot))
+        else {
+            return Ok(false);
+        };
+        let end = previous.last_batch(&self.location)?.map_or(previous.base, |last| last.last_offset.next());
+        Ok(self.is_lost(&(end.max(self.log_start_offset)..next.base)))
     }
 
     /// The time index and the last batch must agree, so that a corrupt index cannot delete recent records.

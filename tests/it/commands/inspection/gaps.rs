@@ -270,6 +270,25 @@ fn an_emptied_segment_is_logged_at_every_start_also_once_the_topic_is_compacted(
 }
 
 #[test]
+fn retention_of_the_segment_before_a_lost_one_does_not_hide_the_loss() {
+    let cwd = WorkingDir::with_topic(&[]);
+    cwd.save("input", "old");
+    cwd.klamm(&["produce", "t", "input", "-p", "0", "--timestamp", "-20d", "-d", "d"]).succeeded();
+    for name in ["lost", "new"] {
+        cwd.produce("0", name, 1);
+    }
+    let file = cwd.path("d/t-0/00000000000000000001.log");
+    fs::rename(&file, cwd.path("saved")).unwrap();
+    cwd.klamm(&["configs", "set", "topic:t", "retention.ms=7d", "-d", "d"]);
+    let consume = ["consume", "t", "-p", "0", "-e", "-d", "d"];
+    cwd.klamm(&consume).failed(3);
+
+    fs::rename(cwd.path("saved"), file).unwrap();
+    cwd.produce("1", "other", 1);
+    assert_eq!(cwd.klamm(&consume).succeeded(), "lost0\nnew0\n");
+}
+
+#[test]
 fn a_segment_that_only_a_snapshot_contradicts_gets_a_warning() {
     let cwd = two_partitions([3, 3, 3]);
     cwd.copy_in(3, &["log", "index", "timeindex"]);
