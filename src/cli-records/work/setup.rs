@@ -8,8 +8,9 @@ use klamm_cli_base::configs::required::{create_topic_with, has_topic, set_for_gr
 use klamm_cli_base::groups::describe;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::topics::single_replica_warning;
+use klamm_cli_base::transactions::hidden;
 use klamm_client::admin::{ConfigResource, Configs};
-use klamm_client::{Cluster, Group};
+use klamm_client::{Cluster, Group, IsolationLevel};
 use klamm_config::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE};
 use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
 use klamm_types::{TopicName, TopicPartition};
@@ -17,9 +18,10 @@ use klamm_types::{TopicName, TopicPartition};
 use super::Args;
 
 const OFFSET_RESET: &str = "share.auto.offset.reset";
+const ISOLATION_LEVEL: &str = "share.isolation.level";
 /// With Kafka's defaults, a new group would skip existing jobs and run jobs from aborted transactions.
 const NEW_GROUP_CONFIGS: [(&str, &str); 2] =
-    [(OFFSET_RESET, "earliest"), ("share.isolation.level", "read_committed")];
+    [(OFFSET_RESET, "earliest"), (ISOLATION_LEVEL, "read_committed")];
 const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
 const NAME_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
 
@@ -70,7 +72,24 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     let has_dead_letters = args.dead_letters.is_some() || settings.as_ref().is_some_and(copies);
     let deliveries_max = settings.and_then(|own| own.value("share.delivery.count.limit")?.parse().ok());
     let ends = if args.exit { ends(cluster, topic).await? } else { BTreeMap::new() };
+    warn_of_hidden(args, group, &Vec::from_iter(ends.keys().cloned()), output).await;
     Ok(Queue { group: group.clone(), deliveries_max, has_dead_letters, ends })
+}
+
+/// `-e` waits for the jobs behind an open transaction, which takes until its timeout if its writer has died.
+async fn warn_of_hidden(args: &Args, group: &Group, partitions: &[TopicPartition], output: &mut Output) {
+    let cluster = group.cluster();
+    let hidden = hidden::now(cluster, partitions, IsolationLevel::ReadCommitted).await;
+    if hidden.is_empty() {
+        return;
+    }
+    let settings = cluster.configs_of(None, ConfigResource::group(group.id())).await;
+    if settings.is_ok_and(|settings| settings.is(ISOLATION_LEVEL, "read_uncommitted")) {
+        return;
+    }
+    for (partition, offset) in hidden {
+        output.warn(hidden::warning(&partition, offset, &args.connection.target_flag()));
+    }
 }
 
 /// Configures a new group to start at the earliest offset. Returns true if the group may start at the latest offset

@@ -83,6 +83,15 @@ fn groups_report_which_transaction_they_wait_for() {
 }
 
 #[test]
+fn a_worker_that_should_end_says_that_it_waits_for_an_open_transaction() {
+    let dir = blocked();
+    let mut command = klamm();
+    command.args(["work", "t", "-g", "w", "-e", "-d"]).arg(&dir.path).args(["--", "cat"]);
+    let warning = Process::start(&mut command).log_line();
+    assert!(warning.contains("t-0: an open transaction hides the records from offset 2 on"), "{warning}");
+}
+
+#[test]
 fn a_range_that_an_open_transaction_ends_early_gets_a_warning() {
     let dir = blocked();
     let check = |target: &str| {
