@@ -330,7 +330,7 @@ fn compaction_replaces_no_committed_record_by_one_whose_abort_is_not_indexed() {
     cwd.produce("0", "a", 1);
     let script = r#"(echo a0:aborted; until "$0" consume t -e --uncommitted -d d | grep -q aborted; do :; done
         echo no key) | "$0" produce t -K : -p 0 --transactional-id x -d d"#;
-    let mut shell = std::process::Command::new("bash");
+    let mut shell = Command::new("bash");
     run(shell.args(["-c", script, KLAMM]).current_dir(cwd.path(""))).failed(1);
     cwd.produce("0", "b", 1);
     for entry in fs::read_dir(cwd.path("d/t-0")).unwrap().map(|entry| entry.unwrap().path()) {
