@@ -282,7 +282,7 @@ impl LogReader {
                 Err(ScanError::Io(error)) => return Err(read(error)),
                 Err(ScanError::Broken { position, why, .. }) => {
                     // A record that is being written may have a batch in its value.
-                    let reach = if self.is_in_use()? { 0 } else { TAIL_SEARCH_BYTES };
+                    let reach = if self.may_be_writing(end.next)? { 0 } else { TAIL_SEARCH_BYTES };
                     let mut rest =
                         Scanner::reading(&*file, position, segment.bytes.min(position + reach), SCAN_WINDOW);
                     match rest.find_intact(position, Some(end.next), None).map_err(read)? {
@@ -292,6 +292,13 @@ impl LogReader {
                 }
             }
         }
+    }
+
+    /// Whether a broker may be writing the batch at `offset` at this moment.
+    fn may_be_writing(&self, offset: Offset) -> Result<bool, StorageError> {
+        let Some((directory, partition)) = &self.log_dir else { return Ok(false) };
+        Ok(directory.is_in_use()?
+            && directory.current_recovery_point(partition).is_none_or(|synced| synced <= offset))
     }
 
     /// A salvage reads the log as it is, so what a crash may explain is missing all the same.

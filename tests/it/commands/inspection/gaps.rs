@@ -2,11 +2,12 @@
 //! space.
 
 use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::process::Command;
 
 use super::{WorkingDir, copy, of_kafka, segment};
-use crate::support::{CommandOutput, KLAMM, run};
+use crate::support::{CommandOutput, KLAMM, Process, run};
 
 impl WorkingDir {
     /// Creates the topic `t`, in which each `produce` starts a segment.
@@ -286,6 +287,23 @@ fn retention_of_the_segment_before_a_lost_one_does_not_hide_the_loss() {
     fs::rename(cwd.path("saved"), file).unwrap();
     cwd.produce("1", "other", 1);
     assert_eq!(cwd.klamm(&consume).succeeded(), "lost0\nnew0\n");
+}
+
+#[test]
+fn the_batches_after_a_corrupt_length_are_rescued_beside_a_running_writer() {
+    let cwd = WorkingDir::new();
+    for value in ["first", "second", "third"] {
+        cwd.save("input", value);
+        cwd.klamm(&["produce", "t", "input", "-d", "d"]).succeeded();
+    }
+    let mut command = cwd.command(&["produce", "other", "--report", "-d", "d"]);
+    let writer = Process::with_input(&mut command, "holds the directory\n");
+    writer.line();
+    let file = File::options().write(true).open(cwd.path("d/t-0/00000000000000000000.log")).unwrap();
+    file.write_all_at(&[1], 11).unwrap();
+
+    let output = cwd.klamm(&["consume", "t", "--skip-damaged", "-d", "d"]);
+    assert_eq!((output.code, output.out.as_str()), (Some(3), "second\nthird\n"), "{output:?}");
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn a_range_that_an_open_transaction_ends_early_gets_a_warning() {
     let dir = blocked();
     let check = |target: &str| {
         for (range, is_warned) in [("0:2", false), ("0:3", true), (":end", true), ("@-1h:@+2h", true)] {
-            let output = dir.run(&format!("consume t -o {range} {target}"), "");
+            let output = dir.run(format!("consume t -o {range} {target}").trim_end(), "");
             assert_eq!(output.succeeded(), "before\n", "{range} {target}");
             assert_eq!(
                 output.err.contains("hides the records from offset 2 on"),
