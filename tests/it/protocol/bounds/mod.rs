@@ -13,7 +13,8 @@ use tokio::net::UnixStream;
 use crate::support::Server;
 use crate::support::in_process::Client;
 
-/// A process whose resident memory may only grow by a cap.
+/// A process whose resident memory may only grow by a cap. Mapped files do not count: how much of the program one page
+/// fault maps depends on the page cache.
 struct Capped {
     pid: u32,
     start_kib: usize,
@@ -21,12 +22,13 @@ struct Capped {
 
 impl Capped {
     fn new(pid: u32) -> Self {
-        Self { pid, start_kib: status_kib(pid, "VmRSS:") }
+        Self { pid, start_kib: status_kib(pid, "RssAnon:") }
     }
 
     #[track_caller]
     fn never_grew_by(&self, cap_mib: usize) {
-        let grown_mib = status_kib(self.pid, "VmHWM:").saturating_sub(self.start_kib) >> 10;
+        let peak_kib = status_kib(self.pid, "VmHWM:").saturating_sub(status_kib(self.pid, "RssFile:"));
+        let grown_mib = peak_kib.saturating_sub(self.start_kib) >> 10;
         eprintln!(
             "{}: grew by {grown_mib} of {cap_mib} MiB",
             std::thread::current().name().unwrap_or_default()
