@@ -158,9 +158,9 @@ fn merge(layers: &Layers) -> Merged {
     }
     for (name, value) in &layers.flags {
         if is_known(name) {
-            drop(fixed.insert(name.clone(), without_unit(name, value)))
+            drop(fixed.insert(name.clone(), without_unit(name, value)));
         } else {
-            rejected.push(unknown_key(name))
+            rejected.push(unknown_key(name));
         }
     }
     if !layers.dirs.is_empty() {
@@ -180,9 +180,9 @@ fn of_unknown_keys(unknown: Vec<(String, String)>, fixed: &BTreeMap<String, Stri
     for (name, value) in unknown {
         let successors = missing_successors(Scope::Broker, (&name, &value), |key| fixed.contains_key(key));
         if successors.is_empty() {
-            names.push(name)
+            names.push(name);
         } else {
-            warnings.push(Warning::Renamed { name, successors })
+            warnings.push(Warning::Renamed { name, successors });
         }
     }
     warnings.extend((!names.is_empty()).then_some(Warning::UnknownKeys(names)));

@@ -34,7 +34,7 @@ pub(super) fn step_fast_path(records: &[u8], count: i32) -> FastPathRun {
         }
         keys |= key;
         rest = after;
-        index = index + 1;
+        index += 1;
     }
     let latest = (latest.0 as i64 >> 1, latest.1);
     FastPathRun { count: index, size: records.len() - rest.len(), latest, lacks_key: keys & 1 != 0 }

@@ -583,7 +583,7 @@ impl Partitions {
         let topic = Arc::new(topic);
         let mut map = self.map.write();
         gone.iter().for_each(|partition| {
-            self.context.removed_traffic().add(partition.topic_id(), partition.traffic())
+            self.context.removed_traffic().add(partition.topic_id(), partition.traffic());
         });
         map.by_id.insert(topic.id, Arc::clone(&topic));
         map.by_name.insert(topic.text.clone(), topic);
@@ -623,7 +623,7 @@ impl Partitions {
         }
         let gone = removed.iter().flat_map(|topic| topic.online_partitions());
         gone.for_each(|partition| {
-            self.context.removed_traffic().add(partition.topic_id(), partition.traffic())
+            self.context.removed_traffic().add(partition.topic_id(), partition.traffic());
         });
         drop(map);
         let Some(removed) = removed else { return };

@@ -127,14 +127,14 @@ pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
         for check in &checks {
             let AccessCheck { resource, operation, decision } = check;
             if options.json {
-                output.json(&check.json(who))?
+                output.json(&check.json(who))?;
             } else {
                 table.row([
                     yes_or_no(decision),
                     &word(operation.name()),
                     &resource.to_string(),
                     &decision.reason(*operation),
-                ])
+                ]);
             }
         }
         output.table(&table)?;

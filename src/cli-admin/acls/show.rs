@@ -40,7 +40,7 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
         let mut table = Table::new(["RESOURCE", "PRINCIPAL", "PERMISSION", "RIGHT", "HOST"]);
         for entry in &entries {
             if args.json {
-                output.json(&entry.json(None))?
+                output.json(&entry.json(None))?;
             } else {
                 table.row([
                     &entry.resource.to_string(),
@@ -48,7 +48,7 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
                     &word(entry.permission.name()),
                     &word(entry.operation.name()),
                     &entry.host,
-                ])
+                ]);
             }
         }
         output.table(&table)?;

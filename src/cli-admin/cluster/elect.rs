@@ -113,7 +113,7 @@ fn report(
     for (TopicPartition { topic, partition }, result) in results {
         match result {
             Ok(()) if args.json => {
-                output.json(&json!({ "topic": topic.as_str(), "partition": partition, "elected": true }))?
+                output.json(&json!({ "topic": topic.as_str(), "partition": partition, "elected": true }))?;
             }
             Ok(()) => elected += 1,
             Err(error) if error.code == ErrorCode::ElectionNotNeeded => {}

@@ -182,9 +182,9 @@ pub(super) fn show_id(args: &IdArgs, output: &mut Output) -> anyhow::Result<Exit
         let cluster = args.connection.cluster(output).await?;
         let (id, _) = cluster.registered_brokers().await?;
         if args.json {
-            output.json(&json!({ "cluster": id }))?
+            output.json(&json!({ "cluster": id }))?;
         } else {
-            output.line(id)?
+            output.line(id)?;
         }
         Ok(Exit::Done)
     })

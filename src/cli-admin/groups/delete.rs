@@ -83,7 +83,7 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 if args.json {
                     output.json(&json!({
                         "group": view.group, "type": view.kind, "offsets": committed.len(), "deleted": false,
-                    }))?
+                    }))?;
                 } else {
                     output.line(format_args!(
                         "would delete group {}: {}, {}, {} offsets committed",
@@ -91,7 +91,7 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                         view.kind,
                         view.state,
                         committed.len()
-                    ))?
+                    ))?;
                 }
             }
             if is_any {
@@ -134,12 +134,12 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
             let (_, selected) = selected(args, &source, output).await?;
             for (partition, committed) in &selected {
                 if args.json {
-                    output.json(&row(&args.group, partition, committed.offset, false))?
+                    output.json(&row(&args.group, partition, committed.offset, false))?;
                 } else {
                     output.line(format_args!(
                         "would delete offset {} of {partition} in group {}",
                         committed.offset, args.group
-                    ))?
+                    ))?;
                 }
             }
             output.info("nothing was deleted: add --execute to delete");

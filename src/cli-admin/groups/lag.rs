@@ -228,9 +228,9 @@ fn check_limits(
         } else if !why.is_empty() && !has_failed {
             let message = format!("the lag of group {group} is unknown: {why}");
             if args.fail_above.is_empty() {
-                output.warn(message)
+                output.warn(message);
             } else {
-                output.error(message)
+                output.error(message);
             }
             is_above |= !args.fail_above.is_empty();
         }

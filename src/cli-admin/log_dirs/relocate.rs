@@ -217,8 +217,8 @@ async fn wait(
                     report(args, &each, true, output)?;
                 }
                 MoveState::InProgress { of, bytes } => {
-                    total = total + of;
-                    copied = copied + bytes.min(of);
+                    total += of;
+                    copied += bytes.min(of);
                     left.push(each);
                 }
                 MoveState::Abandoned => {

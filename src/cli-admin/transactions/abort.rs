@@ -61,9 +61,9 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
             }
         }
         if args.json {
-            selected.iter().try_for_each(|one| output.json(one))?
+            selected.iter().try_for_each(|one| output.json(one))?;
         } else {
-            output.table(&described_table(&selected))?
+            output.table(&described_table(&selected))?;
         }
         if !args.execute && !selected.is_empty() {
             output.info("nothing was aborted: add --execute to abort");
@@ -148,9 +148,9 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
         }
         let active: Vec<ActiveProducer> = selected.into_iter().map(|(_, active)| active).collect();
         if args.json {
-            active.iter().try_for_each(|one| output.json(one))?
+            active.iter().try_for_each(|one| output.json(one))?;
         } else {
-            output.table(&active_table(&active))?
+            output.table(&active_table(&active))?;
         }
         if !args.execute && !active.is_empty() {
             output.info("nothing was aborted: add --execute to abort");

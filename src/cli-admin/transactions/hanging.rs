@@ -67,9 +67,9 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         open.retain(|one| !is_tracked(one, known.get(&one.producer_id)));
         errors.iter().for_each(|error| output.error(in_one_line(error)));
         if args.json {
-            open.iter().try_for_each(|one| output.json(one))?
+            open.iter().try_for_each(|one| output.json(one))?;
         } else {
-            output.table(&active_table(&open))?
+            output.table(&active_table(&open))?;
         }
         // After a failed request, a transaction that appears to hang may still be tracked.
         if !errors.is_empty() || !complete {

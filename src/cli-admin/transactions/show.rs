@@ -124,9 +124,9 @@ pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Resu
             }
         }
         if args.json {
-            described.iter().try_for_each(|one| output.json(one))?
+            described.iter().try_for_each(|one| output.json(one))?;
         } else {
-            output.table(&described_table(&described))?
+            output.table(&described_table(&described))?;
         }
         Ok(Exit::failed_if(failed))
     })
@@ -197,9 +197,9 @@ pub(super) fn producers(args: &ProducersArgs, output: &mut Output) -> anyhow::Re
         active.retain(|one| !args.open || one.start_offset.is_some());
         errors.iter().for_each(|error| output.error(in_one_line(error)));
         if args.json {
-            active.iter().try_for_each(|one| output.json(one))?
+            active.iter().try_for_each(|one| output.json(one))?;
         } else {
-            output.table(&active_table(&active))?
+            output.table(&active_table(&active))?;
         }
         Ok(Exit::failed_if(!complete || !errors.is_empty()))
     })

@@ -146,9 +146,9 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 args.users.iter().partition(|user| known.contains_key(*user));
             for user in &there {
                 if args.json {
-                    output.json(&json!({ "user": user, "deleted": false }))?
+                    output.json(&json!({ "user": user, "deleted": false }))?;
                 } else {
-                    output.line(format_args!("would delete user {user}"))?
+                    output.line(format_args!("would delete user {user}"))?;
                 }
             }
             for user in &missing {
@@ -173,9 +173,9 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 cluster.delete_credential(user, *hash).await?;
             }
             if args.json {
-                output.json(&json!({ "user": user, "deleted": true }))?
+                output.json(&json!({ "user": user, "deleted": true }))?;
             } else {
-                output.info(format_args!("user {user} deleted"))
+                output.info(format_args!("user {user} deleted"));
             }
         }
         Ok(Exit::failed_if(failed))

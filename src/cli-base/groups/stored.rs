@@ -143,9 +143,9 @@ impl StoredGroups {
                     let decoded = GroupRecord::decode(key.as_ref(), value.as_ref());
                     let decoded = decoded.with_context(|| format!("offset {}", record.offset))?;
                     if batch.header.is_transactional() {
-                        pending.entry(producer).or_default().push(decoded)
+                        pending.entry(producer).or_default().push(decoded);
                     } else {
-                        self.apply(decoded)
+                        self.apply(decoded);
                     }
                 }
             }

@@ -123,7 +123,7 @@ impl Observer for Screen<'_> {
             }
             Event::Gap(gap) => self.print(Level::Error, gap),
             Event::TopicDeleted(topic) => {
-                self.print(Level::Warning, Notice::TopicDeleted { topic: topic.to_string() })
+                self.print(Level::Warning, Notice::TopicDeleted { topic: topic.to_string() });
             }
             Event::TopicPromoted(topic) => {
                 self.print(

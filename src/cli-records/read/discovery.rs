@@ -100,7 +100,7 @@ impl Discovery {
         {
             return;
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
 

@@ -52,9 +52,9 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
         let finding = refusal(error);
         let is_of_listener = matches!(error, StartError::Tls(_) | StartError::Login(_));
         if is_of_listener && (has_plugins || finding.found.contains("GSSAPI")) {
-            klamm_findings.push(finding)
+            klamm_findings.push(finding);
         } else {
-            findings.push(finding)
+            findings.push(finding);
         }
     }
     for path in &start.unformatted {

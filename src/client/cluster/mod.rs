@@ -295,7 +295,7 @@ impl Cluster {
         match &response {
             Ok(_) => self.record_success(connection.peer()),
             Err(error @ ConnectionError::TimedOut { .. }) => {
-                self.record_failure(connection.peer(), start, error)
+                self.record_failure(connection.peer(), start, error);
             }
             Err(_) => {}
         }
@@ -598,7 +598,7 @@ impl Cluster {
         let opened = self.across_takeovers(connect).await;
         match &opened {
             Err(ClientError::Connection(error)) if error.is_retriable() => {
-                self.record_failure(&peer, since, error)
+                self.record_failure(&peer, since, error);
             }
             _ => self.record_success(&peer),
         }

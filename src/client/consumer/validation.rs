@@ -54,7 +54,7 @@ pub(super) fn valid_prefix(
             valid.damage = Some(ConsumeError::Corrupt { offset, next, why });
             break;
         }
-        valid.bytes = valid.bytes + batch.bytes.len();
+        valid.bytes += batch.bytes.len();
         previous_end = end;
         // A broker may include a batch before the position; it does not move the position.
         if end > offset {

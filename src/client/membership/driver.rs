@@ -394,7 +394,7 @@ fn in_version(mut request: LeaveGroupRequest, version: i16) -> LeaveGroupRequest
     if version >= LEAVE_SEVERAL_FROM {
         request.member_id = Str::empty();
     } else {
-        request.members.clear()
+        request.members.clear();
     }
     request
 }

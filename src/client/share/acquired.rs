@@ -95,7 +95,7 @@ impl Acquired {
         for batch in batches(&self.fetched.batches) {
             match batch.and_then(|batch| batch.check_crc().map(|()| batch)) {
                 Ok(batch) => {
-                    size = size + batch.bytes.len();
+                    size += batch.bytes.len();
                     end = batch.header.next_offset().0;
                 }
                 Err(BatchError::Truncated { .. }) => break,

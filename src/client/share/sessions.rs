@@ -59,7 +59,7 @@ impl ShareConsumer {
                 false => 0,
             };
             room = room.saturating_sub(records_max);
-            fetching = fetching - usize::from(may_fetch);
+            fetching -= usize::from(may_fetch);
             let fetch = (records_max > 0).then(|| Fetch {
                 partitions: session.led.clone(),
                 forgotten: session.known.difference(&session.led).copied().collect(),

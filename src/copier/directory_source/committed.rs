@@ -100,7 +100,7 @@ impl CommittedRecords {
             if is_whole {
                 self.count += records;
             } else {
-                self.enter(&batch)?
+                self.enter(&batch)?;
             }
         }
         Ok(())

@@ -265,9 +265,9 @@ impl Writer<'_> {
             });
         }
         if is_double {
-            self.bytes.extend(wide.to_le_bytes())
+            self.bytes.extend(wide.to_le_bytes());
         } else {
-            self.bytes.extend(narrow.to_le_bytes())
+            self.bytes.extend(narrow.to_le_bytes());
         }
         Ok(())
     }

@@ -136,7 +136,7 @@ impl<'a> Check<'a> {
                         check.update.enter(update.0, &one.name),
                     );
                 } else {
-                    check.add("MESSAGE_REMOVED")
+                    check.add("MESSAGE_REMOVED");
                 }
             });
         }

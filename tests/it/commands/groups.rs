@@ -29,7 +29,7 @@ fn consume(broker: &Server, more: &[&str]) -> CommandOutput {
     broker.run(&arguments)
 }
 
-fn count(output: CommandOutput) -> usize {
+fn count(output: &CommandOutput) -> usize {
     output.succeeded().lines().count()
 }
 
@@ -60,7 +60,7 @@ fn a_group_goes_on_behind_what_was_printed() {
         let mut numbers: Vec<u32> = seen.lines().map(|line| line.parse().unwrap()).collect();
         numbers.sort_unstable();
         assert!(numbers.into_iter().eq(1..=100), "{protocol}: each once");
-        assert_eq!(count(consume(&broker, &["-X", protocol, "-e"])), 0, "{protocol}");
+        assert_eq!(count(&consume(&broker, &["-X", protocol, "-e"])), 0, "{protocol}");
         // The directory says the same, beside the broker.
         let requested = broker.run(&["groups", "export", "g"]).succeeded();
         assert_eq!(broker.read(&["groups", "export", "g"]).succeeded(), requested, "{protocol}");
@@ -71,11 +71,11 @@ fn a_group_goes_on_behind_what_was_printed() {
 fn commits_come_before_after_or_never() {
     let broker = serving();
     produce(&broker, 1..=10);
-    assert_eq!(count(consume(&broker, &["-e", "--commit", "never"])), 10);
+    assert_eq!(count(&consume(&broker, &["-e", "--commit", "never"])), 10);
     assert_eq!(total_lag_or_none(&broker), None);
-    assert_eq!(count(consume(&broker, &["-c", "4", "--commit", "before"])), 4);
-    assert_eq!(count(consume(&broker, &["-e"])), 6);
-    assert_eq!(count(consume(&broker, &["-e", "-X", "enable.auto.commit=false"])), 0);
+    assert_eq!(count(&consume(&broker, &["-c", "4", "--commit", "before"])), 4);
+    assert_eq!(count(&consume(&broker, &["-e"])), 6);
+    assert_eq!(count(&consume(&broker, &["-e", "-X", "enable.auto.commit=false"])), 0);
 }
 
 fn total_lag_or_none(broker: &Server) -> Option<i64> {
@@ -94,7 +94,7 @@ fn what_a_reader_leaves_in_the_pipe_is_read_again() {
     buffered.fill_buf().unwrap();
     drop(buffered);
     assert_eq!(child.wait().unwrap().code(), Some(0), "a closed pipe ends it quietly");
-    assert_eq!(count(consume(&broker, &["-e"])), 500, "one byte is no record");
+    assert_eq!(count(&consume(&broker, &["-e"])), 500, "one byte is no record");
 }
 
 /// A fetch has a hundred thousands of records here: none of them waits for all of them.
@@ -165,9 +165,9 @@ fn what_comes_after_a_first_look_at_the_end_is_not_passed_over() {
     let broker = serving();
     produce(&broker, 1..=10);
     let latest = ["-e", "-X", "auto.offset.reset=latest"];
-    assert_eq!(count(consume(&broker, &latest)), 0);
+    assert_eq!(count(&consume(&broker, &latest)), 0);
     produce(&broker, 11..=15);
-    assert_eq!(count(consume(&broker, &latest)), 5);
+    assert_eq!(count(&consume(&broker, &latest)), 5);
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn two_members_share_and_the_second_takes_over_what_the_first_left() {
         reader.lines(50);
         assert_eq!(reader.stop_with(Signal::SIGTERM).succeeded(), "");
         produce(&broker, 51..=60);
-        assert_eq!(count(consume(&broker, &["-X", protocol, "-e"])), 10, "{protocol}: no more and no less");
+        assert_eq!(count(&consume(&broker, &["-X", protocol, "-e"])), 10, "{protocol}: no more and no less");
     }
 }
 
@@ -222,7 +222,7 @@ fn a_topic_that_is_deleted_under_a_pattern_is_no_failure() {
 fn lag_that_nobody_knows_is_no_lag_of_zero() {
     let broker = serving();
     produce(&broker, 1..=10);
-    assert_eq!(count(consume(&broker, &["-e", "--commit", "never"])), 10);
+    assert_eq!(count(&consume(&broker, &["-e", "--commit", "never"])), 10);
     let lag = |more: &[&str]| {
         let mut arguments = vec!["groups", "lag", "g"];
         arguments.extend(more);
@@ -232,7 +232,7 @@ fn lag_that_nobody_knows_is_no_lag_of_zero() {
     assert!(lag(&["--total"]).succeeded().ends_with("  -\n"));
     assert!(lag(&["--fail-above", "1000"]).failed(4).contains("no committed offsets"));
     assert!(broker.run(&["groups", "lag", "--topic", "other", "--fail-above", "9"]).succeeded().is_empty());
-    assert_eq!(count(consume(&broker, &["-e"])), 10);
+    assert_eq!(count(&consume(&broker, &["-e"])), 10);
     lag(&["--fail-above", "0"]).succeeded();
     assert!(lag(&["--topic", "other", "--fail-above", "9"]).failed(4).contains("is unknown"));
 }
@@ -247,7 +247,7 @@ fn lag_in_time_is_the_age_of_the_first_unread_record() {
         broker.run(&["produce", "t", "-p", partition, "--timestamp", when, file]).succeeded();
     };
     produce("0", "-3h");
-    assert_eq!(count(consume(&broker, &["-e"])), 2);
+    assert_eq!(count(&consume(&broker, &["-e"])), 2);
     // The directory says the same, beside the broker.
     let in_all = |more: &[&str]| {
         let mut arguments = vec!["groups", "lag", "g"];

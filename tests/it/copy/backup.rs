@@ -32,7 +32,7 @@ fn on(dir: &Path, line: &str) -> CommandOutput {
     run(klamm().args(words(line)).arg("-d").arg(dir))
 }
 
-fn sorted(output: CommandOutput) -> Vec<String> {
+fn sorted(output: &CommandOutput) -> Vec<String> {
     let mut lines: Vec<String> = output.succeeded().lines().map(str::to_owned).collect();
     lines.sort();
     lines
@@ -85,11 +85,11 @@ impl Scene {
     }
 
     fn saved(&self, topic: &str) -> Vec<String> {
-        sorted(run(klamm().args(["consume", topic, "-e", "-f", EVERYTHING, "-d"]).arg(self.dir())))
+        sorted(&run(klamm().args(["consume", topic, "-e", "-f", EVERYTHING, "-d"]).arg(self.dir())))
     }
 
     fn given(&self, topic: &str) -> Vec<String> {
-        sorted(self.source.run(&["consume", topic, "-e", "-f", EVERYTHING]))
+        sorted(&self.source.run(&["consume", topic, "-e", "-f", EVERYTHING]))
     }
 
     #[track_caller]
@@ -139,8 +139,8 @@ fn a_served_copy_has_the_groups_and_loses_no_record_of_a_new_producer() {
     let served = Server::on(scene.copy(), &words("--set group.initial.rebalance.delay.ms=0"));
     // The same sequence numbers as the source's first producer, which had the first ID.
     produce(&served, "t", 0..20);
-    assert_eq!(sorted(served.run(&words("consume t -e"))).len(), 40);
-    assert_eq!(sorted(served.run(&words("consume t -g g -e"))).len(), 35);
+    assert_eq!(sorted(&served.run(&words("consume t -e"))).len(), 40);
+    assert_eq!(sorted(&served.run(&words("consume t -g g -e"))).len(), 35);
     run(klamm().arg("verify").arg(served.dir())).succeeded();
 }
 
@@ -240,7 +240,7 @@ fn a_time_before_a_truncation_restores_the_records_and_the_groups_of_that_time()
     let target = Server::start(&words("--set group.initial.rebalance.delay.ms=0"));
     let output = target.run(&["restore", scene.dir().to_str().unwrap(), "u", "--until", &until, "--execute"]);
     assert!(output.code == Some(0) && output.err.contains("are those of old.1.u"), "{output:?}");
-    assert_eq!(sorted(target.run(&["consume", "u", "-e", "-f", EVERYTHING])), before);
+    assert_eq!(sorted(&target.run(&["consume", "u", "-e", "-f", EVERYTHING])), before);
     assert_eq!(target.run(&words("consume u -g reader -e")).succeeded(), "5\n");
 }
 
@@ -281,7 +281,7 @@ fn a_command_that_changes_nothing_leaves_a_backup_continuable() {
     scene.back_up(&[]).succeeded();
     assert_eq!(scene.saved("t"), scene.given("t"));
     scene.assert_sound();
-    assert_eq!(sorted(on(scene.dir(), "consume t -g g -e")).len(), 20);
+    assert_eq!(sorted(&on(scene.dir(), "consume t -g g -e")).len(), 20);
 }
 
 #[test]
@@ -422,9 +422,9 @@ fn copied_acls_are_enforced_once_a_served_backup_has_users_or_an_authorizer() {
     let scene = Scene::new(&format!("{authorizer} --set super.users=User:ANONYMOUS"));
     scene.source.run(&words("acls allow bert consume topic:t group:g")).succeeded();
     scene.back_up(&[]).succeeded();
-    assert_eq!(sorted(Server::on(scene.copy(), &[]).run(&words("consume t -e"))).len(), 20);
+    assert_eq!(sorted(&Server::on(scene.copy(), &[]).run(&words("consume t -e"))).len(), 20);
     Server::on(scene.copy(), &words(authorizer)).run(&words("consume t -e")).failed(1);
-    assert_eq!(sorted(on(scene.copy().path(), "acls list")), sorted(scene.source.run(&words("acls list"))));
+    assert_eq!(sorted(&on(scene.copy().path(), "acls list")), sorted(&scene.source.run(&words("acls list"))));
 }
 
 #[test]

@@ -80,9 +80,9 @@ impl Report {
         self.row(topic).differences += 1;
         self.is_one_sided = true;
         if self.json {
-            output.json(&json!({"severity": "difference", "topic": topic.as_str(), "what": what}))?
+            output.json(&json!({"severity": "difference", "topic": topic.as_str(), "what": what}))?;
         } else {
-            output.line(format_args!("difference: topic {topic}: {what}"))?
+            output.line(format_args!("difference: topic {topic}: {what}"))?;
         }
         Ok(())
     }
@@ -100,9 +100,9 @@ impl Report {
                 "topic": partition.topic.as_str(),
                 "partition": partition.partition,
                 "what": why,
-            }))?
+            }))?;
         } else {
-            output.line(format_args!("not compared: {partition}: {why}"))?
+            output.line(format_args!("not compared: {partition}: {why}"))?;
         }
         Ok(())
     }
@@ -154,9 +154,9 @@ impl Report {
         let names =
             |ids: &[i32]| ids.iter().map(|id| &*self.names[usize::from(*id != 0)]).collect::<Vec<_>>();
         if self.json {
-            output.json(&finding.to_json(partition, "sides", |ids| json!(names(ids))))?
+            output.json(&finding.to_json(partition, "sides", |ids| json!(names(ids))))?;
         } else {
-            output.line(finding.describe(partition, |ids| names(ids).join(" and ")))?
+            output.line(finding.describe(partition, |ids| names(ids).join(" and ")))?;
         }
         Ok(())
     }

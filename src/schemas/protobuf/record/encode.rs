@@ -130,9 +130,9 @@ impl Encoder<'_> {
             {
                 let mut bytes = self.single(member, item, depth).map_err(|error| error.in_item(index))?;
                 if member.is_packed {
-                    packed.append(&mut bytes)
+                    packed.append(&mut bytes);
                 } else {
-                    writer.field(member.number, member.kind, &bytes)
+                    writer.field(member.number, member.kind, &bytes);
                 }
             }
             if !packed.is_empty() {

@@ -230,9 +230,9 @@ impl Printer {
 
     fn option(&mut self, option: &NamedOption) {
         if option.is_extension {
-            self.put(&["(", &option.name, ")"])
+            self.put(&["(", &option.name, ")"]);
         } else {
-            self.put(&[&option.name])
+            self.put(&[&option.name]);
         }
         if !matches!(option.value, Constant::Part(_)) {
             self.text.push_str(" = ");

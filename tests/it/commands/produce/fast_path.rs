@@ -22,9 +22,9 @@ fn input(random: &mut Random) -> Vec<u8> {
     let mut input = b"first::line\n;".to_vec();
     for _ in 0..random.below(12_000) {
         if random.one_in(60) {
-            input.resize(input.len() + random.below(6_000), b'x')
+            input.resize(input.len() + random.below(6_000), b'x');
         } else {
-            input.extend_from_slice(pieces[random.below(pieces.len())])
+            input.extend_from_slice(pieces[random.below(pieces.len())]);
         }
     }
     input

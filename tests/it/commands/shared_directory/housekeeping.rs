@@ -19,7 +19,8 @@ fn keyed(round: usize) -> String {
 
 #[test]
 fn delete_and_trim_free_the_space_before_they_exit() {
-    let holders: [fn(&Dir) -> Option<Box<dyn Any>>; 3] =
+    type Hold = fn(&Dir) -> Option<Box<dyn Any>>;
+    let holders: [Hold; 3] =
         [|_| None, |dir| Some(Box::new(dir.writer("produce other"))), |dir| Some(Box::new(dir.serve("")))];
     for holder in holders {
         let dir = Dir::new();
