@@ -119,7 +119,6 @@ fn client_settings(
     for timeout in [&mut options.connect_timeout, &mut options.request_timeout, &mut options.api_timeout] {
         *timeout = limit.min(*timeout);
     }
-    options.unresponsive_timeout = Some(limit);
     Ok((bootstrap, options))
 }
 

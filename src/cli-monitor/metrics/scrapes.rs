@@ -97,7 +97,7 @@ pub(super) fn serve(address: &str, scrapes: Scrapes, output: &mut Output) -> any
         loop {
             tokio::select! {
                 () = &mut serving => return Ok(Exit::Failed),
-                pending = signals.next_of_service() => if let Some(exit) = pending { return Ok(exit) },
+                signal = signals.next_of_service() => if let Some(exit) = signal { return Ok(exit) },
             }
         }
     })
@@ -130,13 +130,13 @@ mod tests {
     async fn scrapes_at_the_same_time_share_one_round_and_later_ones_ask_anew() {
         let rounds = Arc::<AtomicUsize>::default();
         let count = Arc::clone(&rounds);
-        let script = move |pending: MockRequest| -> MockResponse {
-            match pending.key() {
+        let script = move |request: MockRequest| -> MockResponse {
+            match request.key() {
                 ApiKey::ListGroups => {
                     count.fetch_add(1, Ordering::SeqCst);
-                    pending.answer(&ListGroupsResponse::default())
+                    request.answer(&ListGroupsResponse::default())
                 }
-                _ => pending.answer(&ListOffsetsResponse::default()),
+                _ => request.answer(&ListOffsetsResponse::default()),
             }
         };
         let bootstrap = Bootstrap::Dial(kafka_2_4(script));
