@@ -4,6 +4,7 @@
 //! | The gap is | It is a loss if |
 //! |---|---|
 //! | Where a segment has left its time index behind | Always |
+//! | Before the empty batch that recovery writes after a lost end | The log was not compacted that far |
 //! | Inside a segment | The log was never compacted |
 //! | Between segments | The log was never compacted, or not that far |
 //!
@@ -150,6 +151,12 @@ impl<'a> GapDetector<'a> {
         if self.state.is_compacted() && !self.is_beyond_cleaner_point(gap) {
             return Ok(EXPLAINED);
         }
+        // The cleaner's checkpoint is written after its segments.
+        let may_have_crashed = self.state.is_compacted() && self.state.directory == State::Unclean;
+        let kind = if may_have_crashed { DamageKind::Possible } else { DamageKind::Missing };
+        if self.state.is_compacted() && !self.is_copy() && self.starts_with_filler(gap.end)? {
+            return Ok(lost(kind));
+        }
         let Some(required) = self.signs_required(is_inside) else { return Ok(lost(DamageKind::Missing)) };
         if gap.start < self.compacted_until {
             return Ok(GapVerdict::Explained { until: self.compacted_until });
@@ -159,10 +166,8 @@ impl<'a> GapDetector<'a> {
             self.compacted_until = until;
             return Ok(GapVerdict::Explained { until });
         }
-        // The cleaner's checkpoint is written after its segments.
-        let may_have_crashed = self.state.is_compacted() && self.state.directory == State::Unclean;
         let is_undecided = self.state.policy == CleanupPolicy::Unknown && signs > 0;
-        Ok(lost(if may_have_crashed || is_undecided { DamageKind::Possible } else { DamageKind::Missing }))
+        Ok(lost(if is_undecided { DamageKind::Possible } else { kind }))
     }
 
     /// A segment in the gap whose time index shows that it had records.
@@ -194,13 +199,23 @@ impl<'a> GapDetector<'a> {
             && cleaner_point.is_none_or(|point| point < gap.end)
     }
 
+    /// A backup sets the cleaner point of a compacted log to 0.
+    fn is_copy(&self) -> bool {
+        self.is_mirror || self.state.cleaner_point == Some(Offset::ZERO)
+    }
+
+    /// Whether the segment at `base` starts with the empty batch that recovery writes after the lost end of a log.
+    fn starts_with_filler(&self, base: Offset) -> Result<bool, StorageError> {
+        let Some(file) = self.source.open(base, Suffix::Log)? else { return Ok(false) };
+        let mut scanner = Scanner::reading(&*file, 0, file.len().unwrap_or(0), LOOKUP_WINDOW);
+        Ok(matches!(scanner.next(), Ok(Some(batch)) if batch.header.as_ref().is_some_and(is_filler)))
+    }
+
     /// How many signs of compaction explain a gap that the cleaner's checkpoint does not; `None` if no number does. One
     /// odd batch is not enough to overrule what the directory says.
     fn signs_required(&self, is_inside: bool) -> Option<usize> {
-        let CompactionState { policy, cleaner_point, directory, is_single_node } = self.state;
-        // A backup sets the cleaner point of a compacted log to 0.
-        let is_copy = self.is_mirror || cleaner_point == Some(Offset::ZERO);
-        let is_checkpoint_complete = is_single_node && directory == State::Clean && !is_copy;
+        let CompactionState { policy, directory, is_single_node, .. } = self.state;
+        let is_checkpoint_complete = is_single_node && directory == State::Clean && !self.is_copy();
         match policy {
             _ if self.state.is_compacted() => Some(if is_checkpoint_complete { 2 } else { 1 }),
             CleanupPolicy::Delete if is_checkpoint_complete => None,
@@ -269,10 +284,15 @@ fn starts_without_key(batch: &BatchRef<'_>) -> bool {
     matches!(records.next(), Some(Ok(record)) if record.key.is_none())
 }
 
-/// Whether a cleaner wrote this batch. The empty batches from a repair have no timestamp.
+/// Whether a cleaner wrote this batch.
 pub fn shows_compaction(header: &BatchHeader) -> bool {
-    let is_of_repair = header.record_count == 0 && header.max_timestamp_ms == NO_TIMESTAMP;
-    (header.record_count <= header.last_offset_delta && !is_of_repair) || header.delete_horizon_ms().is_some()
+    let has_gaps = header.record_count <= header.last_offset_delta && !is_filler(header);
+    has_gaps || header.delete_horizon_ms().is_some()
+}
+
+/// Whether this is an empty batch from a repair or from recovery. Unlike the cleaner's, those have no timestamp.
+fn is_filler(header: &BatchHeader) -> bool {
+    header.record_count == 0 && header.max_timestamp_ms == NO_TIMESTAMP
 }
 
 /// Whether a segment's time index shows that it had records. Preallocated space is zeros.

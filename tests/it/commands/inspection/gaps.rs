@@ -271,6 +271,23 @@ fn an_emptied_segment_is_logged_at_every_start_also_once_the_topic_is_compacted(
 }
 
 #[test]
+fn the_cleaner_does_not_hide_that_the_only_segment_was_emptied() {
+    let cwd = WorkingDir::with_topic(&["min.cleanable.dirty.ratio=0"]);
+    cwd.produce("0", "lost", 3);
+    cwd.save("d/t-0/00000000000000000000.log", "");
+    cwd.klamm(&["configs", "set", "topic:t", "cleanup.policy=compact", "-d", "d"]);
+    for name in ["a", "b", "c"] {
+        cwd.produce("0", name, 1);
+    }
+
+    let output = cwd.klamm(&["topics", "create", "other", "-d", "d"]);
+    assert!(output.err.contains("00000000000000000000.log") && output.err.contains("empty"), "{output:?}");
+    for output in cwd.read_all() {
+        assert_eq!(output.code, Some(3), "{output:?}");
+    }
+}
+
+#[test]
 fn retention_of_the_segment_before_a_lost_one_does_not_hide_the_loss() {
     let cwd = WorkingDir::with_topic(&[]);
     cwd.save("input", "old");
