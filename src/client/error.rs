@@ -102,6 +102,12 @@ impl ClientError {
         }
     }
 
+    /// Whether it may pass, as after a restart. Unlike [`Self::is_retriable`], this includes a broker that the metadata
+    /// does not list: it may return, or be replaced as leader.
+    pub fn is_transient(&self) -> bool {
+        self.is_retriable() || matches!(self, Self::NoSuchBroker(_))
+    }
+
     /// Whether no request to this cluster can succeed, as after an authentication failure.
     pub fn is_fatal(&self) -> bool {
         matches!(self, Self::Connection(error) if !error.is_retriable())

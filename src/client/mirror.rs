@@ -454,8 +454,7 @@ impl Mirrors {
 
 /// Whether repeating a write may succeed. Corrupt batches stay corrupt.
 fn may_pass(error: &ClientError) -> bool {
-    let is_gone = matches!(error, ClientError::NoSuchBroker(_));
-    (is_gone || error.is_retriable()) && error.code() != Some(ErrorCode::CorruptMessage)
+    error.is_transient() && error.code() != Some(ErrorCode::CorruptMessage)
 }
 
 fn checked(result: MirrorPartitionResult, partition: &TopicPartition) -> Outcome {

@@ -153,7 +153,7 @@ impl CopyError {
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Context { source, .. } => source.is_transient(),
-            Self::Client(error) => is_retriable(error),
+            Self::Client(error) => error.is_transient(),
             _ => false,
         }
     }
@@ -206,14 +206,9 @@ pub enum PartitionError {
     Permanent(String),
 }
 
-/// A broker that has left the cluster is replaced as leader soon.
-pub(crate) fn is_retriable(error: &ClientError) -> bool {
-    error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_))
-}
-
 impl From<ClientError> for PartitionError {
     fn from(error: ClientError) -> Self {
-        if is_retriable(&error) {
+        if error.is_transient() {
             Self::Transient(error.to_string())
         } else {
             Self::Permanent(error.to_string())

@@ -38,7 +38,7 @@ pub use description::{
     Acl, Bounds, Description, Group, GroupKind, GroupOffset, Quota, SkippedItem, SkippedKind, Topic, acl_of,
 };
 pub use engine::{Stop, copy};
-pub(crate) use error::{Context, is_retriable};
+pub(crate) use error::Context;
 pub use error::{CopyError, PartitionError, ReadError};
 pub use event::{Divergence, Event, MissedTombstones, Observer, PartitionEvent, PartitionStatus, Status};
 pub use notice::{Notice, ReopenedTransactions};

@@ -105,7 +105,7 @@ impl Snapshot {
 
     /// Records a retriable error as a blocker, and returns any other.
     fn note(&mut self, subject: &str, error: ClientError, remedy: &str) -> Result<(), ClientError> {
-        if !may_pass(&error) {
+        if !error.is_transient() {
             return Err(error);
         }
         self.blockers.push(Blocker::new(subject, error, remedy));
@@ -261,11 +261,6 @@ impl Snapshot {
             }
         }
     }
-}
-
-/// Whether `error` can be the passing result of a restart.
-pub(super) fn may_pass(error: &ClientError) -> bool {
-    error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_))
 }
 
 fn start_it(id: i32) -> String {

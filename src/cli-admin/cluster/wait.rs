@@ -11,7 +11,7 @@ use klamm_observe::printable;
 use klamm_types::print_duration;
 use serde_json::json;
 
-use super::snapshot::{Blocker, Snapshot, may_pass};
+use super::snapshot::{Blocker, Snapshot};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The bounds of the timeout for one request, so that a node that does not answer cannot use up the whole wait.
@@ -75,7 +75,7 @@ impl Poller {
         snapshot.check_complete(cluster).await?;
         let interruptions = match snapshot.min_in_sync(cluster).await {
             Ok(required) => snapshot.interruptions(None, &required),
-            Err(error) if may_pass(&error) => return Err(error),
+            Err(error) if error.is_transient() => return Err(error),
             Err(error) => {
                 let found = format!("min.insync.replicas was not checked: {error}");
                 let remedy = "allow this user to describe the topics' configurations";
@@ -111,7 +111,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             let is_over = clock.elapsed() - start >= timeout;
             let state = match polled {
                 Ok(state) => state,
-                Err(error) if may_pass(&error) && !(is_over && poller.cluster.is_none()) => {
+                Err(error) if error.is_transient() && !(is_over && poller.cluster.is_none()) => {
                     let blocker = Blocker::new("cluster", error, "start the brokers");
                     State { blockers: vec![blocker], ..State::default() }
                 }

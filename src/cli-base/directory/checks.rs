@@ -8,7 +8,7 @@ use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk};
-use klamm_types::{Offset, TopicName, TopicPartition, plural};
+use klamm_types::{Offset, TopicName, TopicPartition, Uuid, plural};
 
 use super::findings::{Finding, Severity};
 use super::{Directory, TRANSACTION_LOG};
@@ -31,7 +31,7 @@ pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
     )
 }
 
-pub(super) fn has_segments(partition_dir: &Path) -> bool {
+pub fn has_segments(partition_dir: &Path) -> bool {
     LogReader::in_dir(RealDisk::new(), partition_dir).segments().is_ok_and(|all| !all.is_empty())
 }
 
@@ -84,8 +84,7 @@ impl Directory {
 
     /// Fails if the partition's directory belongs to another topic, or to an earlier one of this name. A salvage reads
     /// whatever is there.
-    pub(super) fn check_topic_id(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<()> {
-        let Ok(Some(found)) = log.topic_id() else { return Ok(()) };
+    pub(super) fn check_topic_id(&self, partition: &TopicPartition, found: Uuid) -> anyhow::Result<()> {
         let other_id = |directory: &Self| {
             directory.image()?.topic(partition.topic.as_str()).map(|topic| topic.id).filter(|id| *id != found)
         };
@@ -94,7 +93,8 @@ impl Directory {
         }
         // The topic may have been recreated since the metadata was read.
         let Some(expected) = other_id(&Self::open(self.path())?) else { return Ok(()) };
-        let dir = log.dir().display();
+        let dir = self.path().join(partition.to_string());
+        let dir = dir.display();
         bail!(
             "{dir} has the topic id {found}, but topic {} has {expected}: the directory is from another topic, or from \
              an earlier one of this name. Restore the right one; 'klamm consume {dir}' prints the records of this one",

@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, bail};
-pub use checks::{reject_partition_directory, require_log_directory};
+pub use checks::{has_segments, reject_partition_directory, require_log_directory};
 pub use findings::{Finding, Severity, with_findings};
 use klamm_client::admin::{
     EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, QuotaEntity, Quotas, ReplicaSize,

@@ -68,8 +68,11 @@ impl PartitionReader {
     ) -> anyhow::Result<Self> {
         let partition = &assignment.partition;
         let log = directory.log(partition)?.with_context(|| directory.absence(partition).text)?;
-        directory.check_topic_id(partition, &log)?;
-        Ok(Self::on(directory, log, assignment, read_bytes))
+        let reader = Self::on(directory, log, assignment, read_bytes);
+        if let Some(found) = reader.topic_id {
+            directory.check_topic_id(&reader.assignment.partition, found)?;
+        }
+        Ok(reader)
     }
 
     fn on(directory: &Arc<Directory>, log: LogReader, assignment: Assignment, read_bytes: usize) -> Self {

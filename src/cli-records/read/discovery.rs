@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_cli_base::directory::has_segments;
 use klamm_client::{Cluster, Topics};
-use klamm_log_reader::{DirectoryReader, LogReader};
+use klamm_log_reader::DirectoryReader;
 use klamm_protocol::ErrorCode;
 use klamm_storage::{DirKind, METADATA_TOPIC, RealDisk};
 use klamm_types::{Clock, TopicName, TopicPartition, Uuid, task};
@@ -152,11 +153,9 @@ async fn in_directory(
         let dirs = DirectoryReader::open(RealDisk::new(), &path).and_then(|reader| reader.dirs());
         let mut listing = Listing::new();
         for dir in dirs.unwrap_or_default() {
-            let has_segments =
-                || LogReader::in_dir(RealDisk::new(), &dir.path).segments().is_ok_and(|all| !all.is_empty());
             if dir.kind == DirKind::Current
                 && requested.includes(&dir.partition)
-                && (sender.borrow().contains_key(&dir.partition) || has_segments())
+                && (sender.borrow().contains_key(&dir.partition) || has_segments(&dir.path))
             {
                 listing.insert(dir.partition, Uuid::ZERO);
             }

@@ -29,7 +29,7 @@ pub(super) async fn unfinished_partitions(
         clock.wait(PAUSE).await;
         let in_flight = group.in_flight().await.unwrap_or_default();
         match group.share_offsets().await {
-            Err(error) if is_transient(&error) && clock.elapsed() < deadline => {}
+            Err(error) if error.is_transient() && clock.elapsed() < deadline => {}
             offsets => break (in_flight, offsets?),
         }
     };
@@ -57,9 +57,4 @@ pub(super) async fn backlog(group: Group, topic: String) -> Option<u64> {
     let ends = super::setup::ends(group.cluster(), &topic).await.ok()?;
     let open = unfinished_partitions(group, ends).await.ok()?;
     open.into_iter().map(|(_, lag)| lag.map(|lag| u64::try_from(lag).unwrap_or(0))).sum()
-}
-
-/// Whether a retry may succeed. A broker that was just replaced may not be in the metadata yet.
-fn is_transient(error: &ClientError) -> bool {
-    error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_))
 }

@@ -186,8 +186,7 @@ async fn fail_or_delay(
     state: &mut PartitionState,
     error: ClientError,
 ) -> Option<Located> {
-    let is_transient = error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_));
-    if !context.options.retries_forever || state.assignment.end.is_some() || !is_transient {
+    if !context.options.retries_forever || state.assignment.end.is_some() || !error.is_transient() {
         return Some(Located::Failed(error.into()));
     }
     if !std::mem::replace(&mut state.is_delayed, true) {

@@ -332,7 +332,7 @@ impl ShareConsumer {
             // Kafka classifies this as retriable, but a corrupt segment stays corrupt.
             Some(ErrorCode::CorruptMessage) => return Err(error),
             Some(ErrorCode::UnknownServerError | ErrorCode::UnknownMemberId) => self.warn(error.to_string()),
-            _ if error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_)) => {
+            _ if error.is_transient() => {
                 self.warn(format!("{error}; retrying"));
             }
             _ => return Err(error),

@@ -11,7 +11,7 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_types::{BrokerId, TopicPartition};
 
-use crate::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind, Topic, is_retriable};
+use crate::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind, Topic};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// How long coordinators may take to move and to load their groups.
@@ -108,7 +108,7 @@ impl Attempt {
     }
 
     fn fail(&mut self, group: &str, error: &ClientError) {
-        self.may_improve |= is_retriable(error);
+        self.may_improve |= error.is_transient();
         self.skipped.push(SkippedItem::failure(SkippedKind::Group, group, error));
     }
 }

@@ -16,9 +16,9 @@ use klamm_types::{Offset, TopicPartition};
 use super::comparison::compare;
 use super::resume_group::{Entry, Producer, ResumeGroup};
 use super::{MAX_MESSAGE_BYTES, Meter};
+use crate::CopyError;
 use crate::cluster_target::settings;
 use crate::directory_source::{CommittedRecords, StoredLog, Totals};
-use crate::{CopyError, is_retriable};
 
 /// How often a partition may turn out to end elsewhere than expected.
 const RESTARTS_MAX: u32 = 20;
@@ -131,7 +131,7 @@ impl Writer {
                 Some(ErrorCode::UnknownProducerId) => return Ok(Sent::ProducerUnknown),
                 _ if clock.elapsed() >= deadline => return Err(error.into()),
                 Some(ErrorCode::MessageTooLarge) => self.make_room(batch).await?,
-                _ if is_retriable(&error) => {}
+                _ if error.is_transient() => {}
                 _ => {
                     return Err(CopyError::explaining(
                         error,

@@ -264,7 +264,7 @@ impl Log {
         if self.aborts.complete_segment.get() == Some(segment.base) {
             return Ok(false);
         }
-        let end = segment.last_batch(&self.location)?.map_or(segment.base, |last| last.last_offset.next());
+        let end = segment.end_offset(&self.location)?;
         let is_lost = self.is_lost(&(end..next.base));
         self.aborts.complete_segment.set((!is_lost).then_some(segment.base));
         Ok(is_lost)

@@ -142,7 +142,7 @@ impl Log {
         else {
             return Ok(false);
         };
-        let end = previous.last_batch(&self.location)?.map_or(previous.base, |last| last.last_offset.next());
+        let end = previous.end_offset(&self.location)?;
         Ok(self.is_lost(&(end.max(self.log_start_offset)..next.base)))
     }
 

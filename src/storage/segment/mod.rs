@@ -365,6 +365,11 @@ impl Segment {
         region.map_err(|error| StorageError::io("read", &path())(error))
     }
 
+    /// The offset after [`Self::last_batch`], or else the base offset.
+    pub(super) fn end_offset(&self, location: &LogLocation) -> Result<Offset, StorageError> {
+        Ok(self.last_batch(location)?.map_or(self.base, |last| last.last_offset.next()))
+    }
+
     /// Scans from the last index entry to the last batch. Returns `None` if the file ends with an incomplete or
     /// out-of-order batch.
     pub(super) fn last_batch(&self, location: &LogLocation) -> Result<Option<ScannedBatch>, StorageError> {

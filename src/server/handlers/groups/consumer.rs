@@ -104,7 +104,7 @@ pub fn describe(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, Dec
     let request: ConsumerGroupDescribeRequest = call.decode()?;
     if let Err(error) = check_served(&coordinator.core) {
         let groups = request.group_ids.into_iter().map(|group_id| {
-            let (error_code, error_message) = error.clone().fields();
+            let (error_code, error_message) = error.fields();
             DescribedGroup { group_id, error_code, error_message, ..DescribedGroup::default() }
         });
         return Ok(

@@ -132,8 +132,7 @@ pub fn describe(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, Dec
         ..
     } = call.decode()?;
     if let Err(error) = check_served(&coordinator.core) {
-        let groups =
-            group_ids.into_iter().map(|group_id| refused(group_id, error.clone().fields())).collect();
+        let groups = group_ids.into_iter().map(|group_id| refused(group_id, error.fields())).collect();
         return Ok(call.reply(&StreamsGroupDescribeResponse { groups, ..Default::default() }));
     }
     let asked = each(coordinator, &call, Operation::Describe, &group_ids, Request::StreamsGroupDescribe);
