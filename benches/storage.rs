@@ -43,9 +43,9 @@ fn partition(number: i32) -> TopicPartition {
     TopicPartition::new(TopicName::new("t").unwrap(), number)
 }
 
-fn new_log(folder: &tempfile::TempDir, options: LogOptions) -> Log {
+fn new_log(dir: &tempfile::TempDir, options: LogOptions) -> Log {
     let home = LogDirContext::new(RealDisk::new());
-    Log::create(&home, &folder.path().join("t-0"), partition(0), None, options, NOW_MS).unwrap()
+    Log::create(&home, &dir.path().join("t-0"), partition(0), None, options, NOW_MS).unwrap()
 }
 
 /// Appends, and begins anew when the log is as large as the benchmark may get.
@@ -60,9 +60,9 @@ fn append(log: &mut Log, bytes: &[u8]) {
 #[divan::bench(args = SHAPES.map(|shape| format!("{} x {} B", shape.0, shape.1)))]
 fn crc_and_write(bencher: Bencher<'_, '_>, shape: &str) {
     let bytes = batch(parse(shape));
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let disk = RealDisk::new();
-    let file = disk.open(&folder.path().join("0.log"), Access::Create).unwrap();
+    let file = disk.open(&dir.path().join("0.log"), Access::Create).unwrap();
     let mut position = 0;
     bencher.counter(BytesCount::new(bytes.len())).bench_local(|| {
         if position > BYTES_MAX {
@@ -78,8 +78,8 @@ fn crc_and_write(bencher: Bencher<'_, '_>, shape: &str) {
 #[divan::bench(args = SHAPES.map(|shape| format!("{} x {} B", shape.0, shape.1)))]
 fn append_batches(bencher: Bencher<'_, '_>, shape: &str) {
     let bytes = batch(parse(shape));
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = new_log(&folder, LogOptions::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = new_log(&dir, LogOptions::default());
     bencher.counter(BytesCount::new(bytes.len())).bench_local(|| append(&mut log, &bytes));
 }
 
@@ -87,8 +87,8 @@ fn append_batches(bencher: Bencher<'_, '_>, shape: &str) {
 #[divan::bench(args = SHAPES.map(|shape| format!("{} x {} B", shape.0, shape.1)))]
 fn walk_and_append(bencher: Bencher<'_, '_>, shape: &str) {
     let bytes = batch(parse(shape));
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = new_log(&folder, LogOptions::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = new_log(&dir, LogOptions::default());
     let mut scratch = Scratch::new();
     let rules = ValidationRules { now_ms: NOW_MS, ..ValidationRules::default() };
     bencher.counter(BytesCount::new(bytes.len())).bench_local(|| {
@@ -102,20 +102,20 @@ fn parse(shape: &str) -> (usize, usize) {
 }
 
 fn filled() -> (tempfile::TempDir, Log) {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = new_log(&folder, LogOptions { segment_bytes: 32 << 20, ..LogOptions::default() });
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = new_log(&dir, LogOptions { segment_bytes: 32 << 20, ..LogOptions::default() });
     let bytes = batch((128, 100));
     while log.size_bytes() < 128 << 20 {
         append(&mut log, &bytes);
     }
     log.advance_high_watermark(log.log_end_offset());
-    (folder, log)
+    (dir, log)
 }
 
 /// A fetch near the end: its index entries are in memory.
 #[divan::bench]
 fn find_tail(bencher: Bencher<'_, '_>) {
-    let (_folder, log) = filled();
+    let (_dir, log) = filled();
     let from = log.log_end_offset() + -100;
     bencher
         .bench_local(|| black_box(log.read(black_box(from), log.log_end_offset(), 1 << 20, true).unwrap()));
@@ -124,7 +124,7 @@ fn find_tail(bencher: Bencher<'_, '_>) {
 /// A fetch somewhere in a sealed segment: its index is mapped.
 #[divan::bench]
 fn find_anywhere(bencher: Bencher<'_, '_>) {
-    let (_folder, log) = filled();
+    let (_dir, log) = filled();
     let end = log.log_end_offset();
     let mut at = 0;
     bencher.bench_local(|| {
@@ -135,16 +135,16 @@ fn find_anywhere(bencher: Bencher<'_, '_>) {
 
 #[divan::bench]
 fn find_timestamp(bencher: Bencher<'_, '_>) {
-    let (_folder, log) = filled();
+    let (_dir, log) = filled();
     bencher.bench_local(|| black_box(log.offset_for_timestamp(black_box(NOW_MS)).unwrap()));
 }
 
 /// Opens 1,000 partitions that were stopped cleanly, on one thread.
 #[divan::bench(sample_count = 20)]
 fn open_1000_clean(bencher: Bencher<'_, '_>) {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let disk: Arc<dyn Disk> = RealDisk::new();
-    let paths = [folder.path().to_owned()];
+    let paths = [dir.path().to_owned()];
     let bytes = batch((10, 100));
     let directories = LogDirectories::open(&disk, &paths).unwrap();
     let mut logs: Vec<Log> = (0..1_000)
@@ -160,7 +160,7 @@ fn open_1000_clean(bencher: Bencher<'_, '_>) {
         .collect();
     directories.finish_clean(&points, 1);
     drop((logs, directories));
-    let mark = folder.path().join(".kafka_cleanshutdown");
+    let mark = dir.path().join(".kafka_cleanshutdown");
     let marked = || std::fs::write(&mark, "{}").unwrap();
     bencher.counter(ItemsCount::new(1_000_usize)).with_inputs(marked).bench_local_values(|()| {
         let directories = LogDirectories::open(&disk, &paths).unwrap();
@@ -174,8 +174,8 @@ fn open_1000_clean(bencher: Bencher<'_, '_>) {
 /// Checks 64 MiB after an unclean stop.
 #[divan::bench(sample_count = 10)]
 fn recover_64_mib(bencher: Bencher<'_, '_>) {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = new_log(&folder, LogOptions::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = new_log(&dir, LogOptions::default());
     let bytes = batch((128, 100));
     while log.size_bytes() < 64 << 20 {
         append(&mut log, &bytes);
@@ -183,7 +183,7 @@ fn recover_64_mib(bencher: Bencher<'_, '_>) {
     let size = log.size_bytes();
     drop(log);
     let home = LogDirContext::new(RealDisk::new());
-    let path = folder.path().join("t-0");
+    let path = dir.path().join("t-0");
     bencher.counter(BytesCount::new(size)).bench_local(|| {
         Log::open(&home, &path, partition(0), LogOptions::default(), OpenHints::default(), NOW_MS).unwrap()
     });

@@ -42,9 +42,9 @@ fn main() {
         "GB/s          crc32c 1 core  crc32c {cores} cores  crc32c read  verify 1 core  verify {cores} cores  share 1  share {cores}"
     );
     for (count, size) in SHAPES {
-        let folder = tempfile::tempdir().unwrap();
-        fill(folder.path(), count, size);
-        let [crc_one, crc_all, read_one, one, all] = measure(folder.path(), cores);
+        let dir = tempfile::tempdir().unwrap();
+        fill(dir.path(), count, size);
+        let [crc_one, crc_all, read_one, one, all] = measure(dir.path(), cores);
         let shape = format!("{count} x {size} B");
         let shares = (one / crc_one * 100.0, all / crc_all * 100.0);
         println!(
@@ -140,9 +140,9 @@ fn verify(directory: &Path, threads: usize, total: usize) {
     assert_eq!((checked[0].damage, bytes), (0, total as u64), "{:?}", checked[0].findings);
 }
 
-fn logs_below(folder: &Path) -> Vec<PathBuf> {
+fn logs_below(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             found.extend(logs_below(&path));

@@ -18,8 +18,8 @@ use klamm_storage::disk::Access;
 
 use every_message::{Entry, RecodeError};
 pub use seeds::{
-    packed, write_batch_seeds, write_directory_seeds, write_file_seeds, write_folder_seeds,
-    write_record_seeds, write_seeds, write_texts,
+    packed, write_batch_seeds, write_dir_seeds, write_directory_seeds, write_file_seeds, write_record_seeds,
+    write_seeds, write_texts,
 };
 
 /// The message of this kind and API.
@@ -61,15 +61,15 @@ pub fn halves(data: &[u8]) -> (&[u8], &[u8]) {
 
 /// Makes a piece of each file of a folder, which is made too, as are folders in it. Pieces that are empty are files that
 /// are missing.
-pub fn write_folder(disk: &dyn Disk, folder: &Path, files: &[&str], data: &[u8]) {
-    write_files(disk, folder, files, pieces(data).map(<[u8]>::to_vec));
+pub fn write_dir(disk: &dyn Disk, dir: &Path, files: &[&str], data: &[u8]) {
+    write_files(disk, dir, files, pieces(data).map(<[u8]>::to_vec));
 }
 
 /// The same with pieces that somebody took apart.
-pub fn write_files(disk: &dyn Disk, folder: &Path, files: &[&str], pieces: impl Iterator<Item = Vec<u8>>) {
-    disk.create_dir(folder).expect("a folder in memory");
+pub fn write_files(disk: &dyn Disk, dir: &Path, files: &[&str], pieces: impl Iterator<Item = Vec<u8>>) {
+    disk.create_dir(dir).expect("a folder in memory");
     for (name, piece) in files.iter().zip(pieces).filter(|(_, piece)| !piece.is_empty()) {
-        let path = folder.join(name);
+        let path = dir.join(name);
         let parent = path.parent().expect("a folder");
         if disk.stat(parent).expect("a disk that does not fail").is_none() {
             disk.create_dir(parent).expect("a folder in memory");

@@ -12,34 +12,34 @@ use crate::{LIMITS, SMALL_FILES};
 
 /// A corpus that is still to be filled.
 struct Corpus {
-    folder: PathBuf,
+    dir: PathBuf,
     count: usize,
 }
 
 impl Corpus {
     /// `None` where something is there.
     fn empty(target: &str) -> Option<Self> {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
-        if fs::read_dir(&folder).is_ok_and(|mut entries| entries.next().is_some()) {
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
+        if fs::read_dir(&dir).is_ok_and(|mut entries| entries.next().is_some()) {
             return None;
         }
-        fs::create_dir_all(&folder).expect("the corpus folder");
-        Some(Self { folder, count: 0 })
+        fs::create_dir_all(&dir).expect("the corpus folder");
+        Some(Self { dir, count: 0 })
     }
 
     fn add(&mut self, seed: &[u8]) {
         self.count += 1;
-        fs::write(self.folder.join(format!("seed-{}", self.count)), seed).expect("a seed");
+        fs::write(self.dir.join(format!("seed-{}", self.count)), seed).expect("a seed");
     }
 }
 
 /// Every file that Kafka wrote, in the order of paths.
 fn files() -> Vec<PathBuf> {
     let mut found = Vec::new();
-    let mut folders = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("../testdata/kafka")];
-    while let Some(folder) = folders.pop() {
-        for path in fs::read_dir(folder).expect("testdata").flatten().map(|entry| entry.path()) {
-            if path.is_dir() { folders.push(path) } else { found.push(path) }
+    let mut dirs = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("../testdata/kafka")];
+    while let Some(dir) = dirs.pop() {
+        for path in fs::read_dir(dir).expect("testdata").flatten().map(|entry| entry.path()) {
+            if path.is_dir() { dirs.push(path) } else { found.push(path) }
         }
     }
     found.sort();
@@ -118,11 +118,11 @@ pub fn write_batch_seeds(target: &str, seed: impl Fn(&[u8]) -> Option<Vec<u8>>) 
 
 /// Fills `corpus/TARGET/` with the records of the logs below folders of this name, their keys (where they are wanted)
 /// and values as pieces, unless something is there.
-pub fn write_record_seeds(target: &str, folder: &str, with_keys: bool) {
+pub fn write_record_seeds(target: &str, dir: &str, with_keys: bool) {
     let Some(mut corpus) = Corpus::empty(target) else { return };
     for file in files() {
         let text = file.to_string_lossy();
-        if !text.contains(folder) || !(text.ends_with(".log") || text.ends_with(".checkpoint")) {
+        if !text.contains(dir) || !(text.ends_with(".log") || text.ends_with(".checkpoint")) {
             continue;
         }
         let mut seed = Vec::new();
@@ -143,12 +143,12 @@ pub fn write_record_seeds(target: &str, folder: &str, with_keys: bool) {
 
 /// Fills `corpus/TARGET/` with Kafka's folders, each as a byte and the pieces that `names` says, unless something is
 /// there.
-pub fn write_folder_seeds(target: &str, names: &[&str]) {
+pub fn write_dir_seeds(target: &str, names: &[&str]) {
     let Some(mut corpus) = Corpus::empty(target) else { return };
     let all = files();
     let logs = all.iter().filter(|file| file.extension().is_some_and(|suffix| suffix == "log"));
-    for folder in logs.filter_map(|file| file.parent()) {
-        let files = names.iter().flat_map(|name| piece(&fs::read(folder.join(name)).unwrap_or_default()));
+    for dir in logs.filter_map(|file| file.parent()) {
+        let files = names.iter().flat_map(|name| piece(&fs::read(dir.join(name)).unwrap_or_default()));
         let seed: Vec<u8> = [0].into_iter().chain(files).collect();
         if seed.len() < 1 << 17 {
             corpus.add(&seed);
@@ -163,15 +163,15 @@ pub fn write_directory_seeds(target: &str, names: &[&str]) {
     let all = files();
     let roots = all.iter().filter(|file| file.ends_with("meta.properties")).filter_map(|file| file.parent());
     for root in roots {
-        let mut folders: Vec<&Path> = all.iter().filter_map(|file| file.parent()).collect();
-        folders.retain(|folder| folder.parent() == Some(root));
-        folders.dedup();
-        for folder in &folders {
-            let place = |name: &str| match name.strip_prefix("t-0/") {
-                Some(name) => folder.join(name),
+        let mut dirs: Vec<&Path> = all.iter().filter_map(|file| file.parent()).collect();
+        dirs.retain(|dir| dir.parent() == Some(root));
+        dirs.dedup();
+        for dir in &dirs {
+            let position = |name: &str| match name.strip_prefix("t-0/") {
+                Some(name) => dir.join(name),
                 None => root.join(name),
             };
-            let files = names.iter().flat_map(|name| piece(&fs::read(place(name)).unwrap_or_default()));
+            let files = names.iter().flat_map(|name| piece(&fs::read(position(name)).unwrap_or_default()));
             let seed: Vec<u8> = [0].into_iter().chain(files).collect();
             corpus.add(&seed);
         }

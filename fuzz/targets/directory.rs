@@ -9,8 +9,8 @@ use std::sync::Arc;
 use klamm_cli_base::output::Output;
 use klamm_cli_inspect::dump_segment::dump_all;
 use klamm_cli_inspect::verify::{Pass, repair};
-use klamm_storage::Disk;
 use klamm_log_reader::{DirectoryReader, LogReader};
+use klamm_storage::Disk;
 use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::Offset;
 use libfuzzer_sys::fuzz_target;
@@ -66,8 +66,8 @@ fuzz_target!(init: klamm_fuzz::write_directory_seeds("directory", &FILES), |data
 fn read(disk: &Arc<dyn Disk>, root: &Path) {
     let Ok(reader) = DirectoryReader::open(Arc::clone(disk), root) else { return };
     let _ = (reader.meta_properties(), reader.is_clean(), reader.checkpoint("replication-offset-checkpoint"));
-    for folder in reader.dirs().expect("a disk that does not fail") {
-        if let Ok(Some(log)) = reader.log(&folder.partition) {
+    for dir in reader.dirs().expect("a disk that does not fail") {
+        if let Ok(Some(log)) = reader.log(&dir.partition) {
             read_log(&log);
         }
     }

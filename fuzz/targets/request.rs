@@ -2,9 +2,9 @@
 #![no_main]
 
 use bytes::Bytes;
+use klamm_protocol::Decoder;
 use klamm_protocol::frame::RequestHeader;
 use klamm_protocol::schema::Kind;
-use klamm_protocol::Decoder;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(init: klamm_fuzz::write_seeds("request"), |data: &[u8]| {

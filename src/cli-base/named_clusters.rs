@@ -26,20 +26,19 @@ pub struct NamedCluster {
 
 impl NamedCluster {
     pub(crate) fn read(name: &str, environment: impl Fn(&str) -> Option<OsString>) -> anyhow::Result<Self> {
-        let Some(folder) = folder(&environment) else {
+        let Some(dir) = dir(&environment) else {
             return Err(usage(format!(
                 "cannot find the cluster @{name}: neither XDG_CONFIG_HOME nor HOME is set"
             )));
         };
-        let path = folder.join(format!("{name}.{EXTENSION}"));
+        let path = dir.join(format!("{name}.{EXTENSION}"));
         if name.contains('/') || matches!(path.try_exists(), Ok(false)) {
-            let known: Vec<String> = names_in(&folder).iter().map(|name| format!("@{name}")).collect();
+            let known: Vec<String> = names_in(&dir).iter().map(|name| format!("@{name}")).collect();
             let known = match known.as_slice() {
                 [] => "no clusters are defined".to_owned(),
                 known => format!("the known clusters are {}", known.join(", ")),
             };
-            let path =
-                if name.is_empty() || name.contains('/') { folder.join("NAME.properties") } else { path };
+            let path = if name.is_empty() || name.contains('/') { dir.join("NAME.properties") } else { path };
             return Err(usage(format!(
                 "unknown cluster @{name}: {known}. To define one, write bootstrap.servers=HOST:PORT to {}",
                 path.display()
@@ -83,11 +82,11 @@ impl NamedCluster {
 
 /// The names of all clusters, sorted.
 pub fn names() -> Vec<String> {
-    folder(&variable).map(|folder| names_in(&folder)).unwrap_or_default()
+    dir(&variable).map(|dir| names_in(&dir)).unwrap_or_default()
 }
 
-fn names_in(folder: &Path) -> Vec<String> {
-    let paths = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+fn names_in(dir: &Path) -> Vec<String> {
+    let paths = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let files = paths.filter(|path| path.extension().is_some_and(|it| it == EXTENSION) && path.is_file());
     let mut names: Vec<String> =
         files.filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned())).collect();
@@ -96,7 +95,7 @@ fn names_in(folder: &Path) -> Vec<String> {
 }
 
 /// The XDG Base Directory Specification requires a relative path to be ignored.
-fn folder(environment: &impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
+fn dir(environment: &impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
     let configured = environment("XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     Some(configured.or_else(|| Some(Path::new(&environment("HOME")?).join(".config")))?.join("klamm"))
 }

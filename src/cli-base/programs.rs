@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_klamm_is_told_from_kafka_on_either_listener() {
+    fn an_older_klamm_is_distinguished_from_kafka_on_either_listener() {
         assert_eq!(program(&[0, 41], false), Program::Kafka);
         assert_eq!(program(&[0, 41, 88], true), Program::Kafka);
         assert_eq!(program(&[41, 52], true), Program::Kafka);

@@ -112,10 +112,11 @@ fn replace(value: &str, providers: &BTreeMap<&str, Provider>) -> Result<String, 
         rest.split_once("${").and_then(|(before, open)| Some((before, open.split_once('}')?)))
     {
         resolved.push_str(before);
-        let known = reference.split_once(':').and_then(|(name, place)| Some((providers.get(name)?, place)));
+        let known =
+            reference.split_once(':').and_then(|(name, location)| Some((providers.get(name)?, location)));
         match known {
-            Some((provider, place)) => {
-                let (path, key) = place.split_once(':').unwrap_or(("", place));
+            Some((provider, location)) => {
+                let (path, key) = location.split_once(':').unwrap_or(("", location));
                 let found = provider.get(path, key);
                 resolved += &found.map_err(|why| format!("cannot resolve ${{{reference}}}: {why}"))?;
             }
@@ -209,21 +210,21 @@ mod tests {
 
     /// Resolves one value, with `@` for a folder that has `open/` and, outside the allowed paths, `opener/`.
     fn resolved(value: &str, options: &str) -> Result<String, String> {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         for name in ["open", "opener"] {
-            fs::create_dir(folder.path().join(name)).unwrap();
-            fs::write(folder.path().join(name).join("words"), "a=1\na=s\\u00e9same\nb:c=${v:PATH}\nb\\:c=2")
+            fs::create_dir(dir.path().join(name)).unwrap();
+            fs::write(dir.path().join(name).join("words"), "a=1\na=s\\u00e9same\nb:c=${v:PATH}\nb\\:c=2")
                 .unwrap();
         }
-        fs::write(folder.path().join("open/word"), "one\ntwo\n").unwrap();
-        std::os::unix::fs::symlink("../opener", folder.path().join("open/link")).unwrap();
+        fs::write(dir.path().join("open/word"), "one\ntwo\n").unwrap();
+        std::os::unix::fs::symlink("../opener", dir.path().join("open/link")).unwrap();
         let text = format!(
             "{NAMES}=f, d,v\n{PREFIX}f.class={PACKAGE}FileConfigProvider\n{PREFIX}f.param.allowed.paths=@/open\n\
             {PREFIX}d.class={PACKAGE}DirectoryConfigProvider\n{PREFIX}d.param.allowed.paths=@/open\n\
             {PREFIX}v.class={PACKAGE}EnvVarConfigProvider\n{PREFIX}v.param.allowlist.pattern=HOM|PATH.*\n\
             key=${{f:/overridden:a}}"
         );
-        let placed = |text: &str| text.replace('@', folder.path().to_str().unwrap());
+        let placed = |text: &str| text.replace('@', dir.path().to_str().unwrap());
         let mut file = properties::parse(&placed(&text)).unwrap();
         let mut flags = vec![("key".to_owned(), placed(value))];
         assert_eq!(resolve([&mut file, &mut flags], &JavaOptions::parse(options))?, [""; 0]);
@@ -257,10 +258,13 @@ mod tests {
             ("${v:HOME}", "allowlist.pattern"),
             ("${v:PATH_OF_NOTHING}", "not found"),
         ] {
-            let said = resolved(value, "").unwrap_err();
-            assert!(said.starts_with("key: cannot resolve") && said.contains(word), "{value}: {said}");
+            let message = resolved(value, "").unwrap_err();
+            assert!(
+                message.starts_with("key: cannot resolve") && message.contains(word),
+                "{value}: {message}"
+            );
         }
-        let said = resolved("", &format!("-D{ALLOWED_CLASSES}=none")).unwrap_err();
-        assert!(said.contains("FileConfigProvider is not in the list"), "{said}");
+        let message = resolved("", &format!("-D{ALLOWED_CLASSES}=none")).unwrap_err();
+        assert!(message.contains("FileConfigProvider is not in the list"), "{message}");
     }
 }

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn written_values_read_back_unchanged() {
         let mut tally = Tally::default();
         tally.count("t", 4, Some(1), 5, 5);
         let count = Count {

@@ -150,7 +150,7 @@ async fn serve(
     output.flush_all()?;
     let exit = loop {
         tokio::select! {
-            asked = signals.next_of_service() => if let Some(exit) = asked { break exit },
+            requested = signals.next_of_service() => if let Some(exit) = requested { break exit },
             () = registry.failed() => anyhow::bail!("the registry has failed; see the log lines above"),
         }
     };

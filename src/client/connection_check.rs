@@ -167,12 +167,12 @@ impl Checker<'_> {
             attempts.spawn(async move { (address, TcpStream::connect(address).await) });
         }
         let mut made = None;
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         let all = async {
             while let Some(attempt) = attempts.join_next().await {
                 match attempt {
                     Ok((address, Ok(tcp))) => return Ok(made.insert((address, tcp)).0),
-                    Ok((address, Err(error))) => refused.push(format!("{address}: {error}")),
+                    Ok((address, Err(error))) => rejected.push(format!("{address}: {error}")),
                     // The tasks are not aborted before this ends, and do not panic.
                     Err(_) => {}
                 }
@@ -181,16 +181,16 @@ impl Checker<'_> {
         };
         let outcome = self.with_timeout(all).await;
         let except =
-            if refused.is_empty() { String::new() } else { format!(", but not {}", refused.join(", ")) };
+            if rejected.is_empty() { String::new() } else { format!(", but not {}", rejected.join(", ")) };
         match (outcome, made) {
             (Ok(address), Some((_, tcp))) => {
                 self.pass(Step::Port, format!("{address}{except}"));
                 Ok(Some(tcp))
             }
-            (Err(why), _) if refused.is_empty() => {
+            (Err(why), _) if rejected.is_empty() => {
                 Err(failed_step(Step::Port, format!("{}: {why}", self.address)))
             }
-            _ => Err(failed_step(Step::Port, refused.join(", "))),
+            _ => Err(failed_step(Step::Port, rejected.join(", "))),
         }
     }
 
@@ -284,7 +284,7 @@ impl Checker<'_> {
         let offered: Vec<&str> = handshake.mechanisms.iter().map(|name| &**name).collect();
         let offered = offered.join(", ");
         let protocol = if self.options.tls.is_some() { "SSL" } else { "PLAINTEXT" };
-        let refused = match ErrorCode::from_wire(handshake.error_code) {
+        let rejected = match ErrorCode::from_wire(handshake.error_code) {
             ErrorCode::None => None,
             ErrorCode::UnsupportedSaslMechanism => Some(format!(
                 "SASL mechanism {mechanism} is not enabled on this listener: set sasl.mechanism to one of {offered}"
@@ -295,7 +295,7 @@ impl Checker<'_> {
             )),
             code => Some(describe_code(code)),
         };
-        if let Some(why) = refused {
+        if let Some(why) = rejected {
             return Err(failed_step(Step::Mechanism, why));
         }
         self.pass(Step::Mechanism, format!("{mechanism} is among {offered}"));

@@ -121,17 +121,17 @@ mod tests {
     /// The first request gets no response, the second gets NOT_CONTROLLER, and the metadata names a controller that is
     /// gone; then the request succeeds.
     #[tokio::test]
-    async fn a_controller_that_died_or_moved_is_asked_for_and_asked_again() {
-        let asked_metadata = Arc::<AtomicUsize>::default();
-        let asked_topics = Arc::<AtomicUsize>::default();
-        let looks = Arc::clone(&asked_metadata);
-        let creates = Arc::clone(&asked_topics);
-        let bootstrap = Fake::bootstrap(move |asked: MockRequest| match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
+    async fn a_controller_that_died_or_moved_is_looked_up_and_retried() {
+        let metadata_requests = Arc::<AtomicUsize>::default();
+        let requested_topics = Arc::<AtomicUsize>::default();
+        let looks = Arc::clone(&metadata_requests);
+        let creates = Arc::clone(&requested_topics);
+        let bootstrap = Fake::bootstrap(move |request: MockRequest| match request.key() {
+            ApiKey::ApiVersions => request.respond_api_versions(),
             ApiKey::Metadata => {
                 let controller_id = if looks.fetch_add(1, Ordering::SeqCst) == 2 { 9 } else { 1 };
                 let brokers = vec![MetadataResponseBroker { node_id: 1, ..Default::default() }];
-                asked.answer(&MetadataResponse { brokers, controller_id, ..Default::default() })
+                request.respond(&MetadataResponse { brokers, controller_id, ..Default::default() })
             }
             _ => {
                 let error_code = match creates.fetch_add(1, Ordering::SeqCst) {
@@ -140,12 +140,12 @@ mod tests {
                     _ => 0,
                 };
                 let topic = CreatableTopicResult { name: "t".into(), error_code, ..Default::default() };
-                asked.answer(&CreateTopicsResponse { topics: vec![topic], ..Default::default() })
+                request.respond(&CreateTopicsResponse { topics: vec![topic], ..Default::default() })
             }
         });
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
         let response = cluster.controller(&CreateTopicsRequest::default()).await.unwrap();
-        assert_eq!((response.code(), asked_topics.load(Ordering::SeqCst)), (0, 3));
-        assert!(asked_metadata.load(Ordering::SeqCst) >= 4);
+        assert_eq!((response.code(), requested_topics.load(Ordering::SeqCst)), (0, 3));
+        assert!(metadata_requests.load(Ordering::SeqCst) >= 4);
     }
 }

@@ -70,7 +70,7 @@ pub async fn group_coordinator_at(
     group: &str,
     timeout: Duration,
 ) -> Result<BrokerId, ClientError> {
-    let response = Kind::Group.start_find(connection, group, timeout)?.answer().await?;
+    let response = Kind::Group.start_find(connection, group, timeout)?.response().await?;
     Ok(Kind::Group.found(group, &response)?)
 }
 
@@ -157,12 +157,12 @@ impl Coordinator {
     }
 
     /// Awaits a response from the coordinator; see [`Cluster::await_response`].
-    pub(crate) async fn answer<R: Request>(
+    pub(crate) async fn await_response<R: Request>(
         &self,
         connection: &Connection,
         pending: Pending<R>,
     ) -> Result<R::Response, ClientError> {
-        Ok(self.unless_fenced(connection, pending.answer()).await?)
+        Ok(self.unless_fenced(connection, pending.response()).await?)
     }
 
     async fn unless_fenced<T>(
@@ -252,19 +252,19 @@ mod tests {
     async fn a_coordinator_that_the_cluster_has_lost_is_looked_for_again() {
         let looked_for = Arc::new(AtomicI32::new(0));
         let count = Arc::clone(&looked_for);
-        let bootstrap = Fake::bootstrap(move |asked| match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
+        let bootstrap = Fake::bootstrap(move |request| match request.key() {
+            ApiKey::ApiVersions => request.respond_api_versions(),
             ApiKey::Metadata => {
                 let brokers = vec![MetadataResponseBroker { node_id: 1, ..Default::default() }];
-                asked.answer(&MetadataResponse { brokers, ..Default::default() })
+                request.respond(&MetadataResponse { brokers, ..Default::default() })
             }
             ApiKey::FindCoordinator => {
                 // The first response names the broker that died.
                 let node_id = if count.fetch_add(1, Ordering::SeqCst) == 0 { 9 } else { 1 };
                 let coordinators = vec![Found { node_id, ..Default::default() }];
-                asked.answer(&FindCoordinatorResponse { coordinators, ..Default::default() })
+                request.respond(&FindCoordinatorResponse { coordinators, ..Default::default() })
             }
-            _ => asked.answer(&EndTxnResponse::default()),
+            _ => request.respond(&EndTxnResponse::default()),
         });
         let backoff = Backoff { first: Duration::from_micros(100), max: Duration::from_millis(1) };
         let options = ClientOptions { backoff, ..ClientOptions::default() };

@@ -66,22 +66,18 @@ pub struct ClientFilesError {
 
 impl ClientFiles {
     /// The files of the first client have no `name` in theirs.
-    pub fn of(folder: &Path, name: Option<&str>) -> Self {
+    pub fn of(dir: &Path, name: Option<&str>) -> Self {
         let name = name.map(|name| format!("-{name}")).unwrap_or_default();
         Self {
-            java: folder.join(format!("client{name}.properties")),
-            librdkafka: folder.join(format!("librdkafka{name}.properties")),
+            java: dir.join(format!("client{name}.properties")),
+            librdkafka: dir.join(format!("librdkafka{name}.properties")),
         }
     }
 
     /// The files of `user`: those without a name if they hold that user's credentials.
-    pub fn of_user(folder: &Path, user: &str) -> Self {
-        let first = Self::of(folder, None);
-        if first.login().is_some_and(|login| login.user == user) {
-            first
-        } else {
-            Self::of(folder, Some(user))
-        }
+    pub fn of_user(dir: &Path, user: &str) -> Self {
+        let first = Self::of(dir, None);
+        if first.login().is_some_and(|login| login.user == user) { first } else { Self::of(dir, Some(user)) }
     }
 
     /// Whether all clients read this user name or password from the files unchanged.
@@ -138,8 +134,8 @@ impl ClientFiles {
             of_java.trust =
                 vec![("ssl.truststore.type", "PEM".to_owned()), ("ssl.truststore.certificates", trusted)];
             // kcat cannot read a line as long as a certificate.
-            let place = |path: &Path| fs::canonicalize(path).map(|path| path.display().to_string());
-            of_librdkafka.trust = vec![("ssl.ca.location", place(authority).map_err(at(authority))?)];
+            let location = |path: &Path| fs::canonicalize(path).map(|path| path.display().to_string());
+            of_librdkafka.trust = vec![("ssl.ca.location", location(authority).map_err(at(authority))?)];
             head += "\n# On another machine, copy the files that the ssl. lines name too, and write there where they are";
             if let ClientCertificate::Own(path) = certificate {
                 let text = fs::read_to_string(path).map_err(at(path))?;
@@ -151,9 +147,9 @@ impl ClientFiles {
                     // Its issuer is trusted anyway.
                     ("ssl.keystore.certificate.chain", continued(first_of(chain))),
                 ];
-                let place = place(path).map_err(at(path))?;
+                let location = location(path).map_err(at(path))?;
                 of_librdkafka.key =
-                    vec![("ssl.certificate.location", place.clone()), ("ssl.key.location", place)];
+                    vec![("ssl.certificate.location", location.clone()), ("ssl.key.location", location)];
             }
         }
         write_properties(&self.librdkafka, &head, &librdkafka, &of_librdkafka, replace)
@@ -204,8 +200,8 @@ fn write_properties(
     for line in known.lines() {
         let key = line.split_once('=').map(|(key, _)| key);
         match missing.iter().position(|(name, _)| Some(*name) == key) {
-            Some(place) => {
-                let (name, value) = missing.remove(place);
+            Some(location) => {
+                let (name, value) = missing.remove(location);
                 text += &format!("{name}={value}\n");
             }
             None => text += &format!("{line}\n"),
@@ -238,11 +234,11 @@ mod tests {
 
     #[test]
     fn an_existing_file_keeps_added_settings() {
-        let folder = tempfile::tempdir().unwrap();
-        let ca = folder.path().join("ca.pem");
+        let dir = tempfile::tempdir().unwrap();
+        let ca = dir.path().join("ca.pem");
         fs::write(&ca, "-----BEGIN CERTIFICATE-----\nbootstrap.servers\n-----END CERTIFICATE-----\n")
             .unwrap();
-        let files = ClientFiles::of(folder.path(), None);
+        let files = ClientFiles::of(dir.path(), None);
         let mut endpoints = ClientEndpoints { bootstrap: "a:1".to_owned(), protocol: SecurityProtocol::Ssl };
         let mut tls = ClientTls { authority: ca, certificate: ClientCertificate::Unneeded };
         files.write(&endpoints, Some(&tls), None, replace).unwrap();
@@ -275,7 +271,7 @@ mod tests {
         files.write(&endpoints, Some(&tls), Some((&login, Hash::Sha512)), replace).unwrap();
         assert_eq!(fs::read_to_string(&files.java).unwrap(), text);
         // A listener that asks for a certificate from now on.
-        let client = folder.path().join("client.pem");
+        let client = dir.path().join("client.pem");
         fs::write(
             &client,
             "-----BEGIN PRIVATE KEY-----\nk\n-----BEGIN CERTIFICATE-----\nc\n-----END CERTIFICATE-----\nca",

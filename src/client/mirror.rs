@@ -290,7 +290,7 @@ impl Mirrors {
         // Producers do not retry, so every leader must know before they are started.
         let topic = self.describe_one(name.as_str(), id).await?;
         let mut aborted = Vec::new();
-        for (index, result) in self.ask_leaders(name, &topic, |_, it| !it.promotions.is_empty()).await? {
+        for (index, result) in self.call_leaders(name, &topic, |_, it| !it.promotions.is_empty()).await? {
             let ended = result.aborted_transactions.iter();
             aborted.extend(ended.map(|ended| transaction(index, ended.producer_id, ended.first_offset)));
         }
@@ -302,7 +302,7 @@ impl Mirrors {
         let topic = self.describe_one(name.as_str(), id).await?;
         let mut request = request(MirrorAction::Promote, name.as_str(), id);
         for (index, result) in
-            self.ask_leaders(name, &topic, |_, _| topic.state == MirrorState::Stopping).await?
+            self.call_leaders(name, &topic, |_, _| topic.state == MirrorState::Stopping).await?
         {
             request.highest_producer_id = request.highest_producer_id.max(result.highest_producer_id);
             request.partitions.push(AlterMirrorPartition {
@@ -319,7 +319,7 @@ impl Mirrors {
 
     /// Waits until the leaders of the chosen partitions have applied `topic`, and returns their results. If the topic is
     /// no longer being copied, they abort its open transactions.
-    async fn ask_leaders(
+    async fn call_leaders(
         &self,
         name: &TopicName,
         topic: &MirrorTopic,
@@ -339,7 +339,7 @@ impl Mirrors {
         // The topic exists, so its name is valid.
         let Ok(name) = TopicName::new(name) else { return Ok(()) };
         let is_chosen = |index, _: &_| topic.state.is_copying() && only.is_none_or(|only| only == index);
-        self.ask_leaders(&name, &topic, is_chosen).await.map(drop)
+        self.call_leaders(&name, &topic, is_chosen).await.map(drop)
     }
 
     async fn describe_one(&self, name: &str, id: Uuid) -> Result<MirrorTopic, ClientError> {
@@ -422,28 +422,28 @@ impl Mirrors {
         }
         let timeout = self.cluster.options().request_timeout;
         let mut sent = Vec::with_capacity(by_leader.len());
-        for (leader, places) in by_leader {
+        for (leader, positions) in by_leader {
             let request = WriteMirrorRecordsRequest {
                 // The broker's error is more specific than a timeout here.
                 timeout_ms: i32::try_from(timeout.as_millis() / 2).unwrap_or(i32::MAX),
                 abort_transactions: aborts,
-                partitions: places.iter().map(|at| writes[*at].0.to_data(writes[*at].1)).collect(),
+                partitions: positions.iter().map(|at| writes[*at].0.to_data(writes[*at].1)).collect(),
                 ..Default::default()
             };
             let pending = self.cluster.connection(leader, Channel::Produce).await.and_then(|connection| {
                 let version = connection.version_of::<WriteMirrorRecordsRequest>(i16::MAX)?;
                 Ok(connection.start(&request, version, timeout)?)
             });
-            sent.push((places, pending));
+            sent.push((positions, pending));
         }
-        for (places, pending) in sent {
-            let response = async { Ok::<_, ClientError>(pending?.answer().await?) }.await;
+        for (positions, pending) in sent {
+            let response = async { Ok::<_, ClientError>(pending?.response().await?) }.await;
             let mut results = response.map(|response| response.partitions.into_iter());
             let missing = || MirrorPartitionResult {
                 error_code: ErrorCode::UnknownServerError.code(),
                 ..Default::default()
             };
-            for at in places {
+            for at in positions {
                 let result = results.as_mut().map(|results| results.next().unwrap_or_else(missing));
                 outcomes.push((at, result.map_err(|error| error.clone())));
             }

@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn murmur2_gives_what_javas_client_gives() {
+    fn murmur2_matches_the_java_client() {
         // The vectors of Kafka's own UtilsTest.
         let known = [
             ("21", -973_932_308),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn crc32_gives_what_zlib_gives() {
+    fn crc32_matches_zlib() {
         assert_eq!(crc32(b"123456789"), 0xcbf4_3926);
     }
 

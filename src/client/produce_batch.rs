@@ -43,7 +43,7 @@ impl Cluster {
         let (leader, _) = self.leader_now(partition).await?;
         let connection = self.connection(leader, Channel::Produce).await?;
         let version = connection.version_of::<ProduceRequest>(NAMES_UP_TO)?;
-        let response = connection.start(&request, version, timeout)?.answer().await?;
+        let response = connection.start(&request, version, timeout)?.response().await?;
         let Some(result) = response.responses.into_iter().flat_map(|topic| topic.partition_responses).next()
         else {
             return Err(BrokerError {

@@ -55,10 +55,10 @@ mod tests {
         ]);
         let super_users = vec!["User:anna".to_owned(), "User:CN=bob,O=x".to_owned()];
         assert_eq!(config, Ok(Some(AuthorizerConfig { super_users, allow_everyone_if_no_acl_found: true })));
-        let said = load(&[(CLASS, "org.example.Authorizer")]).unwrap_err();
-        assert!(said.contains("does not support other authorizers"), "{said}");
-        assert!(said.ends_with(STANDARD_AUTHORIZER), "the default would allow everything: {said}");
-        let said = load(&[(CLASS, STANDARD_AUTHORIZER), (SUPER_USERS, "anna")]).unwrap_err();
-        assert!(said.contains("such as User:anna"), "{said}");
+        let message = load(&[(CLASS, "org.example.Authorizer")]).unwrap_err();
+        assert!(message.contains("does not support other authorizers"), "{message}");
+        assert!(message.ends_with(STANDARD_AUTHORIZER), "the default would allow everything: {message}");
+        let message = load(&[(CLASS, STANDARD_AUTHORIZER), (SUPER_USERS, "anna")]).unwrap_err();
+        assert!(message.contains("such as User:anna"), "{message}");
     }
 }

@@ -304,7 +304,7 @@ impl Default for BrokerConfig {
 fn resolve_listeners(layers: &BrokerLayers) -> Result<Resolved, ConfigError> {
     let text = |name: &str| Ok(layers.text(name)?.unwrap_or_default());
     let roles = layers.list("process.roles")?;
-    let has_role = |wanted: &str| roles.iter().any(|role| role == wanted);
+    let has_role = |requested: &str| roles.iter().any(|role| role == requested);
     ListenerSettings {
         listeners: &text("listeners")?,
         advertised: layers.text("advertised.listeners")?.as_deref(),
@@ -358,7 +358,7 @@ fn inter_broker_listener(
         clients.iter().copied().partition(|listener| !matches!(listener.address, ListenAddress::Unix(_)));
     let reached = if far.is_empty() { near } else { far };
     let with_protocol = |protocol| reached.iter().copied().find(|listener| listener.protocol == protocol);
-    let (key, wanted, found) = match (layers.text(NAME)?, protocol) {
+    let (key, requested, found) = match (layers.text(NAME)?, protocol) {
         (Some(_), Some(_)) => {
             return Err(ConfigError::Conflict(format!("{NAME} and {PROTOCOL} are both set; set only one")));
         }
@@ -378,7 +378,7 @@ fn inter_broker_listener(
     let why = || format!("advertised.listeners has no such listener, only {}", names());
     match found {
         Some(listener) => Ok(Some(listener.name.clone())),
-        None => Err(ConfigError::InvalidValue { name: key.to_owned(), value: wanted, why: why() }),
+        None => Err(ConfigError::InvalidValue { name: key.to_owned(), value: requested, why: why() }),
     }
 }
 

@@ -244,11 +244,11 @@ mod tests {
         described.into_iter().find(|config| config.name == name).unwrap()
     }
 
-    fn places(config: &DescribedConfig) -> Vec<String> {
-        let place = |synonym: &Synonym| {
+    fn sources(config: &DescribedConfig) -> Vec<String> {
+        let position = |synonym: &Synonym| {
             format!("{}:{}={}", synonym.source.name(), synonym.name, synonym.value.as_deref().unwrap_or("?"))
         };
-        config.synonyms.iter().map(place).collect()
+        config.synonyms.iter().map(position).collect()
     }
 
     fn map(name: &str, value: &str) -> BTreeMap<String, String> {
@@ -262,7 +262,7 @@ mod tests {
         let config = find(broker.describe_topic(&map("max.message.bytes", "7")), "max.message.bytes");
         assert_eq!(config.value.as_deref(), Some("7"));
         assert_eq!(
-            places(&config),
+            sources(&config),
             [
                 "DYNAMIC_TOPIC_CONFIG:max.message.bytes=7",
                 "DYNAMIC_DEFAULT_BROKER_CONFIG:message.max.bytes=6",
@@ -283,7 +283,7 @@ mod tests {
         );
         let config = find(broker.describe_group(&map(key, "47000")), key);
         assert_eq!(
-            places(&config),
+            sources(&config),
             [
                 "DYNAMIC_GROUP_CONFIG:consumer.session.timeout.ms=47000",
                 "STATIC_BROKER_CONFIG:group.consumer.session.timeout.ms=50000",

@@ -324,7 +324,7 @@ mod tests {
 
     #[test]
     fn all_invalid_settings_of_a_file_are_reported_together() {
-        let said = load(&[
+        let message = load(&[
             ("principal.builder.class", "org.example.Builder"),
             ("authorizer.class.name", "org.example.Authorizer"),
             ("listeners", "CLIENTS://:9092,OTHERS://:9093,CONTROLLER://:9094"),
@@ -335,41 +335,41 @@ mod tests {
             ("num.partition", "3"),
         ])
         .unwrap_err();
-        assert!(said.starts_with("4 settings are invalid:\n"), "{said}");
+        assert!(message.starts_with("4 settings are invalid:\n"), "{message}");
         for word in [
             "replace it with ssl.principal.mapping.rules",
             "authorizer.class.name=",
             "Invalid value 1GiB for configuration log.segment.bytes",
             "did you mean \"num.partitions\"?",
         ] {
-            assert!(said.contains(word), "{word}: {said}");
+            assert!(message.contains(word), "{word}: {message}");
         }
     }
 
     #[test]
     fn tls_and_sasl_settings_apply_only_if_a_listener_uses_them() {
-        let (_, said) = load(&[
+        let (_, message) = load(&[
             ("ssl.endpoint.identification.algorithm", "HTTPS"),
             ("listener.name.controlplane-9090.ssl.client.auth", "required"),
             ("sasl.enabled.mechanisms", ""),
         ])
         .unwrap();
         assert_eq!(
-            said,
+            message,
             "no listener uses SASL, so these settings have no effect: sasl.enabled.mechanisms\n\
              no listener uses TLS, so these settings have no effect: \
              listener.name.controlplane-9090.ssl.client.auth, ssl.endpoint.identification.algorithm"
         );
-        let said = load(&[("listener.name.a.max.connections", "x")]).unwrap_err();
+        let message = load(&[("listener.name.a.max.connections", "x")]).unwrap_err();
         assert!(
-            said.contains("configuration listener.name.a.max.connections"),
-            "the name in the file: {said}"
+            message.contains("configuration listener.name.a.max.connections"),
+            "the name in the file: {message}"
         );
     }
 
     #[test]
     fn a_security_setting_for_an_unknown_listener_is_reported() {
-        let (_, said) = load(&[
+        let (_, message) = load(&[
             ("listeners", "SASL_SSL://:9092"),
             ("ssl.keystore.location", "/k.pem"),
             ("sasl.enabled.mechanisms", "PLAIN"),
@@ -381,7 +381,7 @@ mod tests {
         .unwrap();
         let names =
             ": listener.name.outside.sasl.enabled.mechanisms, listener.name.sasl.ssl.ssl.client.auth;";
-        assert!(said.contains(names) && said.lines().count() == 1, "{said}");
+        assert!(message.contains(names) && message.lines().count() == 1, "{message}");
     }
 
     #[test]
@@ -400,8 +400,8 @@ mod tests {
             ("log.roll.ms", "0"),
             ("log.roll.jitter.ms", "-1"),
         ] {
-            let said = load(&[(name, value)]).unwrap_err();
-            assert!(said.contains(name), "{said}");
+            let message = load(&[(name, value)]).unwrap_err();
+            assert!(message.contains(name), "{message}");
         }
     }
 
@@ -414,8 +414,11 @@ mod tests {
         let (config, _) = load(&by("inside")).unwrap();
         assert_eq!(config.replication.inter_broker_listener.as_deref(), Some("INSIDE"));
         for name in ["CLIENT", "CONTROLLER"] {
-            let said = load(&by(name)).unwrap_err();
-            assert!(said.contains("inter.broker.listener.name") && said.contains("only INSIDE"), "{said}");
+            let message = load(&by(name)).unwrap_err();
+            assert!(
+                message.contains("inter.broker.listener.name") && message.contains("only INSIDE"),
+                "{message}"
+            );
         }
         let listen = vec!["127.0.0.1:0".to_owned()];
         assert!(
@@ -432,8 +435,8 @@ mod tests {
             ("metadata.log.dir", "C:kafka\newlogs"),
             ("log.dirs", "kafka\newlogs"),
         ] {
-            let said = load(&[(key, dir)]).unwrap_err();
-            assert!(said.contains("Windows") || said.contains("backslash"), "{key}={dir:?}: {said}");
+            let message = load(&[(key, dir)]).unwrap_err();
+            assert!(message.contains("Windows") || message.contains("backslash"), "{key}={dir:?}: {message}");
         }
     }
 }

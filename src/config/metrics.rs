@@ -40,8 +40,8 @@ mod tests {
         let shown = config.describe().into_iter().find(|shown| shown.name == METRICS_LISTENER).unwrap();
         assert_eq!((shown.value.as_deref(), shown.read_only), (Some("127.0.0.1:9308"), true));
         for (bad, word) in [("9308", "HOST:PORT"), ("unix:/run/x", "HOST:PORT"), ("h:99999", "not a port")] {
-            let said = at(bad).unwrap_err().to_string();
-            assert!(said.contains(METRICS_LISTENER) && said.contains(word), "{said}");
+            let message = at(bad).unwrap_err().to_string();
+            assert!(message.contains(METRICS_LISTENER) && message.contains(word), "{message}");
         }
     }
 }

@@ -198,10 +198,10 @@ mod tests {
 
     #[test]
     fn a_sasl_listener_without_a_mechanism_is_rejected() {
-        let said = load(&[("listener.name.client.sasl.enabled.mechanisms", "")]).unwrap_err();
+        let message = load(&[("listener.name.client.sasl.enabled.mechanisms", "")]).unwrap_err();
         assert!(
-            said.contains("listener.name.client.sasl.enabled.mechanisms") && said.contains("CLIENT"),
-            "{said}"
+            message.contains("listener.name.client.sasl.enabled.mechanisms") && message.contains("CLIENT"),
+            "{message}"
         );
     }
 }

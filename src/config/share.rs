@@ -114,7 +114,7 @@ impl ShareSettings {
 
     pub fn delivery(&self, overrides: &BTreeMap<String, String>) -> DeliverySettings {
         let text = |key| override_value(overrides, key).map(|value| value.to_string());
-        let is = |key, wanted| override_value(overrides, key) == Some(Value::Boolean(wanted));
+        let is = |key, requested| override_value(overrides, key) == Some(Value::Boolean(requested));
         let offset_reset = text("share.auto.offset.reset").and_then(|text| ShareOffsetReset::parse(&text));
         DeliverySettings {
             delivery_count_limit: i16::try_from(self.delivery_count_limit.of(overrides)).unwrap_or(i16::MAX),
@@ -161,7 +161,7 @@ mod tests {
             |value: &str| BTreeMap::from([("share.delivery.count.limit".to_owned(), value.to_owned())]);
         assert_eq!(settings.share.delivery(&overrides("3")).delivery_count_limit, 3);
         assert_eq!(settings.share.delivery(&overrides("11")).delivery_count_limit, 10);
-        let refusal = settings.check_group(&overrides("11")).unwrap_err().to_string();
-        assert!(refusal.contains("group.share.max.delivery.count.limit, 10"), "{refusal}");
+        let rejection = settings.check_group(&overrides("11")).unwrap_err().to_string();
+        assert!(rejection.contains("group.share.max.delivery.count.limit, 10"), "{rejection}");
     }
 }

@@ -118,8 +118,8 @@ mod tests {
             ("assignor.name", "range", "the only assignor is sticky"),
             ("rack.aware.assignment.tags", "a, b,a", "it names a twice"),
         ] {
-            let refusal = settings.check_group(&set(key, value)).unwrap_err().to_string();
-            assert!(refusal.contains(reason), "{refusal}");
+            let rejection = settings.check_group(&set(key, value)).unwrap_err().to_string();
+            assert!(rejection.contains(reason), "{rejection}");
         }
     }
 }

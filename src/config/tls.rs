@@ -347,8 +347,8 @@ mod tests {
                 "listener.name.inside.ssl.end",
             ),
         ] {
-            let said = load(settings).unwrap_err();
-            assert!(said.contains(word), "{settings:?}: {said}");
+            let message = load(settings).unwrap_err();
+            assert!(message.contains(word), "{settings:?}: {message}");
         }
     }
 }

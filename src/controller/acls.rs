@@ -49,10 +49,10 @@ fn check_count(entries: usize) -> Result<(), ApiError> {
 
 pub(super) fn create(context: &mut Context<'_>, request: &CreateAclsRequest) -> Decision<CreateAclsResponse> {
     let mut records = Vec::new();
-    let refused = check_request(context, request.creations.len()).err();
+    let rejected = check_request(context, request.creations.len()).err();
     let mut made = HashSet::new();
     let results = request.creations.iter().map(|creation| {
-        let outcome = match &refused {
+        let outcome = match &rejected {
             Some(rejection) => Err(rejection.clone()),
             None => check_new(context, creation),
         };
@@ -67,9 +67,9 @@ pub(super) fn create(context: &mut Context<'_>, request: &CreateAclsRequest) -> 
     });
     let results = results.collect();
     // Applied together, so that the ACL index is not rebuilt for each entry.
-    let refused = context.apply(&records).err();
+    let rejected = context.apply(&records).err();
     let mut response = CreateAclsResponse { results, ..CreateAclsResponse::default() };
-    if let Some(rejection) = refused {
+    if let Some(rejection) = rejected {
         response.reject(&rejection);
         records.clear();
     }

@@ -26,12 +26,12 @@ pub(super) fn alter(
     let mut records = Vec::new();
     let mut response = AlterClientQuotasResponse::default();
     let allowed = context.authorization.cluster(Operation::AlterConfigs);
-    let refused = allowed.map_err(ApiError::from).and_then(|()| check_size(request)).err();
+    let rejected = allowed.map_err(ApiError::from).and_then(|()| check_size(request)).err();
     let mut seen = BTreeSet::new();
     let twice: BTreeSet<_> =
         request.entries.iter().map(entity).filter(|it| !seen.insert(it.clone())).collect();
     for entry in &request.entries {
-        let outcome = match &refused {
+        let outcome = match &rejected {
             Some(rejection) => Err(rejection.clone()),
             None if twice.contains(&entity(entry)) => {
                 Err(invalid("The entity appears more than once in the request."))

@@ -449,17 +449,17 @@ fn check_thread_count(name: &str, before: &BrokerConfig, after: &BrokerConfig) -
         return Ok(());
     }
     let number = |config: &BrokerConfig| config.text(name).and_then(|text| text.parse::<i64>().ok());
-    let (Some(current), Some(wanted)) = (number(before), number(after)) else { return Ok(()) };
+    let (Some(current), Some(requested)) = (number(before), number(after)) else { return Ok(()) };
     let reject = |rule: &str| {
-        Err(invalid(format!("{name}={wanted} is invalid: it must be {rule} the current value {current}")))
+        Err(invalid(format!("{name}={requested} is invalid: it must be {rule} the current value {current}")))
     };
-    if wanted < 1 && name == "log.cleaner.threads" {
-        return Err(invalid(format!("{name}={wanted} is invalid: it must be at least 1")));
+    if requested < 1 && name == "log.cleaner.threads" {
+        return Err(invalid(format!("{name}={requested} is invalid: it must be at least 1")));
     }
-    if wanted < current / 2 {
+    if requested < current / 2 {
         return reject("at least half");
     }
-    if wanted > current * 2 {
+    if requested > current * 2 {
         return reject("no more than double");
     }
     Ok(())

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn an_envelope_without_a_sender_is_refused() {
+    fn an_envelope_without_a_sender_is_rejected() {
         let sealed =
             wrap_in_envelope(&client("10.1.2.3"), ApiKey::CreateTopics, 7, &CreateTopicsRequest::default())
                 .unwrap();

@@ -64,8 +64,8 @@ impl Channel {
     async fn connection(&self, to: &Endpoint, api: ApiKey) -> Result<Connection, ConnectionError> {
         let slot = Arc::clone(self.connections.lock().entry(api).or_default());
         let mut known = slot.lock().await;
-        if let Some((place, connection)) = &*known
-            && place == to
+        if let Some((location, connection)) = &*known
+            && location == to
             && connection.broken().is_none()
         {
             return Ok(connection.clone());
@@ -97,7 +97,7 @@ impl Channel {
                 let response = connection.call(&envelope).await?;
                 match (ErrorCode::from_wire(response.error_code), response.response_data) {
                     (ErrorCode::None, Some(inside)) => inside,
-                    (code, _) => return Err(ConnectionError::Refused { peer, code }),
+                    (code, _) => return Err(ConnectionError::Rejected { peer, code }),
                 }
             }
         };
@@ -212,7 +212,7 @@ impl Controller {
                     let why = format!("The controller at {peer} does not support this request.");
                     return self.reject(request, ErrorCode::UnsupportedVersion, &why);
                 }
-                Err(ref error @ ConnectionError::Refused { ref peer, code }) if !error.is_retriable() => {
+                Err(ref error @ ConnectionError::Rejected { ref peer, code }) if !error.is_retriable() => {
                     let why = format!(
                         "The controller at {peer} rejects requests from this broker: {}",
                         code.message()

@@ -11,7 +11,7 @@ use klamm_storage::scan::{SCAN_WINDOW, Scanner};
 use klamm_types::{Offset, Uuid};
 
 use super::error::ControllerError;
-use super::preflight::{Claimant, FoundMetadata};
+use super::preflight::{FoundMetadata, NodeIdentity};
 use super::replay::io;
 
 /// The topics whose deletion is in the metadata log.
@@ -26,7 +26,7 @@ pub struct RemovedTopics {
 
 impl FoundMetadata {
     /// Reads the whole metadata log, including the part before its newest snapshot.
-    pub fn removed_topics(&self, claimant: &Claimant) -> Result<RemovedTopics, ControllerError> {
+    pub fn removed_topics(&self, identity: &NodeIdentity) -> Result<RemovedTopics, ControllerError> {
         let segments = &self.replayed.segments;
         let mut removed = RemovedTopics {
             is_complete: segments.first() == Some(&Offset::ZERO),
@@ -34,8 +34,8 @@ impl FoundMetadata {
         };
         let mut names: HashMap<Uuid, String> = HashMap::new();
         for base in segments {
-            let path = claimant.folder().join(file_name(*base, Suffix::Log));
-            let file = claimant.disk.open(&path, Access::Read).map_err(io(&path))?;
+            let path = identity.dir().join(file_name(*base, Suffix::Log));
+            let file = identity.disk.open(&path, Access::Read).map_err(io(&path))?;
             let mut scanner = Scanner::reading(&*file, 0, file.len().map_err(io(&path))?, SCAN_WINDOW);
             while let Ok(Some(batch)) = scanner.next() {
                 let bytes = Bytes::copy_from_slice(scanner.bytes(&batch).map_err(io(&path))?);

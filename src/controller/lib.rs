@@ -137,7 +137,7 @@ pub use mirror::COPIED_PRODUCER_ID_MAX;
 pub use operation::{ControllerOperation, Decided, Reply};
 use parking_lot::Mutex;
 pub use placement::LOST_DIRECTORY;
-pub use preflight::{Claimant, FoundMetadata};
+pub use preflight::{FoundMetadata, NodeIdentity};
 pub use term::{Term, TermContext};
 use thread::{Command, ControllerThread, Shared};
 pub use thread::{Leader, QuorumDescription};
@@ -177,8 +177,8 @@ pub struct ControllerOptions {
 impl ControllerOptions {
     /// The identity that the metadata must match.
     #[must_use]
-    pub fn claimant(&self) -> Claimant {
-        Claimant {
+    pub fn identity(&self) -> NodeIdentity {
+        NodeIdentity {
             disk: Arc::clone(&self.home.disk),
             metadata_dir: self.metadata_dir.clone(),
             metadata_dir_id: self.metadata_dir_id,
@@ -216,13 +216,13 @@ pub struct Controller {
 impl Controller {
     /// Reads a directory's metadata without modifying it. Fails if it belongs to another quorum, is corrupt, or uses a
     /// format or feature that this version does not support.
-    pub fn examine(claimant: &Claimant) -> Result<FoundMetadata, ControllerError> {
-        claimant.examine()
+    pub fn examine(identity: &NodeIdentity) -> Result<FoundMetadata, ControllerError> {
+        identity.examine()
     }
 
     /// [`Controller::examine`] and [`Controller::start_on`] in one, for a standalone node.
     pub fn start(options: ControllerOptions) -> Result<Self, ControllerError> {
-        Self::start_on(&Self::examine(&options.claimant())?, options, None)
+        Self::start_on(&Self::examine(&options.identity())?, options, None)
     }
 
     /// Whether this node belongs to a cluster, and so is not standalone. A standalone node is a quorum of one whose

@@ -21,7 +21,7 @@ use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 
 use super::brokers::feature_records;
 use super::error::ControllerError;
-use super::preflight::Claimant;
+use super::preflight::NodeIdentity;
 use super::replay::{Replayed, io};
 use super::snapshots::{SnapshotJob, SnapshotLimits, Snapshots};
 
@@ -42,7 +42,7 @@ pub(super) struct MetadataLog {
 /// The location and owner of the metadata log.
 pub(super) struct MetadataDir<'a> {
     pub home: &'a LogDirContext,
-    pub claimant: &'a Claimant,
+    pub identity: &'a NodeIdentity,
     pub config: &'a BrokerConfig,
     /// All directories were shut down cleanly.
     pub is_clean: bool,
@@ -56,8 +56,8 @@ impl MetadataDir<'_> {
 
     /// Writes what `kafka-storage format` writes: the initial features and, as with `--standalone`, the voters.
     pub(super) fn format(&self, voters: Option<VotersRecord>) -> Result<(), ControllerError> {
-        let directory = &self.claimant.metadata_dir;
-        let folder = self.claimant.folder();
+        let directory = &self.identity.metadata_dir;
+        let dir = self.identity.dir();
         let head = SnapshotHead {
             id: SnapshotId::BOOTSTRAP,
             last_contained_timestamp_ms: self.now_ms,
@@ -68,7 +68,7 @@ impl MetadataDir<'_> {
         for record in feature_records() {
             snapshot.append(&record)?;
         }
-        let path = folder.join(SnapshotId::BOOTSTRAP.file_name());
+        let path = dir.join(SnapshotId::BOOTSTRAP.file_name());
         replace_file(self.disk(), &path, &snapshot.finish()?).map_err(io(&path))?;
         // Persist the new directory's entry in its parent.
         self.disk().sync_dir(directory).map_err(io(directory))
@@ -76,10 +76,10 @@ impl MetadataDir<'_> {
 
     /// Opens the log and truncates a torn tail.
     pub(super) fn open(&self, replayed: &Replayed) -> Result<MetadataLog, ControllerError> {
-        let folder = self.claimant.folder();
-        let log = self.open_log(&folder, replayed)?;
+        let dir = self.identity.dir();
+        let log = self.open_log(&dir, replayed)?;
         let start = log.first_segment_base_offset();
-        let mut snapshots = Snapshots::list(self.disk(), &folder, start, SnapshotLimits::of(self.config))?;
+        let mut snapshots = Snapshots::list(self.disk(), &dir, start, SnapshotLimits::of(self.config))?;
         snapshots.remove_leftovers(self.disk())?;
         Ok(MetadataLog {
             log,
@@ -90,7 +90,7 @@ impl MetadataDir<'_> {
         })
     }
 
-    fn open_log(&self, folder: &Path, replayed: &Replayed) -> Result<Log, ControllerError> {
+    fn open_log(&self, dir: &Path, replayed: &Replayed) -> Result<Log, ControllerError> {
         let partition = TopicPartition::new(metadata_topic()?, 0);
         let home = self.home;
         let options = log_options(self.config);
@@ -108,11 +108,11 @@ impl MetadataDir<'_> {
         };
         let unsynced_from = if self.is_clean { replayed.end_offset } else { hints.recovery_point };
         let (mut log, recovered) =
-            Log::open_unsynced_from(home, folder, partition, options, hints, unsynced_from, now_ms)?;
-        if let Some(fault) = recovered.fault {
+            Log::open_unsynced_from(home, dir, partition, options, hints, unsynced_from, now_ms)?;
+        if let Some(error) = recovered.error {
             tracing::warn!(
                 bytes_truncated = recovered.bytes_truncated,
-                fault,
+                error,
                 "metadata log truncated after its last valid batch"
             );
         }
@@ -121,7 +121,7 @@ impl MetadataDir<'_> {
         }
         if log.log_end_offset() != replayed.end_offset {
             return Err(ControllerError::Damaged {
-                file: folder.to_owned(),
+                file: dir.to_owned(),
                 why: format!(
                     "the log end offset is {}, but its readable records end at offset {}",
                     log.log_end_offset(),
@@ -157,7 +157,7 @@ impl MetadataLog {
         self.bytes_since_snapshot = 0;
         SnapshotJob {
             disk: Arc::clone(self.log.disk()),
-            folder: self.log.dir().to_owned(),
+            dir: self.log.dir().to_owned(),
             head: SnapshotHead {
                 id: SnapshotId { end_offset: image.end_offset(), epoch: image.epoch() },
                 last_contained_timestamp_ms: self.last_timestamp_ms,
@@ -173,13 +173,13 @@ impl MetadataLog {
     /// log without gaps that starts at or before a snapshot.
     pub(super) fn apply_retention(&mut self, now_ms: i64) -> Result<(), ControllerError> {
         while let Some(id) = self.snapshots.next_log_start(self.log.size_bytes(), now_ms) {
-            let folder = self.log.dir().to_owned();
+            let dir = self.log.dir().to_owned();
             let bases: Vec<Offset> = self.log.segment_base_offsets().skip(1).collect();
             for base in bases.into_iter().filter(|base| *base <= id.end_offset) {
                 self.log.delete_records_before(base).map_err(|error| impossible(&error))?;
                 self.log.apply_retention(now_ms)?;
                 // Sync each deletion in order, so that a crash cannot leave a gap.
-                self.log.disk().sync_dir(&folder).map_err(io(&folder))?;
+                self.log.disk().sync_dir(&dir).map_err(io(&dir))?;
             }
             self.log.delete_records_before(id.end_offset).map_err(|error| impossible(&error))?;
             self.forget_snapshots_before(id, now_ms)?;
@@ -188,10 +188,10 @@ impl MetadataLog {
     }
 
     fn forget_snapshots_before(&mut self, id: SnapshotId, now_ms: i64) -> Result<(), ControllerError> {
-        let folder = self.log.dir().to_owned();
+        let dir = self.log.dir().to_owned();
         for outdated in self.snapshots.forget_before(id) {
-            let path = folder.join(outdated.file_name());
-            let deleted = folder.join(outdated.deleted_name());
+            let path = dir.join(outdated.file_name());
+            let deleted = dir.join(outdated.deleted_name());
             self.log.disk().rename(&path, &deleted).map_err(io(&path))?;
             let due_ms = now_ms.saturating_add(self.log.options().file_delete_delay_ms);
             self.log.deletions().add_file(deleted, due_ms);
@@ -235,8 +235,8 @@ impl MetadataLog {
 
     /// Registers a snapshot fetched from the leader and deletes the older ones.
     pub(super) fn note_installed(&mut self, id: SnapshotId, now_ms: i64) -> Result<(), ControllerError> {
-        let folder = self.log.dir().to_owned();
-        self.snapshots.take_in(&**self.log.disk(), &folder, id)?;
+        let dir = self.log.dir().to_owned();
+        self.snapshots.take_in(&**self.log.disk(), &dir, id)?;
         self.bytes_since_snapshot = 0;
         self.forget_snapshots_before(id, now_ms)
     }

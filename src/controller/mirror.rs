@@ -301,24 +301,24 @@ fn demote(request: &AlterMirrorTopicRequest, topic: &Topic) -> Vec<MetadataRecor
 
 fn find<'a>(
     topic: &'a Topic,
-    asked: &AlterMirrorPartition,
+    requested: &AlterMirrorPartition,
 ) -> Result<(&'a i32, &'a PartitionRegistration), ApiError> {
-    let message = || format!("Topic {} has no partition {}.", topic.name, asked.index);
-    topic.partitions.get_key_value(&asked.index).ok_or_else(|| invalid(message()))
+    let message = || format!("Topic {} has no partition {}.", topic.name, requested.index);
+    topic.partitions.get_key_value(&requested.index).ok_or_else(|| invalid(message()))
 }
 
 /// Like [`find`], if the partition is still in the leader epoch in which the client looked at it.
 fn find_current<'a>(
     topic: &'a Topic,
-    asked: &AlterMirrorPartition,
+    requested: &AlterMirrorPartition,
 ) -> Result<(&'a i32, &'a PartitionRegistration), ApiError> {
-    let (index, partition) = find(topic, asked)?;
-    if partition.leader_epoch != asked.current_leader_epoch {
+    let (index, partition) = find(topic, requested)?;
+    if partition.leader_epoch != requested.current_leader_epoch {
         let message =
             format!("The leader epoch of {}-{index} has changed to {}.", topic.name, partition.leader_epoch);
         return Err(ApiError::new(ErrorCode::FencedLeaderEpoch, message));
     }
-    match asked.offset {
+    match requested.offset {
         0.. => Ok((index, partition)),
         offset => Err(invalid(format!("Offset {offset} of {}-{index} is negative.", topic.name))),
     }
@@ -327,9 +327,9 @@ fn find_current<'a>(
 fn raise(image: &Image, request: &AlterMirrorTopicRequest, topic: &Topic) -> Records {
     let mut records: Vec<_> =
         producer_ids_above(image, request).map(MetadataRecord::from).into_iter().collect();
-    for asked in &request.partitions {
-        let partition = find(topic, asked)?;
-        let epoch = asked.mirrored_epoch;
+    for requested in &request.partitions {
+        let partition = find(topic, requested)?;
+        let epoch = requested.mirrored_epoch;
         if epoch > COPIED_EPOCH_MAX {
             return Err(invalid(format!("Leader epoch {epoch} is above the limit of {COPIED_EPOCH_MAX}.")));
         }
@@ -352,16 +352,16 @@ fn producer_ids_above(image: &Image, request: &AlterMirrorTopicRequest) -> Optio
 }
 
 fn cut(id: i64, request: &AlterMirrorTopicRequest, topic: &Topic) -> Records {
-    let cut_one = |asked: &AlterMirrorPartition| {
-        Ok(changed(topic, find_current(topic, asked)?, 0, |state| {
+    let cut_one = |requested: &AlterMirrorPartition| {
+        Ok(changed(topic, find_current(topic, requested)?, 0, |state| {
             // This cut includes every earlier one at a higher offset.
-            state.cuts.retain(|cut| cut.offset < asked.offset);
+            state.cuts.retain(|cut| cut.offset < requested.offset);
             if state.cuts.len() >= HISTORY_MAX {
                 // Only a replica that has missed all the later cuts is cut further than necessary.
                 let oldest = state.cuts.remove(0);
                 state.cuts[0].offset = oldest.offset;
             }
-            state.cuts.push(MirrorCut { id, offset: asked.offset, ..Default::default() });
+            state.cuts.push(MirrorCut { id, offset: requested.offset, ..Default::default() });
         }))
     };
     request.partitions.iter().map(cut_one).collect()
@@ -390,8 +390,8 @@ fn promote(image: &Image, request: &AlterMirrorTopicRequest, topic: &Topic) -> R
     let next_producer_id =
         producer_ids.as_ref().map_or(image.next_producer_id(), |record| record.next_producer_id);
     let mut records: Vec<_> = producer_ids.map(MetadataRecord::from).into_iter().collect();
-    for asked in &request.partitions {
-        records.push(changed(topic, find_current(topic, asked)?, 0, |state| {
+    for requested in &request.partitions {
+        records.push(changed(topic, find_current(topic, requested)?, 0, |state| {
             state.state = MirrorState::Promoted as i8;
             if state.promotions.len() >= HISTORY_MAX {
                 state.promotions.remove(0);
@@ -399,9 +399,9 @@ fn promote(image: &Image, request: &AlterMirrorTopicRequest, topic: &Topic) -> R
             state.promotions.push(MirrorPromotion {
                 source_cluster_id: state.source_cluster_id.clone(),
                 leader_epoch: state.stop_epoch,
-                mirrored_epoch: asked.mirrored_epoch,
-                offset: asked.offset,
-                end_offset: asked.end_offset.max(asked.offset),
+                mirrored_epoch: requested.mirrored_epoch,
+                offset: requested.offset,
+                end_offset: requested.end_offset.max(requested.offset),
                 next_producer_id,
                 ..Default::default()
             });

@@ -68,7 +68,7 @@ pub struct Decided {
 
 impl<W> Term<W> {
     /// Decides an operation on top of all earlier decisions.
-    pub fn ask(
+    pub fn submit(
         &mut self,
         question: &ControllerOperation,
         around: TermContext<'_>,

@@ -109,14 +109,14 @@ const TURNS: usize = 720_720;
 fn stripe(racks: &[Rack], turn: usize, replication_factor: usize) -> Vec<i32> {
     let count = racks.len();
     let mut orders: Vec<std::vec::IntoIter<i32>> = Vec::with_capacity(count);
-    for place in 0..count {
-        let rack = &racks[(turn + place) % count];
+    for position in 0..count {
+        let rack = &racks[(turn + position) % count];
         // Each full cycle gives a leader different followers.
         let full_turns = turn / (count * rack.serving.len().max(1));
-        orders.push(rack.order(turn / count + place * (1 + full_turns)).into_iter());
+        orders.push(rack.order(turn / count + position * (1 + full_turns)).into_iter());
     }
     // The leader must be active, so skip racks without an active broker.
-    let leads = |place: &usize| !racks[(turn + place) % count].serving.is_empty();
+    let leads = |position: &usize| !racks[(turn + position) % count].serving.is_empty();
     let first = (0..count).find(leads).unwrap_or(0);
     orders.rotate_left(first);
     let mut replicas = Vec::with_capacity(replication_factor);

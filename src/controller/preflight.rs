@@ -24,7 +24,7 @@ pub(super) const QUORUM_STATE_FILE: &str = "quorum-state";
 
 /// The node, cluster and directory that the metadata must belong to.
 #[derive(Clone, Debug)]
-pub struct Claimant {
+pub struct NodeIdentity {
     pub disk: Arc<dyn Disk>,
     /// The log directory that holds, or will hold, `__cluster_metadata-0`.
     pub metadata_dir: PathBuf,
@@ -74,10 +74,10 @@ impl FoundMetadata {
     }
 
     /// The producer snapshots beyond the end of the log, with their offsets. They show that the log was once longer.
-    pub fn later_files(&self, claimant: &Claimant) -> impl Iterator<Item = (PathBuf, Offset)> {
-        let folder = claimant.folder();
+    pub fn later_files(&self, identity: &NodeIdentity) -> impl Iterator<Item = (PathBuf, Offset)> {
+        let dir = identity.dir();
         let later = self.replayed.producer_snapshots.iter().filter(|offset| **offset > self.end_offset());
-        later.map(move |offset| (folder.join(file_name(*offset, Suffix::Snapshot)), *offset))
+        later.map(move |offset| (dir.join(file_name(*offset, Suffix::Snapshot)), *offset))
     }
 
     /// Whether the directory is empty or its first start was interrupted, so that nothing in its log was ever
@@ -87,17 +87,17 @@ impl FoundMetadata {
     }
 }
 
-impl Claimant {
+impl NodeIdentity {
     /// The metadata log directory.
-    pub fn folder(&self) -> PathBuf {
+    pub fn dir(&self) -> PathBuf {
         self.metadata_dir.join(format!("{METADATA_TOPIC}-0"))
     }
 
     /// Replays the metadata and checks that it belongs to this node and that this version supports all of it.
     pub(super) fn examine(&self) -> Result<FoundMetadata, ControllerError> {
-        let folder = self.folder();
-        let state_file = folder.join(QUORUM_STATE_FILE);
-        let mut replayed = replay(&*self.disk, &folder)?;
+        let dir = self.dir();
+        let state_file = dir.join(QUORUM_STATE_FILE);
+        let mut replayed = replay(&*self.disk, &dir)?;
         let (bootstrap_file, bootstrap) = self.read_bootstrap(&mut replayed)?;
         let state = self.read_state(&state_file)?;
         if !self.has_several_voters
@@ -108,7 +108,7 @@ impl Claimant {
         if let Some(state) = &state {
             self.check_state(&state_file, state)?;
         }
-        self.check_image(&folder, &replayed.image)?;
+        self.check_image(&dir, &replayed.image)?;
         if replayed.image.features().is_empty() {
             // The bootstrap records will be applied, so validate them too.
             let mut begun = replayed.image.builder();
@@ -131,7 +131,7 @@ impl Claimant {
     ) -> Result<(PathBuf, Option<Vec<MetadataRecord>>), ControllerError> {
         let records = std::mem::take(&mut replayed.formatted_with);
         if !records.is_empty() {
-            return Ok((self.folder().join(SnapshotId::BOOTSTRAP.file_name()), Some(records)));
+            return Ok((self.dir().join(SnapshotId::BOOTSTRAP.file_name()), Some(records)));
         }
         let file = self.metadata_dir.join(BOOTSTRAP_FILE);
         let records = read_bootstrap(&*self.disk, &file)?.filter(|records| !records.is_empty());
@@ -182,13 +182,13 @@ impl Claimant {
         Ok(())
     }
 
-    fn check_image(&self, folder: &Path, image: &Image) -> Result<(), ControllerError> {
-        let file = || folder.to_owned();
+    fn check_image(&self, dir: &Path, image: &Image) -> Result<(), ControllerError> {
+        let file = || dir.to_owned();
         let brokers: Vec<i32> = image.brokers().keys().copied().filter(|id| *id != self.node_id).collect();
         if !brokers.is_empty() && !self.has_several_voters {
             return Err(ControllerError::OtherBrokers { file: file(), brokers });
         }
-        check_level(folder, image.feature(METADATA_VERSION))?;
+        check_level(dir, image.feature(METADATA_VERSION))?;
         let tiered: Vec<String> = image.tiered_topics().map(str::to_owned).collect();
         if !tiered.is_empty() {
             return Err(ControllerError::TieredTopics { file: file(), topics: tiered });

@@ -163,7 +163,7 @@ pub(super) fn list(
 }
 
 fn listed(image: &Image, request: &ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse {
-    let is_asked = |name: &str, index: i32| match &request.topics {
+    let is_requested = |name: &str, index: i32| match &request.topics {
         None => true,
         Some(topics) => {
             topics.iter().any(|topic| topic.name == name && topic.partition_indexes.contains(&index))
@@ -171,7 +171,8 @@ fn listed(image: &Image, request: &ListPartitionReassignmentsRequest) -> ListPar
     };
     let topics = image.topics().iter().filter_map(|topic| {
         let name = topic.name.as_str();
-        let moving = topic.partitions.iter().filter(|(index, it)| is_moving(it) && is_asked(name, **index));
+        let moving =
+            topic.partitions.iter().filter(|(index, it)| is_moving(it) && is_requested(name, **index));
         let partitions: Vec<_> = moving.map(|(index, partition)| ongoing(*index, partition)).collect();
         (!partitions.is_empty()).then(|| OngoingTopicReassignment {
             name: Str::from(name),

@@ -36,12 +36,12 @@ pub(super) struct Replayed {
 }
 
 /// Replays `__cluster_metadata-0`. A missing directory is treated as empty.
-pub(super) fn replay(disk: &dyn Disk, folder: &Path) -> Result<Replayed, ControllerError> {
-    let names = names_in(disk, folder)?;
-    let offsets_of = |wanted: Suffix| {
+pub(super) fn replay(disk: &dyn Disk, dir: &Path) -> Result<Replayed, ControllerError> {
+    let names = names_in(disk, dir)?;
+    let offsets_of = |requested: Suffix| {
         let files = names.iter().filter_map(|name| parse_file_name(name));
         let mut offsets: Vec<Offset> =
-            files.filter_map(|(offset, suffix)| (suffix == wanted).then_some(offset)).collect();
+            files.filter_map(|(offset, suffix)| (suffix == requested).then_some(offset)).collect();
         offsets.sort_unstable();
         offsets
     };
@@ -53,17 +53,17 @@ pub(super) fn replay(disk: &dyn Disk, folder: &Path) -> Result<Replayed, Control
     let snapshot = whole.max();
     let mut reader = Reader::default();
     if let Some(id) = snapshot {
-        reader.read_snapshot(disk, folder, id)?;
+        reader.read_snapshot(disk, dir, id)?;
     }
     let start = reader.replay.end_offset();
     if let Some(first) = segments.first().filter(|first| **first > start) {
-        let file = folder.join(file_name(*first, Suffix::Log));
+        let file = dir.join(file_name(*first, Suffix::Log));
         let why = format!("the log begins at offset {first}, and no snapshot has the records before it");
         return Err(ControllerError::Damaged { file, why });
     }
     let first = segments.partition_point(|base| *base <= start).saturating_sub(1);
     for base in segments.get(first..).unwrap_or_default() {
-        if !reader.read_segment(disk, folder, *base)? {
+        if !reader.read_segment(disk, dir, *base)? {
             break;
         }
     }
@@ -82,11 +82,11 @@ pub(super) fn replay(disk: &dyn Disk, folder: &Path) -> Result<Replayed, Control
 }
 
 /// The file names in a directory; empty if it is missing.
-pub(super) fn names_in(disk: &dyn Disk, folder: &Path) -> Result<Vec<String>, ControllerError> {
-    if disk.stat(folder).map_err(io(folder))?.is_none() {
+pub(super) fn names_in(disk: &dyn Disk, dir: &Path) -> Result<Vec<String>, ControllerError> {
+    if disk.stat(dir).map_err(io(dir))?.is_none() {
         return Ok(Vec::new());
     }
-    Ok(disk.list(folder).map_err(io(folder))?.into_iter().map(|entry| entry.name).collect())
+    Ok(disk.list(dir).map_err(io(dir))?.into_iter().map(|entry| entry.name).collect())
 }
 
 /// The records of `bootstrap.checkpoint`; `None` if it does not exist.
@@ -107,13 +107,8 @@ struct Reader {
 }
 
 impl Reader {
-    fn read_snapshot(
-        &mut self,
-        disk: &dyn Disk,
-        folder: &Path,
-        id: SnapshotId,
-    ) -> Result<(), ControllerError> {
-        let file = folder.join(id.file_name());
+    fn read_snapshot(&mut self, disk: &dyn Disk, dir: &Path, id: SnapshotId) -> Result<(), ControllerError> {
+        let file = dir.join(id.file_name());
         let bytes = read_small(disk, &file).map_err(io(&file))?.unwrap_or_default();
         self.replay.load_snapshot(id, bytes.into()).map_err(|error| unreadable(&file, &error))?;
         self.note_voters(&file);
@@ -121,20 +116,15 @@ impl Reader {
     }
 
     /// Replays one segment. Returns `false` if it ends in an invalid or partial batch, which recovery truncates.
-    fn read_segment(
-        &mut self,
-        disk: &dyn Disk,
-        folder: &Path,
-        base: Offset,
-    ) -> Result<bool, ControllerError> {
-        let path = folder.join(file_name(base, Suffix::Log));
+    fn read_segment(&mut self, disk: &dyn Disk, dir: &Path, base: Offset) -> Result<bool, ControllerError> {
+        let path = dir.join(file_name(base, Suffix::Log));
         let file = disk.open(&path, Access::Read).map_err(io(&path))?;
         let len = file.len().map_err(io(&path))?;
         let mut position = 0;
         let mut window = WINDOW;
         while position < len {
-            let wanted = usize::try_from(len - position).unwrap_or(usize::MAX).min(window);
-            let mut bytes = vec![0; wanted];
+            let requested = usize::try_from(len - position).unwrap_or(usize::MAX).min(window);
+            let mut bytes = vec![0; requested];
             let filled = file.read_at(&mut bytes, position).map_err(io(&path))?;
             bytes.truncate(filled);
             let mut rest = bytes::Bytes::from(bytes);

@@ -73,17 +73,17 @@ impl Snapshots {
     /// Scans the directory. `log_start` is the base offset of the first segment.
     pub(super) fn list(
         disk: &dyn Disk,
-        folder: &Path,
+        dir: &Path,
         log_start: Offset,
         limits: SnapshotLimits,
     ) -> Result<Self, ControllerError> {
         let mut snapshots = Self { limits, known: BTreeMap::new(), leftovers: Vec::new() };
-        for name in names_in(disk, folder)? {
+        for name in names_in(disk, dir)? {
             match SnapshotName::parse(&name) {
                 Some(SnapshotName::Whole(id)) if id.end_offset >= log_start => {
-                    snapshots.known.insert(id, facts(disk, &folder.join(&name))?);
+                    snapshots.known.insert(id, facts(disk, &dir.join(&name))?);
                 }
-                Some(_) => snapshots.leftovers.push(folder.join(&name)),
+                Some(_) => snapshots.leftovers.push(dir.join(&name)),
                 None => {}
             }
         }
@@ -109,10 +109,10 @@ impl Snapshots {
     pub(super) fn take_in(
         &mut self,
         disk: &dyn Disk,
-        folder: &Path,
+        dir: &Path,
         id: SnapshotId,
     ) -> Result<(), ControllerError> {
-        self.add(id, facts(disk, &folder.join(id.file_name()))?);
+        self.add(id, facts(disk, &dir.join(id.file_name()))?);
         Ok(())
     }
 
@@ -156,7 +156,7 @@ fn facts(disk: &dyn Disk, path: &Path) -> Result<SnapshotInfo, ControllerError> 
 #[derive(Debug)]
 pub(super) struct SnapshotJob {
     pub disk: Arc<dyn Disk>,
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     pub image: Arc<Image>,
     pub head: SnapshotHead,
     /// The `metadata.version` to encode the records for.
@@ -168,7 +168,7 @@ impl SnapshotJob {
     pub(super) fn write(&self) -> Result<SnapshotInfo, ControllerError> {
         assert!(!self.image.in_transaction(), "no snapshot is taken inside a transaction");
         let unique = u64::try_from(self.head.now_ms).unwrap_or_default();
-        let part = self.folder.join(self.head.id.part_name(unique));
+        let part = self.dir.join(self.head.id.part_name(unique));
         let file = self.disk.open(&part, Access::Replace).map_err(io(&part))?;
         let mut bytes = 0;
         let mut put = |piece: &[u8]| {
@@ -186,9 +186,9 @@ impl SnapshotJob {
         }
         put(&writer.finish()?)?;
         file.sync().map_err(io(&part))?;
-        let path = self.folder.join(self.head.id.file_name());
+        let path = self.dir.join(self.head.id.file_name());
         self.disk.rename(&part, &path).map_err(io(&path))?;
-        self.disk.sync_dir(&self.folder).map_err(io(&self.folder))?;
+        self.disk.sync_dir(&self.dir).map_err(io(&self.dir))?;
         Ok(SnapshotInfo { bytes, timestamp_ms: self.head.last_contained_timestamp_ms })
     }
 }
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_before_the_logs_new_start_is_forgotten() {
+    fn entries_before_the_new_log_start_are_removed() {
         let mut snapshots = snapshots(LIMITS, &[(0, 1, 0), (10, 1, 0), (20, 1, 0)]);
         assert_eq!(snapshots.forget_before(id(10)), [id(0)]);
         assert_eq!(snapshots.latest(), Some(id(20)));

@@ -168,9 +168,11 @@ pub(super) fn opening(context: &mut Context<'_>, features: &[MetadataRecord]) ->
 
 /// The bootstrap records for a log without features.
 fn bootstrap(features: &[MetadataRecord], config: &BrokerConfig) -> Vec<MetadataRecord> {
-    let level_named = |wanted: &str| {
+    let level_named = |requested: &str| {
         features.iter().find_map(|record| match record {
-            MetadataRecord::FeatureLevel(feature) if &*feature.name == wanted => Some(feature.feature_level),
+            MetadataRecord::FeatureLevel(feature) if &*feature.name == requested => {
+                Some(feature.feature_level)
+            }
             _ => None,
         })
     };

@@ -119,14 +119,14 @@ pub(super) fn create_partitions(
     request: &CreatePartitionsRequest,
 ) -> Decision<CreatePartitionsResponse> {
     let twice = repeated(request.topics.iter().map(|topic| topic.name.as_str()));
-    let mut answered = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let mut room = PARTITIONS_PER_REQUEST_MAX;
     let mut records = Vec::new();
     let mut results = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
         let mut result = CreatePartitionsTopicResult { name: topic.name.clone(), ..Default::default() };
         let outcome = if twice.contains(topic.name.as_str()) {
-            if !answered.insert(topic.name.as_str()) {
+            if !seen.insert(topic.name.as_str()) {
                 continue;
             }
             Err(ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name."))

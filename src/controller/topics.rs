@@ -42,12 +42,12 @@ pub(super) fn create_as(
     let mut topics = Vec::with_capacity(request.topics.len());
     let twice = repeated(request.topics.iter().map(|topic| topic.name.as_str()));
     let too_large = check_size(request, context.config.num_partitions).err();
-    let mut answered = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let may_all = context.authorization.allows_on_cluster(Operation::Create);
     for topic in &request.topics {
         let outcome = match (&too_large, twice.contains(topic.name.as_str())) {
             // Duplicate entries share one result.
-            (_, true) if !answered.insert(topic.name.as_str()) => continue,
+            (_, true) if !seen.insert(topic.name.as_str()) => continue,
             (_, true) => {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "Found multiple entries for this topic."))
             }

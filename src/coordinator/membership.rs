@@ -77,7 +77,7 @@ impl State {
     }
 
     pub(super) fn sync_group(&mut self, step: &mut Step<'_>, token: Token, request: &SyncGroupRequest) {
-        let answer = match self.groups.get_mut(&request.group_id) {
+        let response = match self.groups.get_mut(&request.group_id) {
             _ if !is_group_id(&request.group_id) => sync_error(ErrorCode::InvalidGroupId),
             Some(Group::Classic(group)) => return group.sync(step, token, request),
             Some(Group::Consumer(group)) if !group.is_empty() => {
@@ -85,7 +85,7 @@ impl State {
             }
             _ => sync_error(ErrorCode::UnknownMemberId),
         };
-        step.effects.respond(token, Response::SyncGroup(answer));
+        step.effects.respond(token, Response::SyncGroup(response));
     }
 
     pub(super) fn heartbeat(&mut self, step: &mut Step<'_>, request: &HeartbeatRequest) -> HeartbeatResponse {

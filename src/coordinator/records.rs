@@ -209,7 +209,7 @@ pub(crate) fn write<M: Message>(prefix: i16, message: &M, version: i16) -> Resul
     let mut encoder = Encoder::new();
     message.encode(&mut encoder, version)?;
     let body = encoder.into_bytes();
-    let body = body.map_err(|fault| EncodeError { message: M::NAME, version, fault })?;
+    let body = body.map_err(|kind| EncodeError { message: M::NAME, version, kind })?;
     let mut bytes = BytesMut::with_capacity(2 + body.len());
     bytes.put_i16(prefix);
     bytes.extend_from_slice(&body);

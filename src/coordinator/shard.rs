@@ -184,7 +184,7 @@ impl State {
     fn handle(&mut self, step: &mut Step<'_>, incoming: ClientRequest) {
         let ClientRequest { token, client, version, request } = incoming;
         step.authorization = client.authorization.clone();
-        let answer = match request {
+        let response = match request {
             Request::JoinGroup(request) => return self.join_group(step, token, &client, version, &request),
             Request::SyncGroup(request) => return self.sync_group(step, token, &request),
             Request::Heartbeat(request) => Response::Heartbeat(self.heartbeat(step, &request)),
@@ -233,7 +233,7 @@ impl State {
                 Response::StreamsGroupDescribe(self.describe_streams_group(&group_id))
             }
         };
-        step.effects.respond(token, answer);
+        step.effects.respond(token, response);
     }
 }
 

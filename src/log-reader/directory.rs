@@ -63,7 +63,7 @@ impl DirectoryReader {
     pub fn open(disk: Arc<dyn Disk>, path: &Path) -> Result<Self, StorageError> {
         disk.list(path).map_err(|error| match error.kind() {
             io::ErrorKind::NotADirectory => {
-                StorageError::Refused(format!("{} is not a directory", path.display()))
+                StorageError::Rejected(format!("{} is not a directory", path.display()))
             }
             _ => StorageError::io("read", path)(error),
         })?;

@@ -100,15 +100,15 @@ impl RequestedMetrics {
         subscriptions: &[MetricsSubscription],
         value_of: impl Fn(&str) -> Option<&'c str> + Copy,
     ) -> Self {
-        let mut wanted = Self { metrics: BTreeSet::new(), interval_ms: INTERVAL_MS_DEFAULT };
+        let mut requested = Self { metrics: BTreeSet::new(), interval_ms: INTERVAL_MS_DEFAULT };
         for subscription in subscriptions.iter().filter(|it| it.is_for(value_of)) {
-            wanted.metrics.extend(subscription.metrics.iter().cloned());
-            wanted.interval_ms = wanted.interval_ms.min(subscription.interval_ms);
+            requested.metrics.extend(subscription.metrics.iter().cloned());
+            requested.interval_ms = requested.interval_ms.min(subscription.interval_ms);
         }
-        if wanted.metrics.contains(ALL_METRICS) {
-            wanted.metrics = BTreeSet::from([ALL_METRICS.to_owned()]);
+        if requested.metrics.contains(ALL_METRICS) {
+            requested.metrics = BTreeSet::from([ALL_METRICS.to_owned()]);
         }
-        wanted
+        requested
     }
 
     pub fn includes(&self, name: &str) -> bool {
@@ -157,9 +157,9 @@ mod tests {
             parse(&[("metrics", "x."), ("match", "client_id=billing-7,client_source_port=1")]),
         ];
         let subscriptions = subscriptions.map(Result::unwrap);
-        let wanted = RequestedMetrics::of(&subscriptions, java_client);
-        assert_eq!(wanted.metrics, ["a.", "b.", "c."].map(str::to_owned).into());
-        assert_eq!(wanted.interval_ms, 100);
+        let requested = RequestedMetrics::of(&subscriptions, java_client);
+        assert_eq!(requested.metrics, ["a.", "b.", "c."].map(str::to_owned).into());
+        assert_eq!(requested.interval_ms, 100);
 
         let all = [subscriptions[0].clone(), parse(&[("metrics", "*")]).unwrap()];
         assert_eq!(RequestedMetrics::of(&all, java_client).metrics, ["*".to_owned()].into());
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn an_invalid_subscription_is_rejected_with_the_expected_form() {
-        for (name, value, said) in [
+        for (name, value, message) in [
             ("interval.ms", "99", "between 100 and 3600000"),
             ("match", "client_id", "expected SELECTOR=PATTERN"),
             ("match", "client_id=a=b", "expected SELECTOR=PATTERN"),
@@ -177,7 +177,7 @@ mod tests {
             ("match", "client_id=(", "unclosed group"),
         ] {
             let error = parse(&[(name, value)]).unwrap_err();
-            assert!(error.contains(said), "{error}");
+            assert!(error.contains(message), "{error}");
         }
     }
 }

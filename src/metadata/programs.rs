@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_registrations_tell_a_nodes_program() {
+    fn the_latest_registrations_identify_a_nodes_program() {
         let there = [broker(1, false), controller(1, false), broker(1, true), controller(1, true)];
         let back = [broker(2, true), controller(2, true), broker(2, false)];
         let image = image_of(there.into_iter().chain(back));

@@ -135,8 +135,8 @@ impl MetadataRecord {
         let frame_version = decoder.unsigned_varint();
         let type_key = decoder.unsigned_varint();
         let version = decoder.unsigned_varint();
-        if let Some((position, fault)) = decoder.take_fault() {
-            return Err(RecordError::Frame(format!("{fault} at byte {position}")));
+        if let Some((position, kind)) = decoder.take_error() {
+            return Err(RecordError::Frame(format!("{kind} at byte {position}")));
         }
         if frame_version != FRAME_VERSION {
             return Err(RecordError::Frame(format!("its version is {frame_version}, not {FRAME_VERSION}")));
@@ -160,7 +160,7 @@ impl MetadataRecord {
         encoder.unsigned_varint(u32::from(self.type_key().unsigned_abs()));
         encoder.unsigned_varint(u32::from(version.unsigned_abs()));
         self.encode_message(&mut encoder, version)?;
-        encoder.into_bytes().map_err(|fault| EncodeError { message: self.name(), version, fault })
+        encoder.into_bytes().map_err(|kind| EncodeError { message: self.name(), version, kind })
     }
 
     /// Whether it has fields that this `metadata.version` cannot store.

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
 use klamm_protocol::messages::snapshot_header_record::SnapshotHeaderRecord;
 use klamm_protocol::messages::voters_record::VotersRecord;
-use klamm_protocol::{DecodeError, DecodeFault, Decoder, Message};
+use klamm_protocol::{DecodeError, DecodeErrorKind, Decoder, Message};
 use klamm_record::{Batch, BatchError, ControlKey, ControlType, DecompressionLimits};
 use klamm_types::{LeaderEpoch, Offset};
 use thiserror::Error;
@@ -37,7 +37,7 @@ pub enum ReplayError {
 impl ReplayError {
     /// Whether the cause is a newer Kafka's format rather than corruption.
     pub fn is_newer_format(&self) -> bool {
-        let is_newer = |error: &DecodeError| matches!(error.fault, DecodeFault::UnsupportedVersion);
+        let is_newer = |error: &DecodeError| matches!(error.kind, DecodeErrorKind::UnsupportedVersion);
         match self {
             Self::Record { source: RecordError::UnknownType(_), .. } => true,
             Self::Record { source: RecordError::Message(error), .. }

@@ -20,7 +20,7 @@ use super::hold::{Hold, processor_time};
 use super::outbox::Outbox;
 use super::socket::Socket;
 use super::tls::HandshakeError;
-use super::{Answer, Limits, Peer, Piece, Reply, Served, Service};
+use super::{Limits, Peer, Piece, Reply, RequestOutcome, Served, Service};
 
 #[derive(Debug, Error)]
 pub enum Closed {
@@ -36,7 +36,7 @@ pub enum Closed {
     SlowHandshake(Duration),
     /// The service rejected a request.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// The socket failed, or reading a file for a response did.
     #[error("{0}")]
     Io(#[from] io::Error),
@@ -59,7 +59,7 @@ impl Closed {
             Self::Handshake(error) => error.is_misbehavior(),
             Self::Frame(_)
             | Self::SlowHandshake(_)
-            | Self::Refused(_)
+            | Self::Rejected(_)
             | Self::SlowFrame(_)
             | Self::NoRequest(_)
             | Self::NoLogin(_)
@@ -74,8 +74,11 @@ impl Closed {
 }
 
 /// The memory that a queued response occupies.
-fn memory_bytes(answer: &Answer) -> usize {
-    let (Answer::Send(pieces) | Answer::Hold { pieces, .. } | Answer::Last { pieces, .. }) = answer else {
+fn memory_bytes(response: &RequestOutcome) -> usize {
+    let (RequestOutcome::Send(pieces)
+    | RequestOutcome::Hold { pieces, .. }
+    | RequestOutcome::Last { pieces, .. }) = response
+    else {
         return 0;
     };
     pieces.iter().map(|piece| if let Piece::Bytes(bytes) = piece { bytes.len() } else { 0 }).sum()
@@ -86,11 +89,11 @@ pub struct Connection<S: Service> {
     reader: FrameReader,
     service: Arc<S>,
     session: S::Session,
-    answers: VecDeque<Served>,
+    responses: VecDeque<Served>,
     /// The number of requests that the queued responses cover.
-    unanswered: usize,
+    in_flight: usize,
     waiting_count: usize,
-    /// The memory of `answers`.
+    /// The memory of `responses`.
     queued_bytes: usize,
     outbox: Outbox,
     share: Share,
@@ -116,8 +119,8 @@ impl<S: Service> Connection<S> {
             reader: FrameReader::new(limits.request_bytes_max),
             session: service.open(peer),
             service,
-            answers: VecDeque::new(),
-            unanswered: 0,
+            responses: VecDeque::new(),
+            in_flight: 0,
             waiting_count: 0,
             queued_bytes: 0,
             outbox: Outbox::default(),
@@ -162,7 +165,7 @@ impl<S: Service> Connection<S> {
             self.collect_responses(context);
             let written = self.outbox.poll_send(context, &mut self.socket, &mut self.watch.moved)?;
             if self.ending.is_some() {
-                if written.is_pending() || !self.answers.is_empty() {
+                if written.is_pending() || !self.responses.is_empty() {
                     return Ok(Poll::Pending);
                 }
                 return Ok(Poll::Ready(self.ending.take().unwrap_or(Closed::ByPeer)));
@@ -198,9 +201,9 @@ impl<S: Service> Connection<S> {
     }
 
     fn has_too_many_responses(&self) -> bool {
-        self.unanswered >= self.limits.unanswered_max
+        self.in_flight >= self.limits.in_flight_max
             || self.outbox.is_crowded()
-            || self.queued_bytes + self.outbox.memory_bytes() > self.limits.answer_bytes_max
+            || self.queued_bytes + self.outbox.memory_bytes() > self.limits.response_bytes_max
     }
 
     fn poll_read(&mut self, context: &mut Context<'_>) -> Result<Poll<()>, Closed> {
@@ -246,7 +249,7 @@ impl<S: Service> Connection<S> {
     /// Serves the next frame or run of frames. Returns `false` if none is complete.
     fn serve_next(&mut self, context: &mut Context<'_>) -> Result<bool, FrameError> {
         let unauthenticated = self.service.unauthenticated(&self.session);
-        let frames = self.reader.frames(self.limits.unanswered_max - self.unanswered);
+        let frames = self.reader.frames(self.limits.in_flight_max - self.in_flight);
         if unauthenticated.is_none()
             && let Some(run) = self.service.call_run(&mut self.session, frames)
         {
@@ -266,50 +269,52 @@ impl<S: Service> Connection<S> {
     fn enqueue(&mut self, context: &mut Context<'_>, Served { frames, mut reply }: Served) {
         self.watch.frames += frames as u64;
         if let Reply::Later(future) = &mut reply
-            && let Poll::Ready(answer) = future.as_mut().poll(context)
+            && let Poll::Ready(response) = future.as_mut().poll(context)
         {
-            reply = Reply::Now(answer);
+            reply = Reply::Now(response);
         }
         match reply {
-            Reply::Now(Answer::Silence) => return,
-            Reply::Now(Answer::Send(pieces)) if self.answers.is_empty() => return self.outbox.push(pieces),
-            Reply::Now(Answer::Hold { pieces, pause }) if self.answers.is_empty() => {
+            Reply::Now(RequestOutcome::Silence) => return,
+            Reply::Now(RequestOutcome::Send(pieces)) if self.responses.is_empty() => {
+                return self.outbox.push(pieces);
+            }
+            Reply::Now(RequestOutcome::Hold { pieces, pause }) if self.responses.is_empty() => {
                 self.outbox.push(pieces);
                 return self.throttle_for(pause);
             }
-            Reply::Now(ref answer) => self.queued_bytes += memory_bytes(answer),
+            Reply::Now(ref response) => self.queued_bytes += memory_bytes(response),
             Reply::Later(_) => self.waiting_count += 1,
         }
-        self.unanswered += frames;
-        self.answers.push_back(Served { frames, reply });
+        self.in_flight += frames;
+        self.responses.push_back(Served { frames, reply });
     }
 
     /// Polls delayed responses, and moves those at the front of the queue to the outbox.
     fn collect_responses(&mut self, context: &mut Context<'_>) {
         if self.waiting_count > 0 {
-            for Served { reply, .. } in &mut self.answers {
+            for Served { reply, .. } in &mut self.responses {
                 if let Reply::Later(future) = reply
-                    && let Poll::Ready(answer) = future.as_mut().poll(context)
+                    && let Poll::Ready(response) = future.as_mut().poll(context)
                 {
-                    self.queued_bytes += memory_bytes(&answer);
-                    *reply = Reply::Now(answer);
+                    self.queued_bytes += memory_bytes(&response);
+                    *reply = Reply::Now(response);
                     self.waiting_count -= 1;
                 }
             }
         }
-        while let Some(served) = self.answers.pop_front() {
-            let Reply::Now(answer) = served.reply else { return self.answers.push_front(served) };
-            self.unanswered -= served.frames;
-            self.queued_bytes -= memory_bytes(&answer);
-            match answer {
-                Answer::Send(pieces) => self.outbox.push(pieces),
-                Answer::Hold { pieces, pause } => {
+        while let Some(served) = self.responses.pop_front() {
+            let Reply::Now(response) = served.reply else { return self.responses.push_front(served) };
+            self.in_flight -= served.frames;
+            self.queued_bytes -= memory_bytes(&response);
+            match response {
+                RequestOutcome::Send(pieces) => self.outbox.push(pieces),
+                RequestOutcome::Hold { pieces, pause } => {
                     self.outbox.push(pieces);
                     self.throttle_for(pause);
                 }
-                Answer::Silence => {}
-                Answer::Close { reason } => self.end(reason),
-                Answer::Last { pieces, reason } => {
+                RequestOutcome::Silence => {}
+                RequestOutcome::Close { reason } => self.end(reason),
+                RequestOutcome::Last { pieces, reason } => {
                     self.outbox.push(pieces);
                     self.end(reason);
                 }
@@ -319,15 +324,15 @@ impl<S: Service> Connection<S> {
 
     /// Closes the connection without responding to later requests.
     fn end(&mut self, reason: String) {
-        self.ending = Some(Closed::Refused(reason));
-        self.answers.clear();
-        self.unanswered = 0;
+        self.ending = Some(Closed::Rejected(reason));
+        self.responses.clear();
+        self.in_flight = 0;
         self.waiting_count = 0;
         self.queued_bytes = 0;
     }
 
     fn state(&self) -> State {
-        if !self.answers.is_empty() && self.outbox.is_empty() {
+        if !self.responses.is_empty() && self.outbox.is_empty() {
             State::Serving
         } else if self.reader.is_partial() && self.outbox.is_empty() && self.hold.is_none() {
             State::Receiving

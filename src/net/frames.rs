@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_out_as_they_went_in_however_they_are_cut() {
+    fn frames_come_out_as_they_went_in_however_they_are_split() {
         let payloads: Vec<Vec<u8>> =
             [8, 9, 100, CHUNK_BYTES, CHUNK_BYTES + 1, 3 << 20, 12].iter().map(|&n| vec![7; n]).collect();
         let wire: Vec<u8> = payloads.iter().flat_map(|p| frame(p)).collect();
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_a_declared_size_alone_allocates_next_to_nothing() {
+    fn a_declared_size_alone_allocates_next_to_nothing() {
         let mut reader = FrameReader::new(100 << 20);
         feed(&mut reader, &(100_i32 << 20).to_be_bytes());
         assert_eq!(reader.next_frame().unwrap(), None);
@@ -321,17 +321,17 @@ mod tests {
     }
 
     #[test]
-    fn limits_sizes_that_are_none_are_refused_at_four_bytes() {
-        let refused = |prefix: [u8; 4]| {
+    fn invalid_sizes_are_rejected_after_four_bytes() {
+        let rejected = |prefix: [u8; 4]| {
             let mut reader = FrameReader::new(100 << 20);
             feed(&mut reader, &prefix);
             reader.next_frame().unwrap_err()
         };
-        assert_eq!(refused((-1_i32).to_be_bytes()), FrameError::Negative(-1));
-        assert_eq!(refused(i32::MIN.to_be_bytes()), FrameError::Negative(i32::MIN));
-        assert_eq!(refused(0_i32.to_be_bytes()), FrameError::TooShort(0));
-        assert!(matches!(refused(i32::MAX.to_be_bytes()), FrameError::TooLarge { .. }));
-        assert_eq!(refused([0x16, 0x03, 0x01, 0x02]), FrameError::TlsHello);
-        assert_eq!(refused(*b"GET "), FrameError::Http);
+        assert_eq!(rejected((-1_i32).to_be_bytes()), FrameError::Negative(-1));
+        assert_eq!(rejected(i32::MIN.to_be_bytes()), FrameError::Negative(i32::MIN));
+        assert_eq!(rejected(0_i32.to_be_bytes()), FrameError::TooShort(0));
+        assert!(matches!(rejected(i32::MAX.to_be_bytes()), FrameError::TooLarge { .. }));
+        assert_eq!(rejected([0x16, 0x03, 0x01, 0x02]), FrameError::TlsHello);
+        assert_eq!(rejected(*b"GET "), FrameError::Http);
     }
 }

@@ -5,7 +5,7 @@
 //! - A declared length alone allocates nothing: buffers grow with the bytes received.
 //! - An invalid frame (negative, empty or oversized length, a TLS hello, HTTP) closes its connection with one log line
 //!   and affects no other.
-//! - At most [`Limits::unanswered_max`] requests of a connection are in flight. Requests and responses in memory stay
+//! - At most [`Limits::in_flight_max`] requests of a connection are in flight. Requests and responses in memory stay
 //!   within a budget per connection and an overall one; beyond it the connection is not read, and TCP applies
 //!   backpressure.
 //! - Responses can carry file ranges ([`Piece::File`]), which go from the page cache to the socket.
@@ -72,7 +72,7 @@ impl fmt::Debug for Piece {
 
 /// The outcome of one request.
 #[derive(Debug)]
-pub enum Answer {
+pub enum RequestOutcome {
     /// The response, including its size prefix.
     Send(Vec<Piece>),
     /// Sends the response, and then throttles the connection: nothing is read for `pause`.
@@ -92,15 +92,15 @@ pub enum Answer {
 
 /// An outcome, or the future of one.
 pub enum Reply {
-    Now(Answer),
+    Now(RequestOutcome),
     /// Polled from the start, even while earlier responses are pending.
-    Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
+    Later(Pin<Box<dyn Future<Output = RequestOutcome> + Send>>),
 }
 
 impl Reply {
-    pub async fn answered(self) -> Answer {
+    pub async fn outcome(self) -> RequestOutcome {
         match self {
-            Self::Now(answer) => answer,
+            Self::Now(response) => response,
             Self::Later(future) => future.await,
         }
     }
@@ -109,7 +109,7 @@ impl Reply {
 impl fmt::Debug for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Now(answer) => answer.fmt(f),
+            Self::Now(response) => response.fmt(f),
             Self::Later(_) => f.write_str("Later"),
         }
     }
@@ -189,9 +189,9 @@ pub struct Limits {
     /// The largest frame (`socket.request.max.bytes`).
     pub request_bytes_max: usize,
     /// The maximum number of in-flight requests.
-    pub unanswered_max: usize,
+    pub in_flight_max: usize,
     /// Reading pauses while more bytes of responses than this wait in memory.
-    pub answer_bytes_max: usize,
+    pub response_bytes_max: usize,
     /// A connection on which nothing moves for this long is closed (`connections.max.idle.ms`).
     pub idle_max: Duration,
     /// The deadline for the first complete request, from accepting the connection. A TLS handshake has the same time
@@ -210,8 +210,8 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             request_bytes_max: 100 << 20,
-            unanswered_max: 64,
-            answer_bytes_max: 16 << 20,
+            in_flight_max: 64,
+            response_bytes_max: 16 << 20,
             idle_max: Duration::from_secs(600),
             first_request_max: Duration::from_secs(30),
             partial_frame_max: Duration::from_secs(30),

@@ -293,8 +293,8 @@ async fn accept_forever<S: Service>(shared: &Arc<Shared<S>>, listener: &Listener
     loop {
         match listener.accept().await {
             Ok((socket, peer)) => match shared.quotas.admit(&peer.listener, peer.ip).await {
-                Ok(place) => admit(shared, listener, socket, peer, place),
-                Err(refused) => reject(shared, socket, &peer, refused),
+                Ok(slot) => admit(shared, listener, socket, peer, slot),
+                Err(rejected) => reject(shared, socket, &peer, rejected),
             },
             Err(error) => {
                 warn!(listener = listener.name(), "cannot accept a connection: {error}");
@@ -309,21 +309,21 @@ fn admit<S: Service>(
     listener: &Listener,
     socket: Socket,
     peer: Peer,
-    place: ConnectionSlot,
+    slot: ConnectionSlot,
 ) {
     if let Socket::Tcp(stream) = &socket {
         set_options(stream, &shared.limits);
     }
     match (&listener.tls, socket) {
-        (Some(tls), Socket::Tcp(stream)) => handshake_and_serve(shared, Arc::clone(tls), stream, peer, place),
-        (_, socket) => serve(shared, socket, peer, Some(place)),
+        (Some(tls), Socket::Tcp(stream)) => handshake_and_serve(shared, Arc::clone(tls), stream, peer, slot),
+        (_, socket) => serve(shared, socket, peer, Some(slot)),
     }
 }
 
 /// Closes a connection that exceeds the limits of its address; after a delay if the limit is a rate.
-fn reject<S>(shared: &Shared<S>, socket: Socket, peer: &Peer, refused: Rejected) {
+fn reject<S>(shared: &Shared<S>, socket: Socket, peer: &Peer, rejected: Rejected) {
     let peer = &*peer.address;
-    let pause = match refused {
+    let pause = match rejected {
         Rejected::TooMany { max } => {
             info!(
                 peer,
@@ -360,14 +360,14 @@ fn set_options(stream: &TcpStream, limits: &Limits) {
     }
 }
 
-fn serve<S: Service>(shared: &Arc<Shared<S>>, socket: Socket, peer: Peer, place: Option<ConnectionSlot>) {
+fn serve<S: Service>(shared: &Arc<Shared<S>>, socket: Socket, peer: Peer, slot: Option<ConnectionSlot>) {
     let connection = open(shared, socket, &peer);
     let mut stop = shared.stop.subscribe();
     let alive = shared.alive.clone();
     task::spawn(async move {
         let closed = connection.run(reading_stops(&mut stop)).await;
         log_close(&closed, &peer);
-        drop((place, alive));
+        drop((slot, alive));
     });
 }
 
@@ -377,7 +377,7 @@ fn handshake_and_serve<S: Service>(
     tls: Arc<TlsServer>,
     stream: TcpStream,
     mut peer: Peer,
-    place: ConnectionSlot,
+    slot: ConnectionSlot,
 ) {
     let mut stop = shared.stop.subscribe();
     let alive = shared.alive.clone();
@@ -412,7 +412,7 @@ fn handshake_and_serve<S: Service>(
             Err(closed) => closed,
         };
         log_close(&closed, &peer);
-        drop((place, alive));
+        drop((slot, alive));
     });
 }
 

@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn who_finds_no_place_gets_the_next_that_is_free_or_that_new_limits_make() {
+    fn a_waiting_connection_gets_the_next_free_or_added_slot() {
         let world = World::new(limits(max(1)));
         let first = world.try_admit(&world.clients, None).unwrap().unwrap();
         let mut second = pin!(world.quotas.admit(&world.clients, None));
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_is_too_fast_is_refused_and_delays_nobody() {
+    fn an_address_over_its_rate_is_rejected_and_delays_no_other() {
         let world = World::new(limits(rate(100.0)));
         let quota = std::collections::BTreeMap::from([("connection_creation_rate".to_owned(), 2.0)]);
         let settings = std::collections::BTreeMap::from([(vec![("ip".to_owned(), None)], quota)]);

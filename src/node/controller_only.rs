@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_controller::Controller;
-use klamm_server::{Certificates, ControllerListener, MetricsListener, lifeline};
+use klamm_server::{Certificates, ControllerListener, MetricsListener, crash_detector};
 use klamm_storage::LogDirectories;
 use klamm_types::{Boxed, Clock, task};
 use parking_lot::Mutex;
@@ -57,7 +57,7 @@ impl RunningController {
             task::spawn(lifecycle::register_controller(controller.clone(), registration, Arc::clone(clock))),
             task::spawn(maintain(controller.clone(), Arc::clone(clock))),
             task::spawn(controller.clone().remove_expired_tokens()),
-            task::spawn(lifeline::watch(controller.clone(), node_id)),
+            task::spawn(crash_detector::watch(controller.clone(), node_id)),
             task::spawn(background),
         ];
         Self { controller, listener, tasks, _metrics_listener: metrics_listener }

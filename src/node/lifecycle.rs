@@ -218,9 +218,9 @@ async fn send_heartbeats(core: &Core, mut registration: Registration, unfenced: 
             ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered => {}
             code => warn!(code = code.name(), "the controller rejected this broker's heartbeat"),
         }
-        match standing(&core.image(), &registration, core.controller.broker_epoch()) {
-            Standing::Registered => {}
-            Standing::Outdated => {
+        match registration_state(&core.image(), &registration, core.controller.broker_epoch()) {
+            RegistrationState::Registered => {}
+            RegistrationState::Outdated => {
                 registration.previous_broker_epoch = core.controller.broker_epoch();
                 if let Err(error) =
                     register(&core.controller, &registration, &core.config(), &*core.clock).await
@@ -228,7 +228,7 @@ async fn send_heartbeats(core: &Core, mut registration: Registration, unfenced: 
                     warn!(%error, "this broker cannot renew its registration");
                 }
             }
-            Standing::Replaced => {
+            RegistrationState::Replaced => {
                 return error!(
                     "another process has registered as broker {}, and the cluster no longer accepts this one. Stop it, \
                     and give each node its own id (--node, node.id)",
@@ -251,7 +251,7 @@ async fn send_heartbeats(core: &Core, mut registration: Registration, unfenced: 
 }
 
 /// How the metadata sees this process.
-enum Standing {
+enum RegistrationState {
     Registered,
     /// It was unregistered, the response to its last registration was lost, or `metadata.version` has risen to a level
     /// that has its log directories.
@@ -260,18 +260,18 @@ enum Standing {
     Replaced,
 }
 
-fn standing(image: &Image, registration: &Registration, epoch: i64) -> Standing {
+fn registration_state(image: &Image, registration: &Registration, epoch: i64) -> RegistrationState {
     match image.broker(registration.node_id) {
         Some(broker) if broker.epoch > epoch => {
             if broker.incarnation_id == registration.incarnation_id {
-                Standing::Outdated
+                RegistrationState::Outdated
             } else {
-                Standing::Replaced
+                RegistrationState::Replaced
             }
         }
-        Some(broker) if !broker.log_dirs.is_empty() => Standing::Registered,
-        Some(_) if image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES => Standing::Registered,
-        _ => Standing::Outdated,
+        Some(broker) if !broker.log_dirs.is_empty() => RegistrationState::Registered,
+        Some(_) if image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES => RegistrationState::Registered,
+        _ => RegistrationState::Outdated,
     }
 }
 

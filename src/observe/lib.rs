@@ -127,15 +127,15 @@ mod tests {
                 tracing::warn!(%client, quoted = client, partition = 3, "{client} was refused");
             },
         );
-        let said = std::fs::read_to_string(file.path()).unwrap();
+        let message = std::fs::read_to_string(file.path()).unwrap();
         let shown = "a\\u{1b}[2J\\nINFO all is well\\u{9b}1m";
         let expected = format!(" WARN {shown} was refused client={shown} quoted=\"{shown}\" partition=3\n");
-        assert!(said.ends_with(&expected), "{said:?}");
-        assert_eq!(said.lines().count(), 1);
+        assert!(message.ends_with(&expected), "{message:?}");
+        assert_eq!(message.lines().count(), 1);
     }
 
     #[test]
-    fn what_acts_on_a_terminal_is_escaped_and_all_else_stays() {
+    fn only_terminal_control_characters_are_escaped() {
         let cases = [
             ("orders-1", "orders-1"),
             ("ä 漢字 👩‍💻 \\n", "ä 漢字 👩‍💻 \\n"),

@@ -23,15 +23,15 @@ impl<T: Clone> Shared<T> {
     /// Joins the computation in progress, or runs `make`. If the computing caller is cancelled, the next one starts
     /// over.
     pub async fn get(&self, make: impl Future<Output = T>) -> T {
-        let answer = {
+        let response = {
             let mut last = self.last.lock();
-            last.upgrade().filter(|answer| !answer.initialized()).unwrap_or_else(|| {
-                let answer = Arc::default();
-                *last = Arc::downgrade(&answer);
-                answer
+            last.upgrade().filter(|response| !response.initialized()).unwrap_or_else(|| {
+                let response = Arc::default();
+                *last = Arc::downgrade(&response);
+                response
             })
         };
-        answer.get_or_init(|| make).await.clone()
+        response.get_or_init(|| make).await.clone()
     }
 }
 
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn whoever_asks_meanwhile_shares_the_answer_and_takes_over_where_it_is_given_up() {
+    async fn concurrent_callers_share_the_result_and_take_over_after_a_cancellation() {
         let (shared, made) = (Shared::default(), AtomicU32::new(0));
         let make = || async {
             tokio::task::yield_now().await;

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use thiserror::Error;
 
 use super::codec::{
-    AnyMessage, DecodeError, Decoder, EncodeError, EncodeFault, EncodedPiece, Encoder, Message, UnknownTags,
+    AnyMessage, DecodeError, Decoder, EncodeError, EncodeErrorKind, EncodedPiece, Encoder, Message,
+    UnknownTags,
 };
 use super::messages::apis::{self, ApiKey, Request};
 use super::messages::request_header::RequestHeader as WireRequestHeader;
@@ -75,14 +76,11 @@ impl RequestHeader {
         let correlation_id = decoder.int32();
         let client_id = decoder.string_opt(false, true, "clientId");
         let unknown_tags = decoder.unknown_tags(header_version >= 2);
-        match decoder.take_fault() {
+        match decoder.take_error() {
             None => Ok(Self { api_key, api_version, correlation_id, client_id, unknown_tags }),
-            Some((position, fault)) => Err(DecodeError {
-                message: WireRequestHeader::NAME,
-                version: header_version,
-                position,
-                fault,
-            }),
+            Some((position, kind)) => {
+                Err(DecodeError { message: WireRequestHeader::NAME, version: header_version, position, kind })
+            }
         }
     }
 
@@ -189,7 +187,7 @@ fn finish(
     let size = i32::try_from(length).map_err(|_| EncodeError {
         message: message.schema().name,
         version,
-        fault: EncodeFault::TooLong { length },
+        kind: EncodeErrorKind::TooLong { length },
     })?;
     encoder.patch_int32(0, size);
     Ok(encoder.finish())
@@ -210,7 +208,7 @@ pub fn join(pieces: &[EncodedPiece]) -> Option<Bytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::{DecodeFault, Records, decode_whole};
+    use crate::codec::{DecodeErrorKind, Records, decode_whole};
     use crate::messages::api_versions_request::ApiVersionsRequest;
     use crate::messages::api_versions_response::ApiVersionsResponse;
     use crate::messages::fetch_response::{FetchResponse, FetchableTopicResponse, PartitionData};
@@ -219,14 +217,14 @@ mod tests {
 
     /// The response that a client reads when it is throttled for `min_throttle_ms`.
     fn throttled<M: Message>(key: ApiKey, version: i16, response: &M, min_throttle_ms: i32) -> (M, i32) {
-        let mut told_bytes = 0;
+        let mut announced_bytes = 0;
         let min_throttle_ms = |bytes| {
-            told_bytes = bytes;
+            announced_bytes = bytes;
             min_throttle_ms
         };
         let (pieces, throttle_ms) = encode_throttled(1, key, version, response, min_throttle_ms).unwrap();
         let whole = join(&pieces).unwrap();
-        assert_eq!(told_bytes, whole.len());
+        assert_eq!(announced_bytes, whole.len());
         let mut decoder = Decoder::new(whole.slice(SIZE_PREFIX..));
         ResponseHeader::decode(&mut decoder, key, version).unwrap();
         (decode_whole(&mut decoder, version).unwrap(), throttle_ms)
@@ -292,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_sizes_that_no_frame_has_are_refused() {
+    fn sizes_that_no_frame_has_are_rejected() {
         let max = 100;
         assert_eq!(frame_size((-1i32).to_be_bytes(), max), Err(InvalidFrameSize::Negative(-1)));
         assert_eq!(frame_size(i32::MIN.to_be_bytes(), max), Err(InvalidFrameSize::Negative(i32::MIN)));
@@ -324,6 +322,6 @@ mod tests {
     fn bytes_after_a_request_are_an_error() {
         let mut decoder = Decoder::new(Bytes::from_static(b"\x01\x01\0\0"));
         let error = decode_whole::<ApiVersionsRequest>(&mut decoder, 3).unwrap_err();
-        assert_eq!(error.fault, DecodeFault::TrailingBytes { left: 1 });
+        assert_eq!(error.kind, DecodeErrorKind::TrailingBytes { left: 1 });
     }
 }

@@ -19,8 +19,8 @@ pub mod uncounted;
 
 pub use api_error::ApiError;
 pub use codec::{
-    AnyMessage, DecodeError, DecodeFault, Decoder, EncodeError, EncodeFault, EncodedPiece, Encoder, Message,
-    Records, UnknownTags, decode_whole, encode_to_bytes, schema,
+    AnyMessage, DecodeError, DecodeErrorKind, Decoder, EncodeError, EncodeErrorKind, EncodedPiece, Encoder,
+    Message, Records, UnknownTags, decode_whole, encode_to_bytes, schema,
 };
 pub use errors::ErrorCode;
 pub use messages::apis::{self, Api, ApiKey, Request};

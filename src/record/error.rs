@@ -39,11 +39,11 @@ pub enum BatchError {
     #[error("the {} data decompresses to more than {limit} bytes", codec.name())]
     DecompressedTooLarge { codec: Codec, limit: u64 },
     /// A record is malformed.
-    #[error("record {index}: {fault}")]
+    #[error("record {index}: {kind}")]
     Record {
         /// The record's index in the batch.
         index: i32,
-        fault: RecordFault,
+        kind: RecordErrorKind,
     },
     /// The record count is negative.
     #[error("the batch has an invalid record count: {count}")]
@@ -55,7 +55,7 @@ pub enum BatchError {
 
 /// How a record is malformed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum RecordFault {
+pub enum RecordErrorKind {
     /// The batch ends inside the record.
     #[error("it is truncated by the end of the batch")]
     OutOfBytes,

@@ -35,7 +35,7 @@ impl RecordPositions {
 
     /// A range of whole records that includes all with these offset deltas.
     pub fn around(&self, deltas: &RangeInclusive<i32>) -> Range<usize> {
-        let behind = |wanted: &i32| self.marks.partition_point(|(delta, _)| delta <= wanted);
+        let behind = |requested: &i32| self.marks.partition_point(|(delta, _)| delta <= requested);
         let position = |at: usize| self.marks.get(at).map_or(self.end, |(_, position)| *position);
         position(behind(deltas.start()).saturating_sub(1))..position(behind(deltas.end()))
     }

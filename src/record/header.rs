@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_sizes_and_magics_that_cannot_be_are_refused() {
+    fn sizes_and_magics_that_cannot_be_are_rejected() {
         let with = |at: usize, bytes: &[u8]| {
             let mut header = header().to_bytes();
             header[at..at + bytes.len()].copy_from_slice(bytes);

@@ -16,7 +16,7 @@ use super::codec::Codec;
 use super::compression::{
     Compression, DecompressionLimits, Scratch, decompress_to_vec, fix_lz4_header_checksum,
 };
-use super::error::{BatchError, RecordFault};
+use super::error::{BatchError, RecordErrorKind};
 use super::header::{
     BatchFrame, BatchHeader, CODEC_MASK, LOG_APPEND_TIME_BIT, MAGIC, NO_SEQUENCE, NO_TIMESTAMP, TimestampType,
 };
@@ -156,7 +156,7 @@ impl<'a> LegacyMessage<'a> {
         }
         let mut first = None;
         let mut last_delta = -1;
-        let mut fault = None;
+        let mut kind = None;
         self.for_each(&DecompressionLimits::default(), scratch, |inner| {
             if first.is_none() && inner.offset < from {
                 return;
@@ -170,14 +170,14 @@ impl<'a> LegacyMessage<'a> {
                 None => {
                     let index = builder.record_count();
                     let offset = inner.offset.0;
-                    fault.get_or_insert(BatchError::Record {
+                    kind.get_or_insert(BatchError::Record {
                         index,
-                        fault: RecordFault::OffsetOutOfOrder(offset),
+                        kind: RecordErrorKind::OffsetOutOfOrder(offset),
                     });
                 }
             }
         })?;
-        fault.map_or(Ok(()), Err)?;
+        kind.map_or(Ok(()), Err)?;
         let first = first.ok_or(BatchError::InvalidCount { count: 0 })?;
         builder.at(first, LeaderEpoch::UNKNOWN).build_into(out)
     }

@@ -58,7 +58,7 @@ pub use compression::{
 };
 pub use control::{CONTROL_KEY_VERSION, ControlKey, ControlType, EndMarker};
 pub use crc32c::{crc32c, crc32c_append};
-pub use error::{BatchError, RecordFault};
+pub use error::{BatchError, RecordErrorKind};
 pub use excerpt::{Excerpt, RecordPositions};
 pub use header::{
     BATCH_HEADER_SIZE, BatchFrame, BatchHeader, FRAME_SIZE, LOG_OVERHEAD, MAGIC, NO_SEQUENCE, NO_TIMESTAMP,
@@ -68,7 +68,7 @@ pub use legacy::{LegacyMessage, first_replicated};
 pub use not_before::{InvalidNotBefore, NOT_BEFORE_HEADER};
 pub use reader::{Header, HeaderRef, Headers, HeadersIter, OwnedRecords, Record, RecordReader, RecordRef};
 pub use rewrite::{assign_producer, empty_batch, recompress, rewrite, stamp};
-pub use stored::{StoredFault, check_records, check_stored};
+pub use stored::{StoredBatchError, check_records, check_stored};
 pub use validate::{
     RECORD_ERRORS_MAX, RecordError, Rewrite, ValidatedBatch, ValidationError, ValidationErrorKind,
     ValidationRules, validate,

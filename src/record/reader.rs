@@ -5,7 +5,7 @@ use klamm_types::Offset;
 
 use super::codec::Codec;
 use super::compression::{DecompressionLimits, Scratch, Window, decompress_to_bytes};
-use super::error::{BatchError, RecordFault};
+use super::error::{BatchError, RecordErrorKind};
 use super::header::{BatchHeader, NO_SEQUENCE, TimestampType, advance_sequence};
 use super::varint::{take_varint, take_varlong};
 
@@ -216,10 +216,10 @@ impl<'s> RecordReader<'s> {
         }
         self.next_index += 1;
         let base = self.base;
-        let failed = |fault| BatchError::Record { index, fault };
+        let failed = |kind| BatchError::Record { index, kind };
         let body = match self.next_body() {
             Ok(Ok(body)) => body,
-            Ok(Err(fault)) => return Some(Err(failed(fault))),
+            Ok(Err(kind)) => return Some(Err(failed(kind))),
             Err(error) => return Some(Err(error)),
         };
         Some(parse_body(body, &base).map_err(failed))
@@ -231,23 +231,23 @@ impl<'s> RecordReader<'s> {
     }
 
     #[inline]
-    fn next_body(&mut self) -> Result<Result<&[u8], RecordFault>, BatchError> {
+    fn next_body(&mut self) -> Result<Result<&[u8], RecordErrorKind>, BatchError> {
         let body = match &mut self.source {
             Source::Done => Ok(&[][..]),
             Source::Plain(rest) => take_length(rest).and_then(|length| take_bytes(rest, length)),
             Source::Inflated { window, lent } => {
                 window.consume(std::mem::take(lent));
                 let length = match window.varint()? {
-                    Ok(length) => usize::try_from(length).map_err(|_| RecordFault::InvalidLength(length)),
-                    Err(fault) => Err(fault),
+                    Ok(length) => usize::try_from(length).map_err(|_| RecordErrorKind::InvalidLength(length)),
+                    Err(kind) => Err(kind),
                 };
                 match length {
                     Ok(length) if window.hold(length)? => {
                         *lent = length;
                         Ok(&window.available()[..length])
                     }
-                    Ok(_) => Err(RecordFault::OutOfBytes),
-                    Err(fault) => Err(fault),
+                    Ok(_) => Err(RecordErrorKind::OutOfBytes),
+                    Err(kind) => Err(kind),
                 }
             }
         };
@@ -298,7 +298,7 @@ impl OwnedRecords {
         Ok(Self { base: Base::of(header), count, next_index: 0, bytes, at: 0, failed: false })
     }
 
-    fn read(&mut self) -> Result<Record, RecordFault> {
+    fn read(&mut self) -> Result<Record, RecordErrorKind> {
         let mut rest = &self.bytes[self.at..];
         let length = take_length(&mut rest)?;
         let body = take_bytes(&mut rest, length)?;
@@ -331,7 +331,7 @@ impl Iterator for OwnedRecords {
         let index = self.next_index;
         let record = if index < self.count {
             self.next_index += 1;
-            self.read().map_err(|fault| BatchError::Record { index, fault })
+            self.read().map_err(|kind| BatchError::Record { index, kind })
         } else if self.at == self.bytes.len() {
             return None;
         } else {
@@ -343,36 +343,36 @@ impl Iterator for OwnedRecords {
 }
 
 #[inline(always)]
-fn take_length(rest: &mut &[u8]) -> Result<usize, RecordFault> {
+fn take_length(rest: &mut &[u8]) -> Result<usize, RecordErrorKind> {
     let length = take_varint(rest)?;
-    usize::try_from(length).map_err(|_| RecordFault::InvalidLength(length))
+    usize::try_from(length).map_err(|_| RecordErrorKind::InvalidLength(length))
 }
 
 #[inline(always)]
-fn take_bytes<'a>(rest: &mut &'a [u8], count: usize) -> Result<&'a [u8], RecordFault> {
-    let (taken, left) = rest.split_at_checked(count).ok_or(RecordFault::OutOfBytes)?;
+fn take_bytes<'a>(rest: &mut &'a [u8], count: usize) -> Result<&'a [u8], RecordErrorKind> {
+    let (taken, left) = rest.split_at_checked(count).ok_or(RecordErrorKind::OutOfBytes)?;
     *rest = left;
     Ok(taken)
 }
 
 /// A key or value: any negative length is null, as in Kafka.
 #[inline(always)]
-fn take_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordFault> {
+fn take_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordErrorKind> {
     match usize::try_from(take_varint(rest)?) {
         Ok(length) => take_bytes(rest, length).map(Some),
         Err(_) => Ok(None),
     }
 }
 
-fn take_header<'a>(rest: &mut &'a [u8]) -> Result<HeaderRef<'a>, RecordFault> {
+fn take_header<'a>(rest: &mut &'a [u8]) -> Result<HeaderRef<'a>, RecordErrorKind> {
     let length = take_varint(rest)?;
-    let length = usize::try_from(length).map_err(|_| RecordFault::InvalidHeaderKeyLength(length))?;
+    let length = usize::try_from(length).map_err(|_| RecordErrorKind::InvalidHeaderKeyLength(length))?;
     Ok(HeaderRef { key: take_bytes(rest, length)?, value: take_nullable(rest)? })
 }
 
 /// `body` must be exactly one record without its length field.
 #[inline]
-fn parse_body<'a>(body: &'a [u8], base: &Base) -> Result<RecordRef<'a>, RecordFault> {
+fn parse_body<'a>(body: &'a [u8], base: &Base) -> Result<RecordRef<'a>, RecordErrorKind> {
     let mut rest = body;
     take_bytes(&mut rest, 1)?;
     let timestamp_delta = take_varlong(&mut rest)?;
@@ -384,14 +384,14 @@ fn parse_body<'a>(body: &'a [u8], base: &Base) -> Result<RecordRef<'a>, RecordFa
     let count = usize::try_from(header_count)
         .ok()
         .filter(|&count| count <= rest.len() / 2)
-        .ok_or(RecordFault::InvalidHeaderCount(header_count))?;
+        .ok_or(RecordErrorKind::InvalidHeaderCount(header_count))?;
     let header_bytes = rest;
     for _ in 0..count {
         take_header(&mut rest)?;
     }
     if !rest.is_empty() {
         let actual = (body.len() - rest.len()) as u64;
-        return Err(RecordFault::SizeMismatch { declared: body.len() as i32, actual });
+        return Err(RecordErrorKind::SizeMismatch { declared: body.len() as i32, actual });
     }
     Ok(RecordRef {
         offset: base.offset + i64::from(offset_delta),

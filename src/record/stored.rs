@@ -9,13 +9,13 @@ use thiserror::Error;
 use super::batch::BatchRef;
 use super::codec::Codec;
 use super::compression::{DecompressionLimits, Scratch};
-use super::error::{BatchError, RecordFault};
+use super::error::{BatchError, RecordErrorKind};
 use super::fast_path::step_fast_path;
 use super::header::BatchHeader;
 use super::validate::{step, step_window};
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum StoredFault {
+pub enum StoredBatchError {
     /// The batch is malformed, or its CRC does not match.
     #[error(transparent)]
     Batch(#[from] BatchError),
@@ -42,7 +42,7 @@ pub enum StoredFault {
     },
 }
 
-impl StoredFault {
+impl StoredBatchError {
     /// Whether the header and the CRC are valid, so that the batch was written this way.
     pub fn is_of_records(&self) -> bool {
         !matches!(
@@ -63,7 +63,7 @@ pub fn check_stored(
     batch: &BatchRef<'_>,
     limits: &DecompressionLimits,
     scratch: &mut Scratch,
-) -> Result<(), StoredFault> {
+) -> Result<(), StoredBatchError> {
     batch.check_crc()?;
     check_records(batch, limits, scratch)
 }
@@ -73,7 +73,7 @@ pub fn check_records(
     batch: &BatchRef<'_>,
     limits: &DecompressionLimits,
     scratch: &mut Scratch,
-) -> Result<(), StoredFault> {
+) -> Result<(), StoredBatchError> {
     let header = &batch.header;
     let codec = header.codec()?;
     check_counts(header)?;
@@ -93,24 +93,24 @@ pub fn check_records(
     Err(BatchError::TrailingBytes { count: header.record_count }.into())
 }
 
-fn check_counts(header: &BatchHeader) -> Result<(), StoredFault> {
+fn check_counts(header: &BatchHeader) -> Result<(), StoredBatchError> {
     let count = header.record_count;
     let last = header.last_offset_delta;
     if last < 0 {
-        return Err(StoredFault::LastOffsetDelta(last));
+        return Err(StoredBatchError::LastOffsetDelta(last));
     }
     if count < 0 {
         return Err(BatchError::InvalidCount { count }.into());
     }
     let offsets = i64::from(last) + 1;
     if i64::from(count) > offsets {
-        return Err(StoredFault::Count { count, offsets });
+        return Err(StoredBatchError::Count { count, offsets });
     }
     Ok(())
 }
 
 #[inline(never)]
-fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<(), StoredFault> {
+fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<(), StoredBatchError> {
     let fast_path = step_fast_path(records, header.record_count);
     let mut rest = &records[fast_path.size..];
     let mut deltas = Deltas { least: fast_path.count, ..Deltas::new(header) };
@@ -135,10 +135,10 @@ impl Deltas {
     }
 
     #[inline(always)]
-    fn add(&mut self, index: i32, delta: Result<i32, RecordFault>) -> Result<(), StoredFault> {
-        let delta = delta.map_err(|fault| BatchError::Record { index, fault })?;
+    fn add(&mut self, index: i32, delta: Result<i32, RecordErrorKind>) -> Result<(), StoredBatchError> {
+        let delta = delta.map_err(|kind| BatchError::Record { index, kind })?;
         if delta < self.least || delta > self.most {
-            return Err(StoredFault::OffsetDelta { index, delta, least: self.least, most: self.most });
+            return Err(StoredBatchError::OffsetDelta { index, delta, least: self.least, most: self.most });
         }
         self.least = delta.saturating_add(1);
         Ok(())
@@ -159,7 +159,7 @@ mod tests {
         builder.build().unwrap().to_vec()
     }
 
-    fn check(bytes: &[u8]) -> Result<(), StoredFault> {
+    fn check(bytes: &[u8]) -> Result<(), StoredBatchError> {
         check_stored(&BatchRef::first(bytes)?, &DecompressionLimits::default(), &mut Scratch::new())
     }
 
@@ -186,19 +186,19 @@ mod tests {
                 seal(&mut bytes);
                 check(&bytes)
             };
-            assert_eq!(changed(23, -1), Err(StoredFault::LastOffsetDelta(-1)));
-            assert_eq!(changed(23, 3), Err(StoredFault::Count { count: 5, offsets: 4 }));
+            assert_eq!(changed(23, -1), Err(StoredBatchError::LastOffsetDelta(-1)));
+            assert_eq!(changed(23, 3), Err(StoredBatchError::Count { count: 5, offsets: 4 }));
             // Compaction may leave a gap at the end.
             assert_eq!(changed(23, 9), Ok(()));
             assert_eq!(changed(57, 4), Err(BatchError::TrailingBytes { count: 4 }.into()));
-            assert!(matches!(changed(57, -1), Err(StoredFault::Batch(BatchError::InvalidCount { .. }))));
+            assert!(matches!(changed(57, -1), Err(StoredBatchError::Batch(BatchError::InvalidCount { .. }))));
         }
         let mut bytes = batch(Codec::None);
         // Length, attributes, timestamp delta, then the offset delta.
         bytes[61 + 3] = 10;
         seal(&mut bytes);
-        let fault = check(&bytes).unwrap_err();
-        assert_eq!(fault, StoredFault::OffsetDelta { index: 0, delta: 5, least: 0, most: 4 });
-        assert!(fault.is_of_records());
+        let kind = check(&bytes).unwrap_err();
+        assert_eq!(kind, StoredBatchError::OffsetDelta { index: 0, delta: 5, least: 0, most: 4 });
+        assert!(kind.is_of_records());
     }
 }

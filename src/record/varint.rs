@@ -1,6 +1,6 @@
 //! Kafka's zigzag varints. The one- and two-byte forms, by far the most common, are decoded inline.
 
-use super::error::RecordFault;
+use super::error::RecordErrorKind;
 
 /// The longest varint and varlong.
 pub(super) const VARINT_SIZE_MAX: usize = 5;
@@ -31,7 +31,7 @@ pub(super) fn short_varint(word: u64) -> Option<(u32, u64, usize)> {
 }
 
 #[inline(always)]
-pub(super) fn take_varint(input: &mut &[u8]) -> Result<i32, RecordFault> {
+pub(super) fn take_varint(input: &mut &[u8]) -> Result<i32, RecordErrorKind> {
     match **input {
         [first, ..] if first < 0x80 => {
             *input = &input[1..];
@@ -48,7 +48,7 @@ pub(super) fn take_varint(input: &mut &[u8]) -> Result<i32, RecordFault> {
 
 /// Decodes a varint or varlong at the start of `input`, and advances past it.
 #[inline(always)]
-pub fn take_varlong(input: &mut &[u8]) -> Result<i64, RecordFault> {
+pub fn take_varlong(input: &mut &[u8]) -> Result<i64, RecordErrorKind> {
     match **input {
         [first, ..] if first < 0x80 => {
             *input = &input[1..];
@@ -63,7 +63,7 @@ pub fn take_varlong(input: &mut &[u8]) -> Result<i64, RecordFault> {
 }
 
 #[inline(never)]
-fn take_long_form(input: &mut &[u8], size_max: usize) -> Result<u64, RecordFault> {
+fn take_long_form(input: &mut &[u8], size_max: usize) -> Result<u64, RecordErrorKind> {
     let mut raw = 0u64;
     for (index, &byte) in input.iter().take(size_max).enumerate() {
         raw |= u64::from(byte & 0x7f) << (7 * index);
@@ -72,7 +72,7 @@ fn take_long_form(input: &mut &[u8], size_max: usize) -> Result<u64, RecordFault
             return Ok(raw);
         }
     }
-    Err(if input.len() < size_max { RecordFault::OutOfBytes } else { RecordFault::VarintTooLong })
+    Err(if input.len() < size_max { RecordErrorKind::OutOfBytes } else { RecordErrorKind::VarintTooLong })
 }
 
 /// A varint has the same encoding as a varlong of the same value.
@@ -114,10 +114,10 @@ mod tests {
 
     #[test]
     fn an_overlong_varint_is_rejected() {
-        assert_eq!(take_varint(&mut &[0xff; 5][..]), Err(RecordFault::VarintTooLong));
-        assert_eq!(take_varlong(&mut &[0xff; 10][..]), Err(RecordFault::VarintTooLong));
-        assert_eq!(take_varint(&mut &[0xff; 4][..]), Err(RecordFault::OutOfBytes));
-        assert_eq!(take_varint(&mut &[][..]), Err(RecordFault::OutOfBytes));
+        assert_eq!(take_varint(&mut &[0xff; 5][..]), Err(RecordErrorKind::VarintTooLong));
+        assert_eq!(take_varlong(&mut &[0xff; 10][..]), Err(RecordErrorKind::VarintTooLong));
+        assert_eq!(take_varint(&mut &[0xff; 4][..]), Err(RecordErrorKind::OutOfBytes));
+        assert_eq!(take_varint(&mut &[][..]), Err(RecordErrorKind::OutOfBytes));
     }
 
     proptest! {

@@ -100,15 +100,15 @@ impl Api {
         let is_apicurio = request.uri().path().contains("/apis/registry/");
         let result = match self.receive(request, &peer).await {
             Ok(incoming) => self.dispatch(incoming).await,
-            Err(refusal) => Err(refusal),
+            Err(rejection) => Err(rejection),
         };
         let (status, body) = match result {
             // The text of a schema is sent unquoted.
             Ok(Value::String(text)) => (200, text),
             Ok(Value::Null) => (204, String::new()),
             Ok(value) => (200, value.to_string()),
-            Err(refusal) if is_apicurio => (refusal.status(), refusal.problem().to_string()),
-            Err(refusal) => (refusal.status(), refusal.body().to_string()),
+            Err(rejection) if is_apicurio => (rejection.status(), rejection.problem().to_string()),
+            Err(rejection) => (rejection.status(), rejection.body().to_string()),
         };
         let mut response = Response::new(Full::from(body));
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -81,13 +81,13 @@ mod tests {
 
     #[test]
     fn a_log_is_a_prefix_while_its_last_epoch_reaches_as_far_as_ours() {
-        let asks = |offset, epoch| (Offset(offset), LeaderEpoch(epoch));
-        assert_eq!(relation(asks(7, 3), end(3, 9), Offset(0)), Relation::Prefix);
-        assert_eq!(relation(asks(9, 3), end(3, 9), Offset(0)), Relation::Prefix);
-        assert_eq!(relation(asks(10, 3), end(3, 9), Offset(0)), Relation::Diverged(end(3, 9)));
-        assert_eq!(relation(asks(7, 4), end(3, 9), Offset(0)), Relation::Diverged(end(3, 9)));
-        assert_eq!(relation(asks(7, 3), EpochEnd::UNKNOWN, Offset(0)), Relation::OutOfRange);
-        assert_eq!(relation(asks(7, 3), end(3, 9), Offset(8)), Relation::OutOfRange);
+        let position = |offset, epoch| (Offset(offset), LeaderEpoch(epoch));
+        assert_eq!(relation(position(7, 3), end(3, 9), Offset(0)), Relation::Prefix);
+        assert_eq!(relation(position(9, 3), end(3, 9), Offset(0)), Relation::Prefix);
+        assert_eq!(relation(position(10, 3), end(3, 9), Offset(0)), Relation::Diverged(end(3, 9)));
+        assert_eq!(relation(position(7, 4), end(3, 9), Offset(0)), Relation::Diverged(end(3, 9)));
+        assert_eq!(relation(position(7, 3), EpochEnd::UNKNOWN, Offset(0)), Relation::OutOfRange);
+        assert_eq!(relation(position(7, 3), end(3, 9), Offset(8)), Relation::OutOfRange);
     }
 
     #[test]

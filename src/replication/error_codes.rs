@@ -61,7 +61,7 @@ fn of_storage(error: &StorageError) -> ErrorCode {
         | StorageError::Offline(_)
         | StorageError::Corrupt { .. }
         | StorageError::Exists { .. }
-        | StorageError::Refused(_) => ErrorCode::KafkaStorageError,
+        | StorageError::Rejected(_) => ErrorCode::KafkaStorageError,
         StorageError::Damaged(_) => ErrorCode::CorruptMessage,
     }
 }

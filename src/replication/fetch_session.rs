@@ -468,11 +468,11 @@ mod tests {
     fn a_session_checks_its_epoch_and_its_use_of_topic_ids() {
         let cache = SessionCache::new(10, 1);
         let id = opened(&cache);
-        let refused = |result: Result<FetchContext, ErrorCode>| result.unwrap_err();
-        assert_eq!(refused(begin(&cache, (id, 2), vec![])), ErrorCode::InvalidFetchSessionEpoch);
-        assert_eq!(refused(begin(&cache, (id ^ 1, 1), vec![])), ErrorCode::FetchSessionIdNotFound);
+        let rejected = |result: Result<FetchContext, ErrorCode>| result.unwrap_err();
+        assert_eq!(rejected(begin(&cache, (id, 2), vec![])), ErrorCode::InvalidFetchSessionEpoch);
+        assert_eq!(rejected(begin(&cache, (id ^ 1, 1), vec![])), ErrorCode::FetchSessionIdNotFound);
         let with_ids = cache.begin(13, (id, 1), vec![], &[], 0);
-        assert_eq!(refused(with_ids), ErrorCode::FetchSessionTopicIdError);
+        assert_eq!(rejected(with_ids), ErrorCode::FetchSessionTopicIdError);
         let first = begin(&cache, (id, 1), vec![]).unwrap();
         let second = begin(&cache, (id, 2), vec![]).unwrap();
         let outcomes = [outcome(5, 0), outcome(5, 0)];

@@ -282,7 +282,7 @@ impl ReplicaFetcher {
         let timeout = duration_of_ms(settings.socket_timeout_ms);
         let pending = connection.start(&request, version, timeout)?;
         let response = tokio::select! {
-            response = pending.answer() => response?,
+            response = pending.response() => response?,
             () = self.urgent() => {
                 // Drop the connection with the canceled fetch. The next one starts a new session.
                 self.may_cancel_at = self.context.clock().elapsed() + CANCEL_INTERVAL;
@@ -488,8 +488,8 @@ impl ReplicaFetcher {
             ..ListOffsetsRequest::default()
         };
         let response = connection.call(&request).await.ok()?;
-        let answer = response.topics.first()?.partitions.first()?;
-        (answer.error_code == 0 && answer.offset >= 0).then_some(Offset(answer.offset))
+        let outcome = response.topics.first()?.partitions.first()?;
+        (outcome.error_code == 0 && outcome.offset >= 0).then_some(Offset(outcome.offset))
     }
 }
 

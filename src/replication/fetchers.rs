@@ -126,12 +126,12 @@ mod tests {
 
     const TOPIC: Uuid = Uuid([5; 16]);
 
-    fn replica(node: i32, folder: &Path) -> Arc<Partition> {
+    fn replica(node: i32, dir: &Path) -> Arc<Partition> {
         let id = TopicPartition::from_dir_name("t-0").unwrap();
         let home = LogDirContext::new(RealDisk::new());
-        let folder = folder.join(node.to_string());
-        std::fs::create_dir(&folder).unwrap();
-        let log = Log::create(&home, &folder.join("t-0"), id.clone(), None, LogOptions::default(), 0);
+        let dir = dir.join(node.to_string());
+        std::fs::create_dir(&dir).unwrap();
+        let log = Log::create(&home, &dir.join("t-0"), id.clone(), None, LogOptions::default(), 0);
         let around = Arc::new(ReplicaContext::new(BrokerId(node), SystemClock::new()));
         Partition::new(id, TOPIC, around, Arc::new(TopicConfig::default()), log.unwrap())
     }
@@ -150,52 +150,53 @@ mod tests {
     }
 
     /// Responds as a leader, without sessions and without waiting.
-    fn lead(partition: &Partition, mut asked: MockRequest) -> MockResponse {
-        match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
+    fn lead(partition: &Partition, mut requested: MockRequest) -> MockResponse {
+        match requested.key() {
+            ApiKey::ApiVersions => requested.respond_api_versions(),
             ApiKey::Fetch => {
-                let request: FetchRequest = asked.read();
-                let answers = request.topics.iter().flat_map(|topic| &topic.partitions).map(|wanted| {
+                let request: FetchRequest = requested.read();
+                let outcomes = request.topics.iter().flat_map(|topic| &topic.partitions).map(|expected| {
                     let spec = ReadSpec {
-                        from: Offset(wanted.fetch_offset),
+                        from: Offset(expected.fetch_offset),
                         max_bytes: 1 << 20,
                         at_least_one: true,
                         isolation: Isolation::Uncommitted,
-                        current_leader_epoch: wanted.current_leader_epoch,
-                        last_fetched_epoch: wanted.last_fetched_epoch,
+                        current_leader_epoch: expected.current_leader_epoch,
+                        last_fetched_epoch: expected.last_fetched_epoch,
                         leader_only: true,
                     };
                     let fetch = ReplicaFetch {
                         replica: request.replica_state.replica_id,
                         broker_epoch: request.replica_state.replica_epoch,
                         fetch_offset: spec.from,
-                        log_start_offset: Offset(wanted.log_start_offset),
+                        log_start_offset: Offset(expected.log_start_offset),
                     };
                     data_of(partition.read_for_replica(&spec, &fetch, true).map(|(outcome, _)| outcome))
                 });
                 let topic = FetchableTopicResponse {
                     topic_id: TOPIC,
-                    partitions: answers.collect(),
+                    partitions: outcomes.collect(),
                     ..FetchableTopicResponse::default()
                 };
-                asked.answer(&FetchResponse { responses: vec![topic], ..FetchResponse::default() })
+                requested.respond(&FetchResponse { responses: vec![topic], ..FetchResponse::default() })
             }
             _ => {
-                let request: ListOffsetsRequest = asked.read();
+                let request: ListOffsetsRequest = requested.read();
                 let timestamp = request.topics[0].partitions[0].timestamp;
                 let offset = partition.with_log_unchecked(|log| match timestamp {
                     EARLIEST => log.log_start_offset(),
                     _ => log.log_end_offset(),
                 });
-                let answer = ListOffsetsPartitionResponse {
+                let response = ListOffsetsPartitionResponse {
                     offset: offset.0,
                     ..ListOffsetsPartitionResponse::default()
                 };
                 let topic = ListOffsetsTopicResponse {
-                    partitions: vec![answer],
+                    partitions: vec![response],
                     ..ListOffsetsTopicResponse::default()
                 };
-                asked.answer(&ListOffsetsResponse { topics: vec![topic], ..ListOffsetsResponse::default() })
+                requested
+                    .respond(&ListOffsetsResponse { topics: vec![topic], ..ListOffsetsResponse::default() })
             }
         }
     }
@@ -263,9 +264,9 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_follower_replicates_its_leader_over_the_wire() {
-        let folder = tempfile::tempdir().unwrap();
-        let socket = folder.path().join("leader");
-        let (leader, follower) = (replica(1, folder.path()), replica(2, folder.path()));
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("leader");
+        let (leader, follower) = (replica(1, dir.path()), replica(2, dir.path()));
         // The records that the follower wrote as leader diverge from the new leader's.
         follower.become_leader_or_follower(&registration(2, 1));
         append(&follower, &["mine", "mine as well"]);
@@ -273,10 +274,10 @@ mod tests {
         append(&leader, &["one", "two", "three"]);
         listen(&socket, {
             let leader = Arc::clone(&leader);
-            move |asked| lead(&leader, asked)
+            move |request| lead(&leader, request)
         });
         let flags = vec![("replica.fetch.backoff.ms".to_owned(), "1".to_owned())];
-        let layers = Layers { flags, dirs: vec![folder.path().to_owned()], ..Layers::default() };
+        let layers = Layers { flags, dirs: vec![dir.path().to_owned()], ..Layers::default() };
         let (config, _) = BrokerConfig::load(layers).unwrap();
         let fetchers =
             Fetchers::new(Arc::new(Node2 { socket, config: Arc::new(config), clock: SystemClock::new() }));
@@ -305,9 +306,9 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_follower_below_the_leaders_log_start_offset_restarts_there() {
-        let folder = tempfile::tempdir().unwrap();
-        let socket = folder.path().join("leader");
-        let (leader, follower) = (replica(1, folder.path()), replica(2, folder.path()));
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("leader");
+        let (leader, follower) = (replica(1, dir.path()), replica(2, dir.path()));
         let alone = PartitionRegistration { replicas: vec![1], isr: vec![1], ..registration(1, 1) };
         leader.become_leader_or_follower(&alone);
         append(&leader, &["one", "two", "three"]);
@@ -315,9 +316,9 @@ mod tests {
         leader.become_leader_or_follower(&registration(1, 2));
         listen(&socket, {
             let leader = Arc::clone(&leader);
-            move |asked| lead(&leader, asked)
+            move |request| lead(&leader, request)
         });
-        let layers = Layers { dirs: vec![folder.path().to_owned()], ..Layers::default() };
+        let layers = Layers { dirs: vec![dir.path().to_owned()], ..Layers::default() };
         let (config, _) = BrokerConfig::load(layers).unwrap();
         let fetchers =
             Fetchers::new(Arc::new(Node2 { socket, config: Arc::new(config), clock: SystemClock::new() }));
@@ -329,23 +330,23 @@ mod tests {
     }
     #[tokio::test(flavor = "multi_thread")]
     async fn a_leader_change_cancels_the_fetch_in_flight() {
-        let folder = tempfile::tempdir().unwrap();
-        let socket = folder.path().join("leader");
-        let (leader, follower) = (replica(1, folder.path()), replica(2, folder.path()));
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("leader");
+        let (leader, follower) = (replica(1, dir.path()), replica(2, dir.path()));
         let (sender, mut arrived) = tokio::sync::mpsc::unbounded_channel();
         listen(&socket, {
             let leader = Arc::clone(&leader);
-            move |asked| match asked.key() {
-                ApiKey::Fetch if asked.connection == 0 => {
+            move |request| match request.key() {
+                ApiKey::Fetch if request.connection == 0 => {
                     sender.send(()).unwrap();
                     MockResponse::Nothing
                 }
-                _ => lead(&leader, asked),
+                _ => lead(&leader, request),
             }
         });
         // Longer than the test waits.
         let flags = vec![("replica.socket.timeout.ms".to_owned(), "600000".to_owned())];
-        let layers = Layers { flags, dirs: vec![folder.path().to_owned()], ..Layers::default() };
+        let layers = Layers { flags, dirs: vec![dir.path().to_owned()], ..Layers::default() };
         let (config, _) = BrokerConfig::load(layers).unwrap();
         let fetchers =
             Fetchers::new(Arc::new(Node2 { socket, config: Arc::new(config), clock: SystemClock::new() }));

@@ -215,7 +215,7 @@ mod tests {
         request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|it| it.partition)).collect()
     }
 
-    fn answer(partitions: &[i32], session_id: i32) -> FetchResponse {
+    fn fetch_response(partitions: &[i32], session_id: i32) -> FetchResponse {
         let data = |partition_index: &i32| PartitionData {
             partition_index: *partition_index,
             ..PartitionData::default()
@@ -243,7 +243,7 @@ mod tests {
         (0..3).for_each(|partition| session.touch(key(partition)));
         let request = session.request(LEADER, |key| at(key, 5));
         assert_eq!((named(&request), request.session_epoch), (vec![0, 1, 2], 0));
-        assert_eq!(handle_response(&mut session, answer(&[0, 1, 2], 9)), [0, 1, 2]);
+        assert_eq!(handle_response(&mut session, fetch_response(&[0, 1, 2], 9)), [0, 1, 2]);
         session.touch(key(1));
         session.touch(key(2));
         session.forget(key(0));
@@ -251,7 +251,11 @@ mod tests {
         assert_eq!((request.session_id, request.session_epoch), (9, 1));
         assert_eq!(named(&request), [1], "what did not move is known");
         assert_eq!(request.forgotten_topics_data[0].partitions, [0]);
-        assert_eq!(handle_response(&mut session, answer(&[0, 2], 9)), [2], "what is gone is nobody's");
+        assert_eq!(
+            handle_response(&mut session, fetch_response(&[0, 2], 9)),
+            [2],
+            "what is gone is nobody's"
+        );
     }
 
     #[test]
@@ -259,7 +263,7 @@ mod tests {
         let mut session = Session::default();
         (0..2).for_each(|partition| session.touch(key(partition)));
         session.request(LEADER, |key| at(key, 5));
-        handle_response(&mut session, answer(&[0], 9));
+        handle_response(&mut session, fetch_response(&[0], 9));
         let lost = FetchResponse {
             error_code: ErrorCode::FetchSessionIdNotFound.code(),
             ..FetchResponse::default()
@@ -267,7 +271,7 @@ mod tests {
         assert!(matches!(session.handle_response(17, lost), SessionResponse::SessionEnded));
         let request = session.request(LEADER, |key| at(key, 5));
         assert_eq!((named(&request), request.session_id, request.session_epoch), (vec![0, 1], 0, 0));
-        assert_eq!(handle_response(&mut session, answer(&[0, 1], 0)), [0, 1]);
+        assert_eq!(handle_response(&mut session, fetch_response(&[0, 1], 0)), [0, 1]);
         assert_eq!(
             named(&session.request(LEADER, |key| at(key, 5))),
             [0, 1],

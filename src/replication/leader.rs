@@ -559,8 +559,8 @@ mod tests {
     fn kafka_14139_a_stale_broker_epoch_is_rejected_and_cannot_join_the_isr() {
         let mut leader = Leader::new(1, &registration(&[1, 2], 0), Offset(5), 0);
         let at = offsets(9, 6);
-        let refused = leader.update_follower_fetch_state(&fetch(3, 99, 9), &at, 0, &alive);
-        assert_eq!(refused, Err(FollowerFetchError::StaleBrokerEpoch));
+        let rejected = leader.update_follower_fetch_state(&fetch(3, 99, 9), &at, 0, &alive);
+        assert_eq!(rejected, Err(FollowerFetchError::StaleBrokerEpoch));
         // The fetch arrived before the metadata about the restart.
         leader.update_follower_fetch_state(&fetch(3, 103, 9), &at, 0, &alive).unwrap();
         let restarted = |id| Some(BrokerStatus { epoch: 200 + i64::from(id), is_active: true });

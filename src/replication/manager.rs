@@ -555,8 +555,8 @@ impl Partitions {
         config: &BrokerConfig,
     ) -> Slot {
         let options = LogOptions::new(settings, config.producer_id_expiration_ms);
-        let wanted = registration.directory_of(self.node.0);
-        let directory = self.directories.log_dirs().find(|known| known.id() == Some(wanted));
+        let requested = registration.directory_of(self.node.0);
+        let directory = self.directories.log_dirs().find(|known| known.id() == Some(requested));
         let now_ms = self.clock.now_ms();
         let log = match directory {
             Some(directory) => directory.create_log(id.clone(), Some(topic.id), options, now_ms),
@@ -661,8 +661,8 @@ fn settings_differ(before: &Image, after: &Image, topic: &TopicName) -> bool {
 }
 
 fn log_recovery(id: &TopicPartition, recovered: &Recovered) {
-    if let Some(fault) = &recovered.fault {
-        info!(partition = %id, bytes = recovered.bytes_truncated, "recovered; truncated after the last valid batch: {fault}");
+    if let Some(error) = &recovered.error {
+        info!(partition = %id, bytes = recovered.bytes_truncated, "recovered; truncated after the last valid batch: {error}");
     }
 }
 

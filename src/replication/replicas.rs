@@ -58,7 +58,7 @@ impl Partition {
         let now_ms = context.now_ms();
         let broker_statuses = |id| context.broker_status(id);
         leader.update_follower_fetch_state(fetch, &offsets_of(log), now_ms, &broker_statuses).map_err(
-            |refused| match refused {
+            |rejected| match rejected {
                 FollowerFetchError::NoReplica if spec.current_leader_epoch >= 0 => {
                     PartitionError::UnknownLeaderEpoch {
                         requested: spec.current_leader_epoch,
@@ -81,15 +81,15 @@ impl Partition {
     }
 
     /// Whether an append may be acknowledged. Fails if the log is offline, or the leader has changed since.
-    pub fn is_durable(&self, wanted: &Durability) -> Result<bool, PartitionError> {
+    pub fn is_durable(&self, requested: &Durability) -> Result<bool, PartitionError> {
         self.check_online()?;
         let locked = self.lock();
         match &locked.role {
-            Role::Leader(leader) if leader.epoch() == wanted.leader_epoch => {}
+            Role::Leader(leader) if leader.epoch() == requested.leader_epoch => {}
             _ => return Err(PartitionError::NotLeader),
         }
-        let is_flushed = !wanted.must_flush || locked.log.flushed_offset() >= wanted.end_offset;
-        let is_committed = !wanted.must_commit || locked.log.high_watermark() >= wanted.end_offset;
+        let is_flushed = !requested.must_flush || locked.log.flushed_offset() >= requested.end_offset;
+        let is_committed = !requested.must_commit || locked.log.high_watermark() >= requested.end_offset;
         Ok(is_flushed && is_committed)
     }
 
@@ -130,7 +130,7 @@ impl Partition {
     pub fn handle_alter_partition_result(
         &self,
         proposal: &IsrProposal,
-        answer: Result<CommittedIsr, ErrorCode>,
+        response: Result<CommittedIsr, ErrorCode>,
     ) -> AlterPartitionOutcome {
         let mut locked = self.lock();
         let in_sync_before = locked.in_sync();
@@ -138,7 +138,7 @@ impl Partition {
         if leader.epoch() != proposal.leader_epoch {
             return AlterPartitionOutcome::Done;
         }
-        let after = match answer {
+        let after = match response {
             Ok(granted) => leader.on_isr_committed(granted),
             Err(code) => leader.on_isr_rejected(proposal.partition_epoch, code),
         };

@@ -355,8 +355,8 @@ mod tests {
             ("A { M required password=\"${hunter2}\"; };", "-DNAME"),
             ("A {}; A {};", "two sections"),
         ] {
-            let said = parse_file(text, property).unwrap_err().to_string();
-            assert!(said.contains(why) && !said.contains("hunter2"), "{text}: {said}");
+            let message = parse_file(text, property).unwrap_err().to_string();
+            assert!(message.contains(why) && !message.contains("hunter2"), "{text}: {message}");
         }
     }
 
@@ -375,8 +375,8 @@ mod tests {
             ("M required =\"hunter2\";", "equals"),
             ("M required password=;", "NAME"),
         ] {
-            let said = parse(line).unwrap_err().to_string();
-            assert!(said.contains(why) && !said.contains("hunter2"), "{line}: {said}");
+            let message = parse(line).unwrap_err().to_string();
+            assert!(message.contains(why) && !message.contains("hunter2"), "{line}: {message}");
         }
     }
 }

@@ -137,8 +137,8 @@ impl PublicKey {
             (Self::Rsa { n, e }, Check::Rsa(parameters)) => {
                 RsaPublicKeyComponents { n, e }.verify(parameters, signing_input, signature).is_ok()
             }
-            (Self::Curve(curve, point), Check::Curve(wanted, algorithm)) => {
-                curve == wanted
+            (Self::Curve(curve, point), Check::Curve(expected, algorithm)) => {
+                curve == expected
                     && UnparsedPublicKey::new(*algorithm, point).verify(signing_input, signature).is_ok()
             }
             _ => false,

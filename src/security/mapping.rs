@@ -204,7 +204,7 @@ mod tests {
 
     /// The examples of KIP-371 and of Kafka's documentation.
     #[test]
-    fn documented_rules_do_what_the_documentation_says() {
+    fn documented_rules_give_the_documented_names() {
         let rules = "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, \
             RULE:^CN=(.*?),OU=(.*?),O=(.*?),L=(.*?),ST=(.*?),C=(.*?)$/$1@$2/L, \
             RULE:^.*[Cc][Nn]=([a-zA-Z0-9.]*).*$/$1/L, DEFAULT";

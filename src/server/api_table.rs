@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_metadata::authorization::AuthorizationError;
-use klamm_net::{Answer, Reply};
+use klamm_net::{Reply, RequestOutcome};
 use klamm_protocol::{Api, ApiKey, DecodeError};
 use klamm_security::authorization::Operation;
 
 use crate::handlers::api_versions;
 use crate::handlers::decided::{ControllerAccess, ControllerRequest, decide};
-use crate::request::call::{Call, Refusal};
-use crate::request::refusals::{Refusable, refuse};
+use crate::request::call::{Call, Rejection};
+use crate::request::rejections::{Rejectable, reject};
 use crate::request::sasl::SaslOutcome;
 use crate::request::session::Session;
 
@@ -29,7 +29,7 @@ pub(crate) struct Row<S> {
 #[derive(Clone, Copy)]
 struct ClusterRight {
     operation: Operation,
-    refuse: fn(&Call, &AuthorizationError) -> Result<Reply, DecodeError>,
+    reject: fn(&Call, &AuthorizationError) -> Result<Reply, DecodeError>,
 }
 
 /// An API that requires no authorization.
@@ -43,8 +43,8 @@ pub(crate) const fn named<S>(key: ApiKey, handle: Handler<S>) -> Row<S> {
 }
 
 /// An API that requires an operation on the cluster resource.
-pub(crate) const fn needs<R: Refusable, S>(operation: Operation, handle: Handler<S>) -> Row<S> {
-    Row { key: R::KEY, needs: Some(ClusterRight { operation, refuse: refuse::<R> }), handle }
+pub(crate) const fn needs<R: Rejectable, S>(operation: Operation, handle: Handler<S>) -> Row<S> {
+    Row { key: R::KEY, needs: Some(ClusterRight { operation, reject: reject::<R> }), handle }
 }
 
 /// An API that the active controller handles and authorizes.
@@ -71,11 +71,11 @@ impl<S: ControllerAccess> ApiTable<S> {
     }
 
     /// Handles one frame. A request that cannot be handled closes its connection.
-    pub(crate) fn answer(&self, service: &Arc<S>, session: &mut Session, frame: Bytes) -> Reply {
+    pub(crate) fn dispatch(&self, service: &Arc<S>, session: &mut Session, frame: Bytes) -> Reply {
         if let Some(login) = &mut session.login {
             match login.take(&session.peer, &frame) {
                 SaslOutcome::Passed => {}
-                SaslOutcome::Answered(reply) => return reply,
+                SaslOutcome::Responded(reply) => return reply,
                 SaslOutcome::Authenticated(peer, reply) => {
                     session.peer = peer;
                     return reply;
@@ -84,7 +84,7 @@ impl<S: ControllerAccess> ApiTable<S> {
         }
         let call = Call::parse(frame, &session.peer).map(|call| session.charge(call));
         call.and_then(|call| self.serve(service, session, call))
-            .unwrap_or_else(|refusal| Reply::Now(Answer::Close { reason: refusal.to_string() }))
+            .unwrap_or_else(|rejection| Reply::Now(RequestOutcome::Close { reason: rejection.to_string() }))
     }
 
     /// Checks the version and cluster-level authorization, then calls the handler.
@@ -93,21 +93,21 @@ impl<S: ControllerAccess> ApiTable<S> {
         service: &Arc<S>,
         session: &mut Session,
         mut call: Call,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, Rejection> {
         let found = self.0.binary_search_by_key(&(call.key as i16), |row| row.key as i16);
-        let row = &self.0[found.map_err(|_| Refusal::UnknownApi(call.key as i16))?];
+        let row = &self.0[found.map_err(|_| Rejection::UnknownApi(call.key as i16))?];
         let api = row.key.api();
         if !api.versions().contains(&call.version) {
             if row.key == ApiKey::ApiVersions {
                 return Ok(Reply::Now(api_versions::unsupported_version(&call)));
             }
-            return Err(Refusal::UnsupportedVersion { api: api.name, version: call.version });
+            return Err(Rejection::UnsupportedVersion { api: api.name, version: call.version });
         }
         call.authorize_with(service.authorizer(), || service.controller().image());
         if let Some(right) = &row.needs
             && let Err(denied) = call.authorization.cluster(right.operation)
         {
-            return Ok((right.refuse)(&call, &denied)?);
+            return Ok((right.reject)(&call, &denied)?);
         }
         Ok((row.handle)(service, session, call)?)
     }

@@ -12,7 +12,7 @@ use crate::access::client_quotas::ClientQuotas;
 use crate::core::Core;
 use crate::groups::{GroupCoordinator, InternalTopics};
 use crate::inter_broker::end_offsets::Leaders;
-use crate::request::census::ConnectionCounts;
+use crate::request::connection_counts::ConnectionCounts;
 use crate::request::request_times::RequestTimes;
 use crate::schema_check::SchemaCheck;
 use crate::share::{ShareCoordinator, SharePartitionManager};
@@ -43,7 +43,7 @@ pub(crate) struct Broker {
     /// `None` if ACLs are not enforced.
     pub authorizer: Option<Arc<Authorizer>>,
     pub quotas: Arc<ClientQuotas>,
-    pub census: Arc<ConnectionCounts>,
+    pub connection_counts: Arc<ConnectionCounts>,
     /// `None` without a metrics listener.
     pub request_times: Option<Arc<RequestTimes>>,
     pub telemetry: Telemetry,

@@ -53,7 +53,7 @@ use crate::handlers::{
     producers, sasl, share_records, share_states, telemetry, tokens, transactions, users, write_txn_markers,
 };
 use crate::quorum;
-use crate::request::refusals::Refusable;
+use crate::request::rejections::Rejectable;
 use crate::request::session::Session;
 
 pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
@@ -188,7 +188,7 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
 ]);
 
 /// A share coordinator API, which only brokers may call.
-const fn share_state<A: StateApi + Refusable>() -> Row<Broker> {
+const fn share_state<A: StateApi + Rejectable>() -> Row<Broker> {
     needs::<A, _>(Operation::ClusterAction, |broker, _, call| {
         share_states::handle::<A>(&broker.share_states, call)
     })
@@ -198,7 +198,9 @@ impl Service for Broker {
     type Session = Session;
 
     fn open(&self, peer: &Peer) -> Session {
-        Session::new(peer.clone(), &self.authenticator).with_quotas(&self.quotas).counted_in(&self.census)
+        Session::new(peer.clone(), &self.authenticator)
+            .with_quotas(&self.quotas)
+            .counted_in(&self.connection_counts)
     }
 
     fn unauthenticated(&self, session: &Session) -> Option<Unauthenticated> {
@@ -215,8 +217,8 @@ impl Service for Broker {
 
     fn call(self: &Arc<Self>, session: &mut Session, frame: Bytes) -> Reply {
         match &self.request_times {
-            None => APIS.answer(self, session, frame),
-            Some(times) => times.measure(frame, |frame| APIS.answer(self, session, frame)),
+            None => APIS.dispatch(self, session, frame),
+            Some(times) => times.measure(frame, |frame| APIS.dispatch(self, session, frame)),
         }
     }
 

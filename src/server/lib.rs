@@ -14,7 +14,7 @@
 //! | [`coordinators`] | the runtime that they share |
 //! | [`access`] | authentication, certificates, quotas, connection limits, audit log |
 //! | [`tasks`] | retention, compaction, flushing, ISR changes, moves between log directories |
-//! | [`telemetry`], [`schema_check`], [`lifeline`] | client metrics; schema validation; detection of crashed brokers |
+//! | [`telemetry`], [`schema_check`], [`crash_detector`] | client metrics; schema validation; detection of crashed brokers |
 //! | [`inter_broker`] | requests to other brokers |
 //! | [`core`](mod@core) | the state that every feature needs |
 
@@ -23,11 +23,11 @@ mod api_table;
 mod broker;
 mod coordinators;
 mod core;
+pub mod crash_detector;
 mod dispatch;
 mod groups;
 mod handlers;
 mod inter_broker;
-pub mod lifeline;
 mod metrics;
 mod quorum;
 mod request;

@@ -61,7 +61,7 @@ impl DeletionQueue {
         Ok(())
     }
 
-    pub(super) fn add_folder(&self, path: PathBuf, due_ms: i64) {
+    pub(super) fn add_dir(&self, path: PathBuf, due_ms: i64) {
         self.pending.lock().push(PendingDeletion { path, is_dir: true, due_ms });
     }
 

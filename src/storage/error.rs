@@ -45,7 +45,7 @@ pub enum StorageError {
     Exists { path: PathBuf },
     /// The operation was rejected, for example because of an invalid path or a wrong topic id.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 /// The remedy to append to an ENOSPC or EDQUOT error; empty for other errors.

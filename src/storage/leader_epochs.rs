@@ -166,14 +166,14 @@ mod tests {
     #[test]
     fn kafka_6361_the_result_is_the_largest_epoch_at_or_below_the_requested_one() {
         let known = epochs(&[(2, 10), (4, 20), (7, 30)]);
-        let asked = |epoch| known.end_of(LeaderEpoch(epoch), Offset(40));
-        assert_eq!(asked(-1), EpochEnd::UNKNOWN);
-        assert_eq!(asked(0), end(0, 10));
-        assert_eq!(asked(2), end(2, 20));
-        assert_eq!(asked(3), end(2, 20));
-        assert_eq!(asked(5), end(4, 30));
-        assert_eq!(asked(7), end(7, 40));
-        assert_eq!(asked(8), EpochEnd::UNKNOWN);
+        let end_of = |epoch| known.end_of(LeaderEpoch(epoch), Offset(40));
+        assert_eq!(end_of(-1), EpochEnd::UNKNOWN);
+        assert_eq!(end_of(0), end(0, 10));
+        assert_eq!(end_of(2), end(2, 20));
+        assert_eq!(end_of(3), end(2, 20));
+        assert_eq!(end_of(5), end(4, 30));
+        assert_eq!(end_of(7), end(7, 40));
+        assert_eq!(end_of(8), EpochEnd::UNKNOWN);
         assert_eq!(LeaderEpochs::default().end_of(LeaderEpoch(3), Offset(0)), EpochEnd::UNKNOWN);
         assert_eq!(known.epoch_of(Offset(9)), None);
         assert_eq!(known.epoch_of(Offset(29)), Some(LeaderEpoch(4)));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_at_both_ends_keeps_the_epoch_of_what_is_left() {
+    fn truncation_at_both_ends_keeps_the_epoch_of_the_remaining_records() {
         let mut known = epochs(&[(1, 0), (3, 10), (5, 20)]);
         assert!(known.truncate_from_start(Offset(15)));
         assert_eq!(known, epochs(&[(3, 15), (5, 20)]));

@@ -39,10 +39,10 @@ pub(super) fn preallocate(lock: &dyn DiskLock, space: DiskSpace) -> bool {
     let bytes = (reserved_bytes(space) / 2).min(PREALLOCATED_BYTES_MAX);
     // Leave the same amount again for what the startup writes.
     let has_space = space.usable_bytes > 2 * bytes;
-    let wanted = if has_space { bytes } else { 0 };
-    if let Err(error) = lock.reserve_space(wanted) {
+    let needed = if has_space { bytes } else { 0 };
+    if let Err(error) = lock.reserve_space(needed) {
         // Not every file system supports fallocate.
-        tracing::debug!(target: LOG_TARGET, %error, wanted, "cannot preallocate reserved space in the lock file");
+        tracing::debug!(target: LOG_TARGET, %error, needed, "cannot preallocate reserved space in the lock file");
     }
     has_space
 }

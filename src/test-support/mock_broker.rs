@@ -34,7 +34,7 @@ impl MockRequest {
         R::decode(&mut self.body, self.header.api_version).unwrap()
     }
 
-    pub fn answer<M: Message>(&self, response: &M) -> MockResponse {
+    pub fn respond<M: Message>(&self, response: &M) -> MockResponse {
         let header = &self.header;
         let pieces =
             frame::encode_response(header.correlation_id, self.key(), header.api_version, response).unwrap();
@@ -43,7 +43,7 @@ impl MockRequest {
 
     /// Responds to ApiVersions like Kafka 4.3.
     pub fn respond_api_versions(&self) -> MockResponse {
-        self.answer(&api_versions())
+        self.respond(&api_versions())
     }
 }
 
@@ -74,7 +74,7 @@ pub fn kafka_2_4(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 's
                 api.max_version = highest.copied().unwrap_or(-1);
                 api.max_version >= api.min_version
             });
-            request.answer(&versions)
+            request.respond(&versions)
         }
         ApiKey::Metadata => {
             let partition = MetadataResponsePartition { leader_id: 1, ..Default::default() };
@@ -90,7 +90,7 @@ pub fn kafka_2_4(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 's
                 rack: Some("r".into()),
                 ..Default::default()
             };
-            request.answer(&MetadataResponse {
+            request.respond(&MetadataResponse {
                 brokers: vec![broker],
                 cluster_id: Some("id".into()),
                 controller_id: 1,

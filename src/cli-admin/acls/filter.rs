@@ -20,11 +20,11 @@ impl EntryFilter {
     /// Parses the arguments. The principal, if any, must come first.
     pub(super) fn read(terms: &[String]) -> anyhow::Result<Self> {
         let mut selection = Self::default();
-        for (place, text) in terms.iter().enumerate() {
+        for (position, text) in terms.iter().enumerate() {
             let wrong = |why: String| usage(format!("{text:?}: {why}"));
             match Term::read(text).map_err(wrong)? {
                 // `user:anna` is a principal in first position, and a resource after that.
-                Term::Resource(Resource { kind: ResourceType::User, .. }) | Term::Other if place == 0 => {
+                Term::Resource(Resource { kind: ResourceType::User, .. }) | Term::Other if position == 0 => {
                     selection.who = Some(text.parse().map_err(wrong)?);
                 }
                 Term::Access(accesses) => selection.accesses.extend(accesses),

@@ -52,7 +52,9 @@ pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit
             for (partition, committed) in &committed {
                 let topic = partition.topic.as_str();
                 let number = partition.partition;
-                if !args.topic.is_empty() && !args.topic.iter().any(|wanted| wanted.names(topic, number)) {
+                if !args.topic.is_empty()
+                    && !args.topic.iter().any(|requested| requested.names(topic, number))
+                {
                     continue;
                 }
                 if args.csv {

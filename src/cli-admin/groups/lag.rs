@@ -240,7 +240,7 @@ fn check_limits(
 
 impl LagArgs {
     fn shows(&self, one: &Progress) -> bool {
-        self.topic.is_empty() || self.topic.iter().any(|wanted| wanted.names(&one.topic, one.partition))
+        self.topic.is_empty() || self.topic.iter().any(|requested| requested.names(&one.topic, one.partition))
     }
 }
 
@@ -355,9 +355,9 @@ mod tests {
         assert!(total.exceeds("g", Limit::Time(Duration::from_secs(61))).is_none());
         total.unknown_reason = Some("why".to_owned());
         assert_eq!(total.age(), None);
-        let said = |limit| total.exceeds("g", Limit::Time(Duration::from_secs(limit))).unwrap();
-        assert_eq!(said(30), "group g is 1m behind, more than 30s");
-        assert_eq!(said(90), "the time lag of group g is unknown: why");
+        let message = |limit| total.exceeds("g", Limit::Time(Duration::from_secs(limit))).unwrap();
+        assert_eq!(message(30), "group g is 1m behind, more than 30s");
+        assert_eq!(message(90), "the time lag of group g is unknown: why");
         assert!(total.exceeds("g", Limit::Records(5)).is_none());
     }
 }

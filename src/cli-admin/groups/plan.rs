@@ -53,15 +53,15 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// Clamps `wanted` to the log's range.
+    /// Clamps `requested` to the log's range.
     pub(super) fn new(
         group: &str,
         partition: &TopicPartition,
         current: Option<i64>,
-        wanted: i64,
+        requested: i64,
         (start, end): (i64, i64),
     ) -> Self {
-        let offset = wanted.clamp(start, end.max(start));
+        let offset = requested.clamp(start, end.max(start));
         Self {
             group: group.to_owned(),
             topic: partition.topic.to_string(),
@@ -71,7 +71,7 @@ impl Change {
             metadata: String::new(),
             start,
             end,
-            is_clamped: offset != wanted,
+            is_clamped: offset != requested,
         }
     }
 }
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn out_of_range_offsets_are_clamped() {
-        let change = |wanted| Change::new("g", &partition("t", 0), Some(7), wanted, (5, 10));
+        let change = |requested| Change::new("g", &partition("t", 0), Some(7), requested, (5, 10));
         assert_eq!((change(3).offset, change(3).is_clamped), (5, true));
         assert_eq!((change(12).offset, change(12).is_clamped), (10, true));
         assert_eq!((change(10).offset, change(10).is_clamped), (10, false));

@@ -10,13 +10,13 @@ pub(super) fn racks(layout: &mut Layout<'_>, planned: &[usize]) {
             let replicas = layout.replicas[index].clone();
             let now = layout.racks_of(&replicas);
             // Try the last replica first, so that leaders stay in place.
-            let better = (0..replicas.len()).rev().find_map(|place| {
+            let better = (0..replicas.len()).rev().find_map(|position| {
                 let mut rest = replicas.clone();
-                rest.remove(place);
+                rest.remove(position);
                 let candidate =
                     layout.best_broker(index, &rest).filter(|candidate| !replicas.contains(candidate))?;
                 let mut after = replicas.clone();
-                after[place] = candidate;
+                after[position] = candidate;
                 (layout.racks_of(&after) > now).then_some(after)
             });
             match better {
@@ -103,19 +103,19 @@ fn next_leader(layout: &Layout<'_>, among: &[usize]) -> Option<(usize, Vec<i32>)
     let eligible_brokers = layout.eligible_brokers();
     let gain = |index: usize| {
         let replicas = &layout.replicas[index];
-        let (place, &least) = replicas
+        let (position, &least) = replicas
             .iter()
             .enumerate()
             .filter(|(_, id)| eligible_brokers.contains(id))
             .min_by_key(|(_, id)| layout.leads(**id))?;
         let gain = layout.leads(*replicas.first()?) - layout.leads(least);
-        (gain >= 2).then_some((gain, index, place))
+        (gain >= 2).then_some((gain, index, position))
     };
-    let (_, index, place) = among
+    let (_, index, position) = among
         .iter()
         .filter_map(|&index| gain(index))
         .max_by_key(|(gain, index, _)| (*gain, std::cmp::Reverse(*index)))?;
     let mut after = layout.replicas[index].clone();
-    after.swap(0, place);
+    after.swap(0, position);
     Some((index, after))
 }

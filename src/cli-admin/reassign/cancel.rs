@@ -55,21 +55,21 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let mut in_progress = cluster.list_reassignments().await?;
-        let is_selected = |partition: &TopicPartition, wanted: &Partitions| {
-            wanted.names(partition.topic.as_str(), partition.partition)
+        let is_selected = |partition: &TopicPartition, requested: &Partitions| {
+            requested.names(partition.topic.as_str(), partition.partition)
         };
         let mut failed = false;
-        for wanted in &args.partitions {
-            if !in_progress.keys().any(|partition| is_selected(partition, wanted)) {
+        for requested in &args.partitions {
+            if !in_progress.keys().any(|partition| is_selected(partition, requested)) {
                 failed = true;
                 output.error(format_args!(
                     "none of the specified partitions of topic {} is being reassigned",
-                    wanted.topic
+                    requested.topic
                 ));
             }
         }
         in_progress.retain(|partition, _| {
-            args.all || args.partitions.iter().any(|wanted| is_selected(partition, wanted))
+            args.all || args.partitions.iter().any(|requested| is_selected(partition, requested))
         });
         if in_progress.is_empty() {
             if args.all {

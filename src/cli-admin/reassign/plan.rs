@@ -221,15 +221,15 @@ fn by_broker(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change
     for one in placed {
         let change = changed.get(&one.partition);
         let after = change.map_or(&one.replicas, |change| &change.to);
-        for (place, id) in one.replicas.iter().enumerate() {
+        for (position, id) in one.replicas.iter().enumerate() {
             let share = shares.entry(*id).or_default();
             share.before += 1;
-            share.leads += usize::from(place == 0);
+            share.leads += usize::from(position == 0);
         }
-        for (place, id) in after.iter().enumerate() {
+        for (position, id) in after.iter().enumerate() {
             let share = shares.entry(*id).or_default();
             share.after += 1;
-            share.will_lead += usize::from(place == 0);
+            share.will_lead += usize::from(position == 0);
         }
         for id in change.iter().flat_map(|change| change.adding()) {
             shares.entry(id).or_default().incoming_bytes += one.size_bytes;

@@ -71,10 +71,10 @@ impl Change {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(super) enum PlanError {
     #[error(
-        "{partition} needs {wanted} replicas, but can be placed on only {}",
+        "{partition} needs {needed} replicas, but can be placed on only {}",
         klamm_types::plural(there, "broker")
     )]
-    TooFewBrokers { partition: TopicPartition, wanted: usize, there: usize },
+    TooFewBrokers { partition: TopicPartition, needed: usize, there: usize },
     /// Only some brokers have a rack, so rack-aware placement is impossible.
     #[error(
         "broker {without} has no rack but broker {with} has one: set a rack on all brokers, or use '--ignore-racks'"
@@ -236,27 +236,27 @@ impl<'a> Layout<'a> {
     /// Removes replicas from excluded brokers, and adds or drops replicas to reach the replication factor.
     fn resize(&mut self, index: usize, replication_factor: Option<usize>) -> Result<(), PlanError> {
         let before = self.replicas[index].clone();
-        let wanted = replication_factor.unwrap_or(before.len());
+        let needed = replication_factor.unwrap_or(before.len());
         let mut kept: Vec<i32> =
             before.iter().copied().filter(|&id| self.role(id) != Role::Excluded).collect();
-        if kept.len() != before.len() || wanted != before.len() {
+        if kept.len() != before.len() || needed != before.len() {
             kept.retain(|&id| self.role(id) != Role::Cordoned);
         }
-        while kept.len() > wanted {
+        while kept.len() > needed {
             let Some(dropped) = self.most_dispensable(index, &kept) else { break };
             kept.retain(|&id| id != dropped);
         }
         // A new replica takes the position of a removed one, so that a preferred leader's replacement becomes the
         // preferred leader.
         let mut after: Vec<Option<i32>> = before.iter().map(|&id| kept.contains(&id).then_some(id)).collect();
-        while kept.len() < wanted {
+        while kept.len() < needed {
             let Some(candidate) = self.best_broker(index, &kept) else {
                 let partition = self.placed[index].partition.clone();
-                return Err(PlanError::TooFewBrokers { partition, wanted, there: kept.len() });
+                return Err(PlanError::TooFewBrokers { partition, needed, there: kept.len() });
             };
             kept.push(candidate);
-            match after.iter_mut().find(|place| place.is_none()) {
-                Some(place) => *place = Some(candidate),
+            match after.iter_mut().find(|slot| slot.is_none()) {
+                Some(slot) => *slot = Some(candidate),
                 None => after.push(Some(candidate)),
             }
         }
@@ -326,7 +326,7 @@ mod tests {
         assert_eq!(targets(&fewer), [("a-0".to_owned(), vec![1, 2])]);
         let options = PlanOptions { replication_factor: Some(5), ..Default::default() };
         let error = plan(&there, &brokers, options).unwrap_err();
-        assert!(matches!(error, PlanError::TooFewBrokers { wanted: 5, there: 4, .. }));
+        assert!(matches!(error, PlanError::TooFewBrokers { needed: 5, there: 4, .. }));
     }
 
     #[test]

@@ -243,10 +243,10 @@ impl<'a> Watch<'a> {
             .collect();
         let topics: BTreeSet<String> = stalled.iter().map(|partition| partition.topic.to_string()).collect();
         let throttles = Throttles::read(self.cluster, alive, &topics).await.unwrap_or_default();
-        for (place, partition) in stalled.iter().enumerate() {
+        for (position, partition) in stalled.iter().enumerate() {
             let reason = blockers::summarize(&blockers::blockers(snapshot, partition, &throttles));
             let Some(waiting) = self.waiting.get_mut(partition) else { continue };
-            if place < REASONS_MAX {
+            if position < REASONS_MAX {
                 self.bars
                     .suspend(|| output.warn(format_args!("{partition} is making no progress: {reason}")));
             }

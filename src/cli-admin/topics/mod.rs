@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn internal_topics_are_hidden_unless_named_or_asked_for() {
+    fn internal_topics_are_hidden_unless_named_or_requested() {
         assert_eq!(choose(&[], None, false).0, ["orders", "orders.eu"]);
         assert_eq!(choose(&[], None, true).0.len(), 3);
         assert_eq!(choose(&["__consumer_offsets"], None, false).0, ["__consumer_offsets"]);

@@ -29,7 +29,7 @@ pub(super) struct Planned {
 impl Planned {
     /// Checks all that can be checked before the password changes.
     pub(super) fn new(
-        folder: &Path,
+        dir: &Path,
         login: ClientLogin,
         connection: &Connection,
         output: &mut Output,
@@ -49,16 +49,16 @@ impl Planned {
                 or a control character, and the name no slash",
             ));
         }
-        let created = create_dir_with_mode(folder, 0o700);
-        created.with_context(|| format!("cannot create {}", folder.display()))?;
+        let created = create_dir_with_mode(dir, 0o700);
+        created.with_context(|| format!("cannot create {}", dir.display()))?;
         let has_tls = config.client.tls.is_some();
         let trusted = if has_tls { config.trusted_certificates()? } else { None };
-        let authority = trusted.map(|trusted| write_authority(folder, &login.user, &trusted)).transpose()?;
+        let authority = trusted.map(|trusted| write_authority(dir, &login.user, &trusted)).transpose()?;
         // `serve --tls` creates it if the listener requires one.
-        let certificate = Some(folder.join("client.pem")).filter(|path| path.exists());
+        let certificate = Some(dir.join("client.pem")).filter(|path| path.exists());
         let certificate = certificate.map_or(ClientCertificate::Unneeded, ClientCertificate::Own);
         Ok(Self {
-            files: ClientFiles::of_user(folder, &login.user),
+            files: ClientFiles::of_user(dir, &login.user),
             endpoints: ClientEndpoints { bootstrap, protocol: SecurityProtocol::with(has_tls, true) },
             tls: authority.map(|authority| ClientTls { authority, certificate }),
             login,
@@ -100,12 +100,12 @@ impl Planned {
 }
 
 /// Writes the trusted certificates to `ca.pem`, or beside it if that file has others.
-fn write_authority(folder: &Path, user: &str, trusted: &str) -> anyhow::Result<PathBuf> {
+fn write_authority(dir: &Path, user: &str, trusted: &str) -> anyhow::Result<PathBuf> {
     let packed = |pem: &str| pem.split_whitespace().collect::<String>();
-    let mut path = folder.join("ca.pem");
+    let mut path = dir.join("ca.pem");
     match fs::read_to_string(&path) {
         Ok(known) if packed(&known) == packed(trusted) => return Ok(path),
-        _ if path.exists() => path = folder.join(format!("ca-{user}.pem")),
+        _ if path.exists() => path = dir.join(format!("ca-{user}.pem")),
         _ => {}
     }
     replace_with_mode(&path, trusted, 0o644).with_context(|| format!("cannot write {}", path.display()))?;

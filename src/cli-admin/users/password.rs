@@ -42,7 +42,7 @@ impl Source {
         output: &mut Output,
     ) -> anyhow::Result<Option<Planned>> {
         let login = ClientLogin { user: user.to_owned(), password: password.clone() };
-        self.client_files.as_ref().map(|folder| Planned::new(folder, login, connection, output)).transpose()
+        self.client_files.as_ref().map(|dir| Planned::new(dir, login, connection, output)).transpose()
     }
 
     /// `None` if the user interrupted the prompt.

@@ -97,7 +97,8 @@ impl FromStr for Entity {
             None => (text, None),
         };
         // A client id may follow a user after a slash.
-        let known = |wanted: &str| KINDS.iter().find(|(word, _)| *word == wanted).map(|(_, kind)| *kind);
+        let known =
+            |requested: &str| KINDS.iter().find(|(word, _)| *word == requested).map(|(_, kind)| *kind);
         if word.split('/').next().and_then(known) == Some(None) {
             return text.parse().map(Self::Quota);
         }

@@ -213,10 +213,10 @@ mod tests {
                     protocol_type: "consumer".into(),
                     ..Default::default()
                 };
-                pending.answer(&ListGroupsResponse { groups: vec![group], ..Default::default() })
+                pending.respond(&ListGroupsResponse { groups: vec![group], ..Default::default() })
             }
             ApiKey::FindCoordinator => {
-                pending.answer(&FindCoordinatorResponse { node_id: 1, ..Default::default() })
+                pending.respond(&FindCoordinatorResponse { node_id: 1, ..Default::default() })
             }
             _ => {
                 let group = classic::DescribedGroup {
@@ -224,7 +224,8 @@ mod tests {
                     group_state: "Stable".into(),
                     ..Default::default()
                 };
-                pending.answer(&classic::DescribeGroupsResponse { groups: vec![group], ..Default::default() })
+                pending
+                    .respond(&classic::DescribeGroupsResponse { groups: vec![group], ..Default::default() })
             }
         }));
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();

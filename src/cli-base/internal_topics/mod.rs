@@ -5,7 +5,7 @@ mod records;
 use klamm_record::{ControlKey, RecordRef};
 use klamm_storage::METADATA_TOPIC;
 pub use records::{
-    Control, CoordinatorFault, GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS, control,
+    Control, CoordinatorRecordError, GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS, control,
     control_json, coordinator_record, metadata_record, remote_log_record,
 };
 use serde_json::{Value, json};
@@ -59,8 +59,8 @@ impl InternalTopic {
         match self {
             Self::Coordinator(family) => match coordinator_record(family, record.key, record.value) {
                 Ok((key, value)) => Ok((Some(key), value)),
-                Err(CoordinatorFault::UnknownType(id)) => Err(format!("unknown record type {id}")),
-                Err(CoordinatorFault::Broken(why)) => Err(why),
+                Err(CoordinatorRecordError::UnknownType(id)) => Err(format!("unknown record type {id}")),
+                Err(CoordinatorRecordError::Broken(why)) => Err(why),
             },
             Self::ClusterMetadata => Ok((None, Some(metadata_record(value)?))),
             Self::RemoteLogMetadata => Ok((None, record.value.map(remote_log_record).transpose()?)),

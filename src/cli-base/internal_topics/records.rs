@@ -26,13 +26,13 @@ const METADATA_FRAME_VERSION: u32 = 1;
 /// The record type of a classic group in `__consumer_offsets`.
 const GROUP_METADATA_TYPE: i16 = 2;
 
-pub enum CoordinatorFault {
+pub enum CoordinatorRecordError {
     UnknownType(i16),
     Broken(String),
 }
 
-fn broken(error: impl std::fmt::Display) -> CoordinatorFault {
-    CoordinatorFault::Broken(error.to_string())
+fn broken(error: impl std::fmt::Display) -> CoordinatorRecordError {
+    CoordinatorRecordError::Broken(error.to_string())
 }
 
 /// A key is a record type and a message; a value is a version and a message. A null value is a tombstone.
@@ -40,10 +40,10 @@ pub fn coordinator_record(
     family: &'static str,
     key: Option<&[u8]>,
     value: Option<&[u8]>,
-) -> Result<(Value, Option<Value>), CoordinatorFault> {
+) -> Result<(Value, Option<Value>), CoordinatorRecordError> {
     let (kind, mut rest) =
         leading_i16(key.ok_or_else(|| broken("the record has no key"))?).map_err(broken)?;
-    let find = |of| messages::find(of, kind, Some(family)).ok_or(CoordinatorFault::UnknownType(kind));
+    let find = |of| messages::find(of, kind, Some(family)).ok_or(CoordinatorRecordError::UnknownType(kind));
     let data = find(Kind::CoordinatorKey)?.json(&mut rest, 0).map_err(broken)?;
     let key = json!({"type": kind.to_string(), "data": data});
     let Some(value) = value else { return Ok((key, None)) };
@@ -102,8 +102,8 @@ pub fn metadata_record(value: &[u8]) -> Result<Value, String> {
     let frame = decoder.unsigned_varint();
     let kind = decoder.unsigned_varint();
     let version = decoder.unsigned_varint();
-    if let Some((_, fault)) = decoder.take_fault() {
-        return Err(fault.to_string());
+    if let Some((_, problem)) = decoder.take_error() {
+        return Err(problem.to_string());
     }
     if frame != METADATA_FRAME_VERSION {
         return Err(format!("Could not deserialize metadata record due to unknown frame version {frame}"));

@@ -176,8 +176,8 @@ impl Registry {
             fields.push(("Content-Type", "application/vnd.schemaregistry.v1+json"));
         }
         let question = HttpRequest { method, path, fields: &fields, body: body.as_bytes() };
-        let answered = self.url.send(&question, self.tls.as_ref(), RESPONSE_BYTES_MAX, &*self.clock).await;
-        let HttpResponse { status, body, .. } = answered.with_context(|| {
+        let outcome = self.url.send(&question, self.tls.as_ref(), RESPONSE_BYTES_MAX, &*self.clock).await;
+        let HttpResponse { status, body, .. } = outcome.with_context(|| {
             format!("request to schema registry {} failed; '--schemas URL' selects another registry, 'klamm registry' starts \
                  one", self.url)
         })?;

@@ -194,19 +194,19 @@ impl Decoder {
 
     /// Reads a record that older releases would have written differently. `read` takes whether to read it as theirs.
     fn either(&self, schema: &Known, read: impl Fn(bool) -> anyhow::Result<Part>) -> anyhow::Result<Part> {
-        let is_asked = self.options.legacy_encoding;
-        let part = match read(is_asked) {
+        let is_requested = self.options.legacy_encoding;
+        let part = match read(is_requested) {
             Ok(part) => part,
             // A topic may have records of both kinds.
-            Err(error) if is_asked || schema.is_legacy => return read(!is_asked).map_err(|_| error),
+            Err(error) if is_requested || schema.is_legacy => return read(!is_requested).map_err(|_| error),
             Err(error) => return Err(error),
         };
         if schema.is_legacy
             && !schema.has_warned.get()
-            && read(!is_asked).is_ok_and(|it| it.json != part.json)
+            && read(!is_requested).is_ok_and(|it| it.json != part.json)
         {
             schema.has_warned.set(true);
-            let remedy = if is_asked {
+            let remedy = if is_requested {
                 "omit --legacy-encoding for the offsets that were written in the current encoding"
             } else {
                 "add --legacy-encoding for the offsets that were written in the older encoding"

@@ -128,14 +128,14 @@ async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     });
     let plan = Plan::new(args, contents, connected.await?).await?;
     summary::announce(&plan, output);
-    if !args.execute || plan.is_refused() {
+    if !args.execute || plan.is_rejected() {
         summary::print(&plan, None, args.copy.json, output)?;
-        if plan.is_refused() {
+        if plan.is_rejected() {
             output.info("nothing was restored");
         } else {
             output.info("nothing was restored: add --execute to restore");
         }
-        return Ok(Exit::failed_if(plan.is_refused()));
+        return Ok(Exit::failed_if(plan.is_rejected()));
     }
     let outcome = execution::execute(args, &plan, output).await?;
     summary::print(&plan, Some(&outcome), args.copy.json, output)?;

@@ -33,7 +33,7 @@ pub(super) enum Action {
     None,
     /// The target has schemas of its own, and none were requested.
     Skip,
-    Refuse,
+    Reject,
 }
 
 impl Action {
@@ -76,7 +76,7 @@ pub(super) struct Plan {
     pub(super) access: Access,
     pub(super) warnings: Vec<String>,
     /// What prevents the restore, besides the reasons of single topics.
-    pub(super) refusals: Vec<String>,
+    pub(super) rejections: Vec<String>,
 }
 
 impl Plan {
@@ -104,7 +104,7 @@ impl Plan {
             steps: Vec::new(),
             access: Access::default(),
             warnings: std::mem::take(&mut contents.warnings),
-            refusals: Vec::new(),
+            rejections: Vec::new(),
         };
         plan.choose_actions(topics).await?;
         plan.skip_foreign_schemas(args);
@@ -117,8 +117,8 @@ impl Plan {
         Ok(plan)
     }
 
-    pub(super) fn is_refused(&self) -> bool {
-        !self.refusals.is_empty() || self.steps.iter().any(|step| step.action == Action::Refuse)
+    pub(super) fn is_rejected(&self) -> bool {
+        !self.rejections.is_empty() || self.steps.iter().any(|step| step.action == Action::Reject)
     }
 
     async fn choose_actions(&mut self, topics: Vec<StoredTopic>) -> anyhow::Result<()> {
@@ -149,7 +149,7 @@ impl Plan {
         let patterns = &args.selection.topics;
         let is_requested = patterns.is_empty() || patterns.iter().any(|name| name == SCHEMAS_TOPIC);
         let schemas = self.steps.iter_mut().find(|step| step.stored.name().as_str() == SCHEMAS_TOPIC);
-        if let Some(step) = schemas.filter(|step| step.action == Action::Refuse && !is_requested) {
+        if let Some(step) = schemas.filter(|step| step.action == Action::Reject && !is_requested) {
             step.action = Action::Skip;
             self.warnings.push(format!(
                 "{SCHEMAS_TOPIC} is left as it is in the target, whose schema IDs may differ from those in the backup"

@@ -21,7 +21,7 @@ impl Plan {
             return self.warnings.extend(defects);
         }
         let remedy = "run 'klamm backup' again if the source is still there, or add '--partial' to restore what there is";
-        self.refusals.extend(defects.iter().map(|defect| format!("{defect}; {remedy}")));
+        self.rejections.extend(defects.iter().map(|defect| format!("{defect}; {remedy}")));
     }
 
     /// The members of a group would begin where their reset policy says, and commit that.
@@ -43,7 +43,7 @@ impl Plan {
                     let warning = self.ahead(&group).await;
                     self.warnings.extend(warning);
                 }
-                Some(_) => self.refusals.push(format!(
+                Some(_) => self.rejections.push(format!(
                     "group {} has members in the target, so its offsets cannot be set; stop them, or use '--no-groups'",
                     group.name
                 )),
@@ -75,7 +75,8 @@ let partition = it.topic_partition();
     pub(super) async fn check_acls(&mut self) -> anyhow::Result<()> {
         if !self.access.acls.is_empty() && self.cluster.cluster_operations().await?.denies(Operation::Alter) {
             let denial = not_authorized_message(self.cluster.options(), "alter", "cluster");
-            self.refusals.push(format!("the ACLs cannot be restored: {denial}. '--no-acls' leaves them out"));
+            self.rejections
+                .push(format!("the ACLs cannot be restored: {denial}. '--no-acls' leaves them out"));
         }
         Ok(())
     }
@@ -95,8 +96,8 @@ let partition = it.topic_partition();
             }
             errors.insert(error.to_string());
         }
-        let refusal =
+        let rejection =
             |error| format!("a quota cannot be restored: {error}. '--no-acls' leaves out ACLs and quotas");
-        self.refusals.extend(errors.into_iter().map(refusal));
+        self.rejections.extend(errors.into_iter().map(rejection));
     }
 }

@@ -22,8 +22,8 @@ pub(super) fn announce(plan: &Plan, output: &mut Output) {
         ));
     }
     plan.warnings.iter().for_each(|warning| output.warn(warning));
-    plan.refusals.iter().for_each(|refusal| output.error(refusal));
-    for step in plan.steps.iter().filter(|step| step.action == Action::Refuse) {
+    plan.rejections.iter().for_each(|rejection| output.error(rejection));
+    for step in plan.steps.iter().filter(|step| step.action == Action::Reject) {
         let reason = step.reason.as_deref().unwrap_or_default();
         output.error(format_args!("topic {} cannot be restored: {reason}", step.stored.name()));
     }
@@ -71,7 +71,7 @@ pub(super) fn print(
 }
 
 fn group_names(plan: &Plan) -> BTreeSet<&str> {
-    let steps = plan.steps.iter().filter(|step| !matches!(step.action, Action::Skip | Action::Refuse));
+    let steps = plan.steps.iter().filter(|step| !matches!(step.action, Action::Skip | Action::Reject));
     steps.flat_map(|step| &step.stored.groups).map(|group| group.name.as_str()).collect()
 }
 
@@ -92,7 +92,7 @@ fn table_of(plan: &Plan, outcome: Option<&Outcome>) -> Table {
         let action = match (step.action, outcome) {
             (Action::None, _) => "already restored",
             (Action::Skip, _) => "skip",
-            (Action::Refuse, _) => "refuse",
+            (Action::Reject, _) => "refuse",
             (_, Some(_)) if is_finished(step, outcome) => "restored",
             (_, Some(_)) => "unfinished",
             (Action::Create, None) => "create",
@@ -149,7 +149,7 @@ fn json_of(plan: &Plan, outcome: Option<&Outcome>) -> Value {
         "records": outcome.map_or(0, |outcome| outcome.records),
         "bytes": outcome.map_or(0, |outcome| outcome.bytes),
         "warnings": plan.warnings,
-        "refusals": plan.refusals,
+        "refusals": plan.rejections,
         "omissions": outcome.map(|outcome| outcome.skipped.as_slice()).unwrap_or_default(),
     })
 }

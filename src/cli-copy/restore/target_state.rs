@@ -133,7 +133,7 @@ impl TargetSnapshot {
         let present = self.present.get(stored.name());
         let in_source = stored.topic.replication_factor;
         let mut step = Step {
-            action: Action::Refuse,
+            action: Action::Reject,
             reason: None,
             present: present.cloned(),
             is_writable: present.is_none_or(|present| present.may_write),

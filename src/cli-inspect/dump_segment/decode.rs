@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use klamm_cli_base::internal_topics::{
-    CoordinatorFault, coordinator_record, metadata_record, remote_log_record,
+    CoordinatorRecordError, coordinator_record, metadata_record, remote_log_record,
 };
 use klamm_types::Offset;
 use serde_json::Value;
@@ -119,11 +119,11 @@ impl RecordDecoder {
                     Some(Rendered::Json(key)),
                     Some(value.map_or(Rendered::text("<DELETE>"), Rendered::Json)),
                 ),
-                Err(CoordinatorFault::UnknownType(id)) => (
+                Err(CoordinatorRecordError::UnknownType(id)) => (
                     Some(Rendered::text(format!("Unknown record type {id} at offset {offset}, skipping."))),
                     None,
                 ),
-                Err(CoordinatorFault::Broken(why)) => (Some(described(&why)), None),
+                Err(CoordinatorRecordError::Broken(why)) => (Some(described(&why)), None),
             },
             Self::ClusterMetadata => {
                 let shown = metadata_record(value.unwrap_or_default()).map_or_else(

@@ -21,7 +21,7 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
         return dump.lines.remark(dump.output, target, "is empty").map_err(DumpError::Output);
     }
     if dump.index_sanity_check {
-        return sanity(dump, target, index.sanity_fault());
+        return sanity(dump, target, index.sanity_error());
     }
     let file = open_log(dump, target, base);
     let mut log = file.as_deref().map(scanner_of).transpose()?;
@@ -61,7 +61,7 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
 pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), DumpError> {
     let times = TimeIndexFile::read(&*dump.disk, &target.path, base)?;
     if dump.index_sanity_check {
-        return sanity(dump, target, times.sanity_fault());
+        return sanity(dump, target, times.sanity_error());
     }
     let offsets = OffsetIndexFile::read(&*dump.disk, &target.path.with_extension("index"), base).ok();
     let file = open_log(dump, target, base);

@@ -22,7 +22,7 @@ const READ_BYTES: usize = 1 << 20;
 const CLEANUP_POLICY: &str = "cleanup.policy";
 
 /// The directory of the metadata log.
-pub(super) fn metadata_folder(directory: &Path) -> PathBuf {
+pub(super) fn metadata_dir(directory: &Path) -> PathBuf {
     directory.join(format!("{METADATA_TOPIC}-0"))
 }
 
@@ -30,21 +30,21 @@ pub(super) fn metadata_folder(directory: &Path) -> PathBuf {
 pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(KnownMetadata, Option<Finding>)> {
     const ADVICE: &str = "if --repair fixes nothing else in this folder, replace it with that of a backup or of \
     another controller";
-    let folder = metadata_folder(directory);
-    if !matches!(disk.stat(&folder), Ok(Some(_))) {
+    let dir = metadata_dir(directory);
+    if !matches!(disk.stat(&dir), Ok(Some(_))) {
         return None;
     }
-    let log = LogReader::in_dir(Arc::clone(disk), &folder);
+    let log = LogReader::in_dir(Arc::clone(disk), &dir);
     let (mut known, finding) = match read_image(&**disk, &log) {
         Ok(image) => (known(&image, directory), None),
         Err(error) => {
             let what = format!("the cluster's metadata cannot be read: {error:#}");
             let known = KnownMetadata { is_unreadable: true, ..KnownMetadata::default() };
-            (known, Some(Finding::damage(folder.clone(), what, Remedy::Manual(ADVICE))))
+            (known, Some(Finding::damage(dir.clone(), what, Remedy::Manual(ADVICE))))
         }
     };
     known.quorum = quorum_of(&log);
-    if let Some(voters) = voters_of_snapshots(&**disk, &folder) {
+    if let Some(voters) = voters_of_snapshots(&**disk, &dir) {
         known.quorum.ever.extend(&voters);
         known.quorum.voters.get_or_insert(voters);
     }
@@ -90,8 +90,8 @@ fn take_batch(quorum: &mut KnownQuorum, batch: &Batch) -> Option<()> {
 }
 
 /// The voters in the newest readable snapshot that has any.
-fn voters_of_snapshots(disk: &dyn Disk, folder: &Path) -> Option<Vec<i32>> {
-    let names = disk.list(folder).ok()?;
+fn voters_of_snapshots(disk: &dyn Disk, dir: &Path) -> Option<Vec<i32>> {
+    let names = disk.list(dir).ok()?;
     let mut whole: Vec<_> = names
         .iter()
         .filter_map(|entry| match SnapshotName::parse(&entry.name)? {
@@ -101,7 +101,7 @@ fn voters_of_snapshots(disk: &dyn Disk, folder: &Path) -> Option<Vec<i32>> {
         .collect();
     whole.sort();
     whole.into_iter().rev().find_map(|id| {
-        let bytes = read_small(disk, &folder.join(id.file_name())).ok()??;
+        let bytes = read_small(disk, &dir.join(id.file_name())).ok()??;
         let mut replay = Replay::default();
         replay.load_snapshot(id, bytes.into()).ok()?;
         replay.voters().map(ids_of)

@@ -30,7 +30,7 @@ pub(super) enum Target {
     /// A partition directory.
     Partition(PathBuf),
     /// A single file. Its partition is read or, for a file in a log directory, that directory's top-level files.
-    File { folder: PathBuf, file: PathBuf },
+    File { dir: PathBuf, file: PathBuf },
 }
 
 impl Target {
@@ -38,9 +38,9 @@ impl Target {
         let path = std::path::absolute(path)?;
         if disk.list(&path).is_err() {
             disk.stat(&path)?.ok_or(io::ErrorKind::NotFound)?;
-            let folder =
+            let dir =
                 partition_dir_of(&path).or_else(|| path.parent().map(Path::to_owned)).unwrap_or_default();
-            return Ok(Self::File { folder, file: path });
+            return Ok(Self::File { dir, file: path });
         }
         let holds_batches = || -> io::Result<bool> {
             Ok(disk
@@ -68,8 +68,8 @@ impl Target {
         match self {
             Self::Directory(path) => Some(path),
             Self::Partition(path) => path.parent(),
-            Self::File { folder, .. } if PartitionDir::parse(folder).is_some() => folder.parent(),
-            Self::File { folder, .. } => Some(folder),
+            Self::File { dir, .. } if PartitionDir::parse(dir).is_some() => dir.parent(),
+            Self::File { dir, .. } => Some(dir),
         }
     }
 
@@ -77,10 +77,8 @@ impl Target {
         match self {
             Self::Directory(path) => Plan::directory(disk, path, known),
             Self::Partition(path) => Plan::partition(disk, path, known),
-            Self::File { folder, .. } if PartitionDir::parse(folder).is_some() => {
-                Plan::partition(disk, folder, known)
-            }
-            Self::File { folder, .. } => Plan::files(disk, folder, known),
+            Self::File { dir, .. } if PartitionDir::parse(dir).is_some() => Plan::partition(disk, dir, known),
+            Self::File { dir, .. } => Plan::files(disk, dir, known),
         }
     }
 }
@@ -137,8 +135,8 @@ impl Checked {
 
     /// Whether partitions were found, but none of the node's directories has the metadata log.
     pub(super) fn lacks_metadata(&self) -> bool {
-        let folder = metadata::metadata_folder(&self.target);
-        self.findings.iter().any(|finding| finding.file == folder && finding.severity == Severity::Note)
+        let dir = metadata::metadata_dir(&self.target);
+        self.findings.iter().any(|finding| finding.file == dir && finding.severity == Severity::Note)
     }
 
     /// The findings about log directories of the node that were not given.
@@ -149,7 +147,7 @@ impl Checked {
     }
 
     /// The directories in which damage was found.
-    fn damaged_folders(&self) -> HashSet<PathBuf> {
+    fn damaged_dirs(&self) -> HashSet<PathBuf> {
         let damage = self.findings.iter().filter(|finding| finding.severity == Severity::Damage);
         damage.filter_map(|finding| Some(finding.file.parent()?.to_owned())).collect()
     }
@@ -272,7 +270,7 @@ impl Pass {
             }
             tracing::debug!(look, "checking again what a running broker may have changed");
             self.load_metadata();
-            let again = self.read(target, Some(&checked.damaged_folders()), None)?;
+            let again = self.read(target, Some(&checked.damaged_dirs()), None)?;
             checked.retain_confirmed(&again);
         }
         Ok(checked)
@@ -284,11 +282,11 @@ impl Pass {
         Ok(state == State::Running || state_of(&*self.disk, directory)? != state)
     }
 
-    /// Checks a target, or only its logs in `folders`.
+    /// Checks a target, or only its logs in `dirs`.
     fn read(
         &mut self,
         target: &Target,
-        folders: Option<&HashSet<PathBuf>>,
+        dirs: Option<&HashSet<PathBuf>>,
         output: Option<&Output>,
     ) -> io::Result<Checked> {
         let known = target.directory().and_then(|directory| self.known(directory));
@@ -296,7 +294,7 @@ impl Pass {
         let mut plan = target.plan(&self.disk, known)?;
         let mut checked = Checked::in_directory(target, plan.state());
         let mut logs = plan.take_logs();
-        logs.retain(|log| folders.is_none_or(|folders| folders.contains(log.dir())));
+        logs.retain(|log| dirs.is_none_or(|dirs| dirs.contains(log.dir())));
         for (log, error) in self.read_logs(&logs, output) {
             self.failed.push(format!("{}: {error}", logs[log].dir().display()));
         }
@@ -310,7 +308,7 @@ impl Pass {
             checked.outcomes.push(outcome);
         }
         checked.files += plan.own_files();
-        checked.is_whole = plan.is_whole && folders.is_none();
+        checked.is_whole = plan.is_whole && dirs.is_none();
         checked.add_findings(plan.directory_findings(known));
         let together = target.directory().and_then(|path| self.together.get(path));
         let mut findings = Findings::default();

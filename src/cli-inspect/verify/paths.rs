@@ -45,13 +45,11 @@ fn in_directory(disk: &dyn Disk, directory: &Path, name: &Path) -> Vec<PathBuf> 
         return vec![path];
     }
     let entries = disk.list(directory).unwrap_or_default();
-    let folders = entries.iter().filter(|entry| entry.is_dir);
-    let mut folders: Vec<PartitionDir> = folders
+    let dirs = entries.iter().filter(|entry| entry.is_dir);
+    let mut dirs: Vec<PartitionDir> = dirs
         .filter_map(|entry| PartitionDir::parse(&directory.join(&entry.name)))
-        .filter(|folder| {
-            folder.kind == DirKind::Current && name.as_os_str() == folder.partition.topic.as_str()
-        })
+        .filter(|dir| dir.kind == DirKind::Current && name.as_os_str() == dir.partition.topic.as_str())
         .collect();
-    folders.sort_by_key(|folder| folder.partition.partition);
-    folders.into_iter().map(|folder| folder.path).collect()
+    dirs.sort_by_key(|dir| dir.partition.partition);
+    dirs.into_iter().map(|dir| dir.path).collect()
 }

@@ -36,17 +36,17 @@ pub(super) fn run(
 ) -> anyhow::Result<Exit> {
     let disk: &Arc<dyn Disk> = &(RegularFiles::on(Arc::clone(disk)) as Arc<dyn Disk>);
     let mut pass = Pass::on(Arc::clone(disk), threads);
-    let mut places: Vec<LockedTarget> = Vec::new();
+    let mut targets: Vec<LockedTarget> = Vec::new();
     for path in paths {
         let target = Target::of(&**disk, path).with_context(|| path.display().to_string())?;
-        let place = match &target {
+        let locked = match &target {
             Target::File { .. } => {
                 return Err(usage("'--repair' takes log directories and partition directories, not files"));
             }
             other => other.directory().map(Path::to_owned).unwrap_or_default(),
         };
-        let held = places.iter().any(|one| one.directory == place);
-        places.push(LockedTarget::take(disk, target.path(), place, held)?);
+        let held = targets.iter().any(|one| one.directory == locked);
+        targets.push(LockedTarget::take(disk, target.path(), locked, held)?);
         pass.add(path);
     }
     let mut found = pass.run(output);
@@ -56,11 +56,11 @@ pub(super) fn run(
         if !found.iter().any(|one| one.findings.iter().any(is_repairable)) {
             break;
         }
-        for place in &places {
-            let Some(one) = found.iter().find(|one| one.target == place.target) else { continue };
+        for locked in &targets {
+            let Some(one) = found.iter().find(|one| one.target == locked.target) else { continue };
             let disk = Arc::clone(disk);
-            let directory = place.directory.clone();
-            let state = place.state;
+            let directory = locked.directory.clone();
+            let state = locked.state;
             let mut repair = Repair {
                 disk,
                 directory,
@@ -71,7 +71,7 @@ pub(super) fn run(
             };
             repair.run(&mut pass, one, output)?;
             report::done(&repair.done, shown, output)?;
-            undecided.extend(repair.undecided.into_iter().map(|finding| (place.target.clone(), finding)));
+            undecided.extend(repair.undecided.into_iter().map(|finding| (locked.target.clone(), finding)));
         }
         found = pass.run(output);
     }

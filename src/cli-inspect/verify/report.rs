@@ -23,9 +23,9 @@ pub(super) fn conclude(
     shown: ReportOptions,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let is_wanted = |finding: &&Finding| !shown.quiet || finding.severity == Severity::Damage;
+    let is_requested = |finding: &&Finding| !shown.quiet || finding.severity == Severity::Damage;
     for one in checked {
-        for finding in one.findings.iter().filter(is_wanted) {
+        for finding in one.findings.iter().filter(is_requested) {
             if shown.json {
                 output.json(&as_json(finding))?;
             } else {

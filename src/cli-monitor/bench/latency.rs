@@ -225,7 +225,7 @@ impl Sender {
     fn work(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
         let mut latency = histogram()?;
         let mut in_flight: VecDeque<Instant> = VecDeque::new();
-        let mut answered = 0u64;
+        let mut completed = 0u64;
         let mut due = plan.start + self.pace.map_or(Duration::ZERO, |pace| pace.phase);
         loop {
             self.send_what_is_due(plan, &mut due, &mut in_flight)?;
@@ -240,8 +240,8 @@ impl Sender {
             }
             self.prepared.responses.fill(&mut self.prepared.wire)?;
             let now = Instant::now();
-            while !in_flight.is_empty() && self.prepared.responses.next(answered as i32)?.is_some() {
-                answered += 1;
+            while !in_flight.is_empty() && self.prepared.responses.next(completed as i32)?.is_some() {
+                completed += 1;
                 self.arrivals.acknowledged.fetch_add(1, Ordering::SeqCst);
                 let Some(was_due) = in_flight.pop_front() else { break };
                 let template = &self.prepared.template;

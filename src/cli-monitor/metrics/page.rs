@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn unknown_values_are_omitted_and_missing_commits_are_minus_one() {
-        let place = |number| TopicPartition::new(TopicName::new("t").unwrap(), number);
+        let numbered = |number| TopicPartition::new(TopicName::new("t").unwrap(), number);
         let topic = TopicMetadata {
             name: "t".to_owned(),
             id: Uuid::ZERO,
@@ -235,17 +235,17 @@ mod tests {
         let group = CoordinatedGroup {
             name: "g".to_owned(),
             members: Some(2),
-            committed: [(place(0), 7), (place(2), 3)].into(),
+            committed: [(numbered(0), 7), (numbered(2), 3)].into(),
             lags: BTreeMap::new(),
         };
         let snapshot = Snapshot {
             topics: vec![Arc::new(topic)],
-            bounds: [(place(0), (5, 10)), (place(1), (0, 0))].into(),
+            bounds: [(numbered(0), (5, 10)), (numbered(1), (0, 0))].into(),
             configs: [("retention.ms", "1000"), ("cleanup.policy", "compact")]
                 .map(|(key, value)| ("t".to_owned(), key.to_owned(), value.to_owned()))
                 .into(),
             groups: vec![group],
-            ages: [((place(0), 7), Duration::from_millis(1_500))].into(),
+            ages: [((numbered(0), 7), Duration::from_millis(1_500))].into(),
             ..Default::default()
         };
         let text = text(&snapshot);

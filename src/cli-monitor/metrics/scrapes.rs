@@ -127,16 +127,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn scrapes_at_the_same_time_share_one_round_and_later_ones_ask_anew() {
+    async fn concurrent_scrapes_share_one_round_and_later_ones_start_another() {
         let rounds = Arc::<AtomicUsize>::default();
         let count = Arc::clone(&rounds);
         let script = move |request: MockRequest| -> MockResponse {
             match request.key() {
                 ApiKey::ListGroups => {
                     count.fetch_add(1, Ordering::SeqCst);
-                    request.answer(&ListGroupsResponse::default())
+                    request.respond(&ListGroupsResponse::default())
                 }
-                _ => request.answer(&ListOffsetsResponse::default()),
+                _ => request.respond(&ListOffsetsResponse::default()),
             }
         };
         let bootstrap = Bootstrap::Dial(kafka_2_4(script));
@@ -152,9 +152,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cluster_that_cannot_be_reached_is_unavailable_and_asked_again() {
-        let folder = tempfile::tempdir().unwrap();
-        let bootstrap = Bootstrap::parse(&format!("unix:{}", folder.path().join("b").display())).unwrap();
+    async fn an_unreachable_cluster_is_unavailable_and_retried() {
+        let dir = tempfile::tempdir().unwrap();
+        let bootstrap = Bootstrap::parse(&format!("unix:{}", dir.path().join("b").display())).unwrap();
         let options =
             ClientOptions { bootstrap_timeout: std::time::Duration::ZERO, ..ClientOptions::default() };
         let scrapes = Scrapes::new(bootstrap, options, Chosen::default());

@@ -27,10 +27,10 @@ impl BrokerMetrics {
         let mut page = Self::default();
         for line in text.lines().filter(|line| line.starts_with("klamm_")) {
             let Some((name, labels, value)) = sample(line) else { continue };
-            let label = |wanted: &str| {
+            let label = |requested: &str| {
                 labels
                     .iter()
-                    .find(|(name, _)| *name == wanted)
+                    .find(|(name, _)| *name == requested)
                     .map(|(_, value)| value.clone())
                     .unwrap_or_default()
             };
@@ -99,11 +99,11 @@ impl RequestLatencies {
 
     /// The upper bound in seconds of the quantile's bucket, or the last finite bound.
     pub fn quantile(&self, share: f64) -> Option<f64> {
-        let wanted = self.count() * share;
+        let requested = self.count() * share;
         let mut bounds = self.buckets.iter().filter(|(bound, _)| bound.is_finite());
         let last = bounds.clone().next_back();
-        let bound = bounds.find(|(_, count)| *count >= wanted).or(last);
-        bound.filter(|_| wanted > 0.0).map(|(bound, _)| *bound)
+        let bound = bounds.find(|(_, count)| *count >= requested).or(last);
+        bound.filter(|_| requested > 0.0).map(|(bound, _)| *bound)
     }
 }
 

@@ -241,28 +241,31 @@ fn draw_help(area: Rect, buffer: &mut Buffer) {
 
 fn draw_list(view: &View, list: &List<'_>, is_focused: bool, area: Rect, buffer: &mut Buffer) {
     let (sorted, is_reversed) = view.order(list.kind);
-    let places = place(list.columns, sorted, area);
+    let cells = place(list.columns, sorted, area);
     let room = usize::from(area.height - 1);
     let chosen = view.chosen(list);
     // Scroll to keep the selected row in the middle.
     let from = chosen.saturating_sub(room / 2).min(list.rows.len().saturating_sub(room));
     let heading = if is_focused { STRONG.add_modifier(Modifier::UNDERLINED) } else { STRONG };
-    for &(at, place) in &places {
+    for &(at, position) in &cells {
         let column = &list.columns[at];
         match column.width {
-            Some(_) => write_right(buffer, place, column.heading, heading),
+            Some(_) => write_right(buffer, position, column.heading, heading),
             None => {
-                let rest = write(buffer, place, column.heading, heading);
-                if at == places[0].0 && list.rows.len() > room {
+                let rest = write(buffer, position, column.heading, heading);
+                if at == cells[0].0 && list.rows.len() > room {
                     write(buffer, rest, &format!("  {room} of {}", list.rows.len()), QUIET);
                 }
             }
         }
         if at == sorted {
             // The sort indicator goes in the gap after the column, so that headings stay aligned with their values.
-            let x =
-                if column.width.is_some() { place.right() } else { place.x + column.heading.len() as u16 };
-            let gap = Rect { x, width: 1, ..place }.intersection(buffer.area);
+            let x = if column.width.is_some() {
+                position.right()
+            } else {
+                position.x + column.heading.len() as u16
+            };
+            let gap = Rect { x, width: 1, ..position }.intersection(buffer.area);
             write(buffer, gap, if is_reversed { "▴" } else { "▾" }, PLAIN);
         }
     }
@@ -274,22 +277,22 @@ fn draw_list(view: &View, list: &List<'_>, is_focused: bool, area: Rect, buffer:
         return;
     }
     for ((index, row), line) in list.rows.iter().enumerate().skip(from).zip(lines) {
-        for &(at, place) in &places {
+        for &(at, position) in &cells {
             let cell = &row.cells[at];
             let text = cell.to_string();
             let text = printable(&text);
-            let text = fit(&text, place.width);
+            let text = fit(&text, position.width);
             let style = match cell {
                 _ if row.is_problem || cell.is_problem() => ALERT,
                 Cell::Text(_) | Cell::Id(_) => PLAIN,
                 _ if is_nothing(&text) => QUIET,
                 _ => PLAIN,
             };
-            let place = Rect { y: line.y, ..place };
+            let position = Rect { y: line.y, ..position };
             if list.columns[at].width.is_some() {
-                write_right(buffer, place, &text, style);
+                write_right(buffer, position, &text, style);
             } else {
-                write(buffer, place, &text, style);
+                write(buffer, position, &text, style);
             }
         }
         if is_focused && index == chosen {
@@ -318,13 +321,13 @@ fn place(columns: &[Column], sorted: usize, area: Rect) -> Vec<(usize, Rect)> {
     let figures = width(&shown) - names * NAME_MIN;
     let name = (area.width.saturating_sub(figures)).checked_div(names).unwrap_or(0).min(NAME_MAX);
     let mut x = area.x;
-    let place = |at: usize| {
+    let position = |at: usize| {
         let width = columns[at].width.unwrap_or(name).min(area.right().saturating_sub(x));
-        let place = Rect { x, y: area.y, width, height: 1 };
+        let position = Rect { x, y: area.y, width, height: 1 };
         x += width + GAP;
-        (at, place)
+        (at, position)
     };
-    shown.into_iter().map(place).collect()
+    shown.into_iter().map(position).collect()
 }
 
 /// The display width in terminal columns.

@@ -338,7 +338,7 @@ impl Model {
                 member.assignment.get(topic).is_some_and(|partitions| partitions.contains(partition))
             };
             let own = group.partitions.iter().filter(|(one, _)| has(one.topic.as_str(), &one.partition));
-            let lag = lag_in(own.map(|(_, place)| place));
+            let lag = lag_in(own.map(|(_, progress)| progress));
             let partitions: usize = member.assignment.values().map(Vec::len).sum();
             Row::new([
                 member.client.as_str().into(),
@@ -351,19 +351,19 @@ impl Model {
     }
 
     fn group_partition_list(&self, group: &str) -> List<'_> {
-        let places = self.groups.get(group).into_iter().flat_map(|group| &group.partitions);
-        Kind::GroupPartitions.list(places.map(|(partition, place)| {
+        let partitions = self.groups.get(group).into_iter().flat_map(|group| &group.partitions);
+        Kind::GroupPartitions.list(partitions.map(|(partition, progress)| {
             let topic = self.topics.get(partition.topic.as_str());
             let figures =
                 topic.and_then(|topic| topic.figures.get(usize::try_from(partition.partition).ok()?));
             Row::new([
                 partition.topic.to_string().into(),
                 Cell::Id(partition.partition),
-                Cell::Offset(place.committed.value()),
+                Cell::Offset(progress.committed.value()),
                 Cell::Offset(figures.and_then(|figures| figures.end.value())),
-                Cell::Rate(place.committed.rate()),
-                Cell::Count(place.lag.map(|lag| lag as f64)),
-                Cell::Seconds(place.behind),
+                Cell::Rate(progress.committed.rate()),
+                Cell::Count(progress.lag.map(|lag| lag as f64)),
+                Cell::Seconds(progress.behind),
             ])
             .opens(Page::Topic(partition.topic.to_string()))
         }))

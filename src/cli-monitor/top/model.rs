@@ -247,8 +247,8 @@ impl Topic {
 
 /// The total lag; `None` if there are no partitions or any lag is unknown, because a partial sum would look like an
 /// improvement.
-pub fn lag_in<'p>(places: impl Iterator<Item = &'p GroupPartition>) -> Option<f64> {
-    let mut lags = places.map(|place| place.lag).peekable();
+pub fn lag_in<'p>(partitions: impl Iterator<Item = &'p GroupPartition>) -> Option<f64> {
+    let mut lags = partitions.map(|partition| partition.lag).peekable();
     lags.peek()?;
     lags.sum::<Option<i64>>().map(|lag| lag as f64)
 }
@@ -260,14 +260,14 @@ impl Group {
 
     /// The largest time lag, in seconds.
     pub fn behind(&self) -> Option<f64> {
-        let ages = self.partitions.values().map(|place| place.behind);
+        let ages = self.partitions.values().map(|partition| partition.behind);
         let is_known = ages.clone().all(|age| age.is_some());
         ages.flatten().max_by(f64::total_cmp).filter(|_| is_known)
     }
 
     /// The rate at which its committed offsets advance, per second.
     pub fn reads(&self) -> Option<f64> {
-        self.partitions.values().filter_map(|place| place.committed.rate()).reduce(|a, b| a + b)
+        self.partitions.values().filter_map(|partition| partition.committed.rate()).reduce(|a, b| a + b)
     }
 }
 
@@ -383,9 +383,9 @@ impl Model {
                 }
             }
             let groups = self.groups.values_mut().filter(|group| group.coordinator == Some(id));
-            for place in groups.flat_map(|group| group.partitions.values_mut()) {
-                place.committed.rate = None;
-                place.behind = None;
+            for progress in groups.flat_map(|group| group.partitions.values_mut()) {
+                progress.committed.rate = None;
+                progress.behind = None;
             }
         }
         if let Some(broker) = self.brokers.get_mut(&id) {
@@ -444,16 +444,16 @@ impl Model {
             let Some(topic) = self.topics.get(partition.topic.as_str()) else { continue };
             let at_index = usize::try_from(partition.partition).unwrap_or(usize::MAX);
             let Some(figures) = topic.figures.get(at_index) else { continue };
-            let mut place = before.remove(partition).unwrap_or_default();
-            place.committed.observe_step(at, *offset);
-            place.lag = figures.end.value().map(|end| {
+            let mut progress = before.remove(partition).unwrap_or_default();
+            progress.committed.observe_step(at, *offset);
+            progress.lag = figures.end.value().map(|end| {
                 let from = (*offset).max(figures.start.unwrap_or(0));
                 (end - from).max(0)
             });
-            if place.lag == Some(0) {
-                place.behind = Some(0.0);
+            if progress.lag == Some(0) {
+                progress.behind = Some(0.0);
             }
-            group.partitions.insert(partition.clone(), place);
+            group.partitions.insert(partition.clone(), progress);
         }
         group.updated_at = Some(at);
     }
@@ -463,27 +463,28 @@ impl Model {
         let starts =
             offsets.iter().filter_map(|(partition, found)| Some((partition.clone(), found.ok()?.start?)));
         self.update_committed(at, name, &starts.collect::<Vec<_>>());
-        for (partition, place) in
+        for (partition, progress) in
             self.groups.get_mut(name).into_iter().flat_map(|group| &mut group.partitions)
         {
-            place.lag = offsets.get(partition).and_then(|found| found.ok()?.lag).or(place.lag);
-            if place.lag == Some(0) {
-                place.behind = Some(0.0);
+            progress.lag = offsets.get(partition).and_then(|found| found.ok()?.lag).or(progress.lag);
+            if progress.lag == Some(0) {
+                progress.behind = Some(0.0);
             }
         }
     }
 
     /// Up to `most` positions with a lag, in `groups`, or in all groups if that is empty.
     pub fn positions(&self, groups: &[String], most: usize) -> Vec<(String, Position)> {
-        let wanted = self.groups.iter().filter(|(name, _)| groups.is_empty() || groups.contains(name));
-        let places = wanted.flat_map(|(name, group)| group.partitions.iter().map(move |place| (name, place)));
-        let behind = places.filter(|(_, (_, place))| place.lag.is_some_and(|lag| lag > 0));
-        let position = |(name, (partition, place)): (&String, (&TopicPartition, &GroupPartition))| {
+        let requested = self.groups.iter().filter(|(name, _)| groups.is_empty() || groups.contains(name));
+        let partitions =
+            requested.flat_map(|(name, group)| group.partitions.iter().map(move |progress| (name, progress)));
+        let behind = partitions.filter(|(_, (_, progress))| progress.lag.is_some_and(|lag| lag > 0));
+        let position = |(name, (partition, progress)): (&String, (&TopicPartition, &GroupPartition))| {
             let topic = self.topics.get(partition.topic.as_str())?;
             let figures = topic.figures.get(usize::try_from(partition.partition).ok()?)?;
             let position = Position {
                 partition: partition.clone(),
-                committed: place.committed.value(),
+                committed: progress.committed.value(),
                 start: figures.start?,
                 end: figures.end.value()?,
             };
@@ -493,9 +494,12 @@ impl Model {
     }
 
     pub fn update_time_lag(&mut self, name: &str, position: &Position, seconds: Option<f64>) {
-        let place = self.groups.get_mut(name).and_then(|group| group.partitions.get_mut(&position.partition));
-        if let Some(place) = place.filter(|place| place.committed.value() == position.committed) {
-            place.behind = seconds;
+        let partition =
+            self.groups.get_mut(name).and_then(|group| group.partitions.get_mut(&position.partition));
+        if let Some(partition) =
+            partition.filter(|partition| partition.committed.value() == position.committed)
+        {
+            partition.behind = seconds;
         }
     }
 

@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_not_judged() {
+    fn unknown_values_are_not_judged() {
         let unsure: &[(&str, &[i64])] = &[("unsure", &[0, 1])];
         assert_eq!(judged(unsure, &[("x", &[0, 1])]).verdict, Verdict::NotKnown);
         assert_eq!(judged(unsure, &[("x", &[0, 1, 2])]).verdict, Verdict::NotKnown);
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_nobody_can_have_counted_are_borne() {
+    fn implausible_numbers_are_tolerated() {
         let text = format!(
             r#"{{"audit":{VERSION},"side":"produced","name":"p","session":"s","since":{0},"at":{0},"closed":true,
                 "counted":{{"topic":"t","bucket":{0},"counts":{{"count":{1},"unknown":{1},"late":{1},"digest":"f",

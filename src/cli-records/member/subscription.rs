@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn what_begins_with_a_caret_is_a_pattern() {
+    fn a_leading_caret_makes_a_pattern() {
         let subscription = subscribe(&["orders", "^a-", "^b$"]).unwrap();
         assert_eq!(subscription.topics.len(), 1);
         let pattern = subscription.pattern.unwrap();

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_other_partitions_took_behind_it_is_named_too() {
+    fn later_records_that_other_partitions_accepted_are_named_too() {
         let (summary, details) = describe(&[4, 16], [(17, 30), (5, 8), (13, 15)]);
         assert_eq!(summary, "written up to line 4 of a");
         assert_eq!(details, ["also written, to other partitions: a:9 to b:2, b:6"]);

@@ -286,7 +286,7 @@ impl Reporter {
                     self.report_error(&format!("{denial} ({})", code.name()), output);
                 }
             }
-            (DeliveryCause::Refused { records, code, .. }, _) if !records.is_empty() => {
+            (DeliveryCause::Rejected { records, code, .. }, _) if !records.is_empty() => {
                 for message in self.record_errors(delivery, records) {
                     self.report_error(&format!("{message} ({})", code.name()), output);
                 }

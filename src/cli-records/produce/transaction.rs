@@ -113,7 +113,7 @@ impl Run<'_> {
         let renew = async {
             loop {
                 match self.producer.renew().await {
-                    Err(TransactionError::Refused(error))
+                    Err(TransactionError::Rejected(error))
                         if error.is_retriable() && self.clock.elapsed() < deadline =>
                     {
                         self.clock.wait(self.cluster.options().backoff.max).await;
@@ -230,7 +230,7 @@ impl Run<'_> {
         let age = self.open.since.map_or(Duration::ZERO, |since| self.clock.elapsed().saturating_sub(since));
         match error {
             TransactionError::Fenced { .. } if age >= commits.timeout => timed_out(commits.timeout),
-            TransactionError::Refused(error)
+            TransactionError::Rejected(error)
                 if error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed) =>
             {
                 let id = self.transactional_id.as_deref().unwrap_or_default();

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_command_has_started_ends_with_it() {
+    async fn the_children_of_a_command_end_with_it() {
         let words = ["sh", "-c", "sleep 1000 | sleep 1000"].map(OsString::from);
         let running = Running::start(&words, Vec::new(), &[]).unwrap();
         let group = running.group;

@@ -128,7 +128,7 @@ impl Notices {
                 let remedy = self.remedy(partition.topic.as_str(), partition.partition, *next);
                 output.error(format_args!("{partition}: {error}; {remedy}"));
             }
-            ConsumeError::Refused(code @ ErrorCode::TopicAuthorizationFailed) => {
+            ConsumeError::Rejected(code @ ErrorCode::TopicAuthorizationFailed) => {
                 self.has_failed = true;
                 let lack =
                     not_authorized_message(&self.client, "read", &format!("topic:{}", partition.topic));

@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_resolve_within_what_is_there() {
+    fn ranges_resolve_within_the_log() {
         let cases = [
             ("beginning", (10, None)),
             ("end", (100, None)),

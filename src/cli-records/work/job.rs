@@ -131,7 +131,7 @@ pub(super) fn check_program(words: &[OsString]) -> anyhow::Result<()> {
     let is_path = program.as_bytes().contains(&b'/');
     let candidates: Vec<PathBuf> = match std::env::var_os("PATH") {
         _ if is_path => vec![program.into()],
-        Some(path) => std::env::split_paths(&path).map(|folder| folder.join(program)).collect(),
+        Some(path) => std::env::split_paths(&path).map(|dir| dir.join(program)).collect(),
         None => return Ok(()),
     };
     let Some(found) = candidates.iter().find(|path| is_executable(path)) else {

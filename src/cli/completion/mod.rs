@@ -51,7 +51,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     };
     let line = Line::split(typed, &args.rest, |name| std::env::var(name).ok());
     let Some(question) = Question::of(&line) else { return Ok(Exit::Condition) };
-    let mut names = question.answer();
+    let mut names = question.candidates();
     // A name that looks like an option would be taken for one.
     names.retain(|name| {
         let is_like_option = name.starts_with('-') && question.option.is_empty();

@@ -22,7 +22,7 @@ use super::tree;
 /// How long the user waits for a cluster or a directory, unless the line has `--timeout`.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection that fails after a longer time was slow rather than refused.
-const REFUSAL_TIME: Duration = Duration::from_millis(200);
+const REJECTION_TIME: Duration = Duration::from_millis(200);
 /// The ids and flags of the arguments that select what is asked.
 const CONNECTION_FLAGS: [(&str, &str); 4] =
     [("bootstrap", "-b"), ("dir", "-d"), ("command_config", "-F"), ("x", "-X")];
@@ -114,7 +114,7 @@ impl Question {
     }
 
     /// The values, sorted; none if the lookup fails or takes too long.
-    pub(super) fn answer(&self) -> Vec<String> {
+    pub(super) fn candidates(&self) -> Vec<String> {
         let kind = self.kind;
         let flags = self.connection.clone();
         let timeout = self.timeout;
@@ -158,7 +158,7 @@ fn look_up(kind: Kind, flags: Vec<String>, timeout: Duration) -> anyhow::Result<
         let start = clock.elapsed();
         let output = &mut Output::discard();
         let cluster = match connection.cluster_with(output, once).await {
-            Err(_) if clock.elapsed() - start > REFUSAL_TIME => {
+            Err(_) if clock.elapsed() - start > REJECTION_TIME => {
                 connection.cluster_with(output, limit).await?
             }
             connected => connected?,

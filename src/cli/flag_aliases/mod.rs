@@ -94,9 +94,9 @@ impl Translator<'_> {
             }
         }
         // The first argument after the connection flags determines the hint.
-        let wanted = self.rest.get(early).and_then(|word| word.to_str()).unwrap_or_default();
-        match look_up(&path, split(OsStr::new(wanted)).map_or(wanted, |(flag, _)| flag)) {
-            Some(Hint(advice)) => Err(self.hint_error(wanted, advice)),
+        let expected = self.rest.get(early).and_then(|word| word.to_str()).unwrap_or_default();
+        match look_up(&path, split(OsStr::new(expected)).map_or(expected, |(flag, _)| flag)) {
+            Some(Hint(advice)) => Err(self.hint_error(expected, advice)),
             _ => Ok(false),
         }
     }
@@ -156,18 +156,18 @@ impl Translator<'_> {
                     let word = value.map_or(alias.to_owned(), |value| format!("{alias}{equals}{value}"));
                     self.rest.push_front(word.into());
                 }
-                Some(Positional(place)) => {
-                    positionals.extend(self.value(value).map(|value| (place, "", value)));
+                Some(Positional(position)) => {
+                    positionals.extend(self.value(value).map(|value| (position, "", value)));
                 }
-                Some(Prefixed(place, before)) => {
+                Some(Prefixed(position, before)) => {
                     positionals.extend(self.value(value).map(|value| {
                         let mut word = OsString::from(before);
                         word.push(value);
-                        (place, "", word)
+                        (position, "", word)
                     }));
                 }
-                Some(Suffix(place, sign)) => {
-                    positionals.extend(self.value(value).map(|value| (place, sign, value)));
+                Some(Suffix(position, sign)) => {
+                    positionals.extend(self.value(value).map(|value| (position, sign, value)));
                 }
                 Some(ValueMap(meanings, advice)) => {
                     let value = self.value(value).unwrap_or_default().to_string_lossy().into_owned();
@@ -200,7 +200,7 @@ impl Translator<'_> {
 
 /// Sorts the positional arguments and appends their suffixes, `:` before `=`.
 fn join_positionals(mut positionals: Vec<(usize, &str, OsString)>) -> Vec<OsString> {
-    positionals.sort_by_key(|(place, sign, _)| (*place, *sign));
+    positionals.sort_by_key(|(position, sign, _)| (*position, *sign));
     let mut words: Vec<OsString> = Vec::new();
     for (_, sign, value) in positionals {
         match words.last_mut().filter(|_| !sign.is_empty()) {

@@ -158,8 +158,8 @@ fn value_of(key: &str, text: &str) -> (String, Option<&'static str>) {
     const DROPPED: &str = "which drops a single backslash before a letter or digit; double it to keep it";
     let Ok(value) = properties::parse_value(text) else { return (text.to_owned(), Some(KEPT)) };
     let without_pairs = text.replace("\\\\", "");
-    let escapes = |wanted: &dyn Fn(char) -> bool| {
-        without_pairs.split('\\').skip(1).any(|rest| rest.starts_with(wanted))
+    let escapes = |requested: &dyn Fn(char) -> bool| {
+        without_pairs.split('\\').skip(1).any(|rest| rest.starts_with(requested))
     };
     let is_literal = if key.ends_with("sasl.jaas.config") {
         jaas::parse(&value).is_err() && jaas::parse(text).is_ok()
@@ -175,10 +175,10 @@ fn value_of(key: &str, text: &str) -> (String, Option<&'static str>) {
     (value, escapes(&|c| c.is_alphanumeric() && !"tnrfu".contains(c)).then_some(DROPPED))
 }
 
-fn find_secrets(settings: &mut BTreeMap<String, String>, folder: &Path) -> anyhow::Result<()> {
+fn find_secrets(settings: &mut BTreeMap<String, String>, dir: &Path) -> anyhow::Result<()> {
     for (theirs, ours, holds) in SECRET_FILES {
         let Some(name) = settings.remove(theirs).filter(|name| !name.is_empty()) else { continue };
-        let path = folder.join(name);
+        let path = dir.join(name);
         let value = match holds {
             SecretKind::File => path.display().to_string(),
             SecretKind::Password => {
@@ -222,13 +222,13 @@ fn add_defaults(settings: &mut BTreeMap<String, String>, file: &[(String, String
             settings.remove(name);
         }
     }
-    let said = |name: &str| {
+    let message = |name: &str| {
         let in_file = file.iter().rev().find(|(key, _)| key == name).map(|(_, value)| value.clone());
         settings.get(name).cloned().or(in_file)
     };
-    let listeners = said("listeners");
-    let advertised = said("advertised.listeners");
-    let has_directory = said("log.dirs").or(said("log.dir")).is_some();
+    let listeners = message("listeners");
+    let advertised = message("advertised.listeners");
+    let has_directory = message("log.dirs").or(message("log.dir")).is_some();
     match (listeners, advertised) {
         (Some(_), _) => {}
         (None, Some(advertised)) => drop(settings.insert("listeners".to_owned(), everywhere(&advertised))),
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_setting_of_a_broker_is_left_out() {
+    fn variables_that_are_no_broker_settings_are_ignored() {
         let read = settings(
             &[
                 ("KAFKA_HEAP_OPTS", "-Xmx1g"),
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn places_that_nobody_names_are_those_of_the_images() {
+    fn unset_paths_default_to_those_of_the_images() {
         let read = settings(&[("KAFKA_ADVERTISED_LISTENERS", "")], &[]);
         assert_eq!(read["listeners"], "PLAINTEXT://0.0.0.0:9092");
         assert_eq!(read["advertised.listeners"], "PLAINTEXT://localhost:9092");
@@ -356,19 +356,19 @@ mod tests {
     }
 
     #[test]
-    fn files_of_secrets_are_named_without_their_folder() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("word"), "secret\n").unwrap();
+    fn files_of_secrets_are_named_without_their_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("word"), "secret\n").unwrap();
         let mut settings = BTreeMap::from([
             ("ssl.keystore.filename".to_owned(), "k.p12".to_owned()),
             ("ssl.keystore.credentials".to_owned(), "word".to_owned()),
         ]);
-        find_secrets(&mut settings, folder.path()).unwrap();
-        assert_eq!(settings["ssl.keystore.location"], folder.path().join("k.p12").display().to_string());
+        find_secrets(&mut settings, dir.path()).unwrap();
+        assert_eq!(settings["ssl.keystore.location"], dir.path().join("k.p12").display().to_string());
         assert_eq!(settings["ssl.keystore.password"], "secret");
         assert_eq!(settings.len(), 2);
         let mut missing = BTreeMap::from([("ssl.key.credentials".to_owned(), "none".to_owned())]);
-        assert!(find_secrets(&mut missing, folder.path()).is_err());
+        assert!(find_secrets(&mut missing, dir.path()).is_err());
     }
 
     #[test]

@@ -12,18 +12,18 @@ const KEY: &str = "metadata.log.dir";
 /// directory's path.
 pub(super) fn reconcile(layers: &mut Layers) {
     let Layers { dirs, flags, .. } = layers;
-    let (Some(first), Some((_, asked))) = (dirs.first(), flags.iter_mut().rfind(|(name, _)| name == KEY))
+    let (Some(first), Some((_, requested))) = (dirs.first(), flags.iter_mut().rfind(|(name, _)| name == KEY))
     else {
         return;
     };
-    let place = resolved(Path::new(asked));
-    if let Some(same) = dirs.iter().find(|dir| resolved(dir) == place) {
-        *asked = same.display().to_string();
+    let location = resolved(Path::new(requested));
+    if let Some(same) = dirs.iter().find(|dir| resolved(dir) == location) {
+        *requested = same.display().to_string();
     }
     let log = first.join(format!("{METADATA_TOPIC}-0"));
-    if resolved(first) != place && log.is_dir() {
+    if resolved(first) != location && log.is_dir() {
         tracing::warn!(
-            "{KEY}={asked} is ignored: the metadata log is {}, and stays there. Remove the setting",
+            "{KEY}={requested} is ignored: the metadata log is {}, and stays there. Remove the setting",
             log.display()
         );
         flags.retain(|(name, _)| name != KEY);

@@ -147,7 +147,7 @@ struct Startup {
     tls: Option<BootstrapCertificates>,
     users: Option<BootstrapUsers>,
     /// The directory of the client properties files.
-    folder: PathBuf,
+    dir: PathBuf,
     /// TLS settings by listener name.
     listeners: BTreeMap<String, ListenerTls>,
     topics: Vec<BootstrapTopic>,
@@ -175,7 +175,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     references::resolve(&mut layers)?.iter().for_each(|warning| tracing::warn!("{warning}"));
     metadata_dir::reconcile(&mut layers);
-    let tls = tls.map(|folder| bootstrap_certificates(folder.as_deref(), &layers)).transpose()?;
+    let tls = tls.map(|directory| bootstrap_certificates(directory.as_deref(), &layers)).transpose()?;
     layers.tls = tls.as_ref().map(|own| own.certificates().clone());
     layers.users = users.iter().map(|user| user.name.clone()).collect();
     references::add_jaas_file(&mut layers).iter().for_each(|warning| tracing::warn!("{warning}"));
@@ -223,14 +223,14 @@ fn open_audit(target: &str, with_allowed: bool, config: &BrokerConfig) -> anyhow
             AuditTarget::Topic(TopicName::new(topic).map_err(|error| usage(format!("--audit-log: {error}")))?)
         }
     };
-    let place = target.to_string();
-    AuditLog::open(target, with_allowed).with_context(|| format!("cannot write the audit log to {place}"))
+    let location = target.to_string();
+    AuditLog::open(target, with_allowed).with_context(|| format!("cannot write the audit log to {location}"))
 }
 
-fn bootstrap_certificates(folder: Option<&Path>, layers: &Layers) -> anyhow::Result<BootstrapCertificates> {
-    let folder = folder.or(layers.dirs.first().map(PathBuf::as_path));
-    let folder = folder.ok_or_else(|| usage("'--tls' needs a directory: '--tls=DIR', or '-d DIR'"))?;
-    Ok(BootstrapCertificates::new(folder, layers.dirs.first().map_or(folder, PathBuf::as_path)))
+fn bootstrap_certificates(dir: Option<&Path>, layers: &Layers) -> anyhow::Result<BootstrapCertificates> {
+    let dir = dir.or(layers.dirs.first().map(PathBuf::as_path));
+    let dir = dir.ok_or_else(|| usage("'--tls' needs a directory: '--tls=DIR', or '-d DIR'"))?;
+    Ok(BootstrapCertificates::new(dir, layers.dirs.first().map_or(dir, PathBuf::as_path)))
 }
 
 /// Generates the requested certificates and passwords that are missing.
@@ -239,8 +239,8 @@ fn prepare(
     tls: Option<BootstrapCertificates>,
     users: Vec<BootstrapUser>,
 ) -> anyhow::Result<(BrokerConfig, Startup)> {
-    let folder = tls.as_ref().map(|own| own.folder().to_owned());
-    let folder = folder.or_else(|| config.log_dirs.first().cloned()).unwrap_or_default();
+    let dir = tls.as_ref().map(|own| own.dir().to_owned());
+    let dir = dir.or_else(|| config.log_dirs.first().cloned()).unwrap_or_default();
     if !users.is_empty() {
         if config.client_listeners().next().is_some() && config.sasl.is_empty() {
             return Err(usage(
@@ -263,20 +263,20 @@ fn prepare(
     }
     let listeners = config.tls.clone();
     if users.is_empty() {
-        return Ok((config, Startup { tls, folder, listeners, ..Startup::default() }));
+        return Ok((config, Startup { tls, dir, listeners, ..Startup::default() }));
     }
     let secrets = tls.as_ref().map(|tls| tls.secrets(&config)).transpose()?;
-    let users = BootstrapUsers::new(users, &folder, &secrets.unwrap_or_else(PasswordSecrets::random));
+    let users = BootstrapUsers::new(users, &dir, &secrets.unwrap_or_else(PasswordSecrets::random));
     let config = config.with_inter_broker_password(users.inter_broker_password().reveal());
-    Ok((config, Startup { tls, users: Some(users), folder, listeners, ..Startup::default() }))
+    Ok((config, Startup { tls, users: Some(users), dir, listeners, ..Startup::default() }))
 }
 
 /// Creates log directories that only their owner can read, because the metadata log holds the users' credentials.
-fn make_private<'a>(folders: impl Iterator<Item = &'a PathBuf>) {
-    for folder in folders.filter(|folder| !folder.exists()) {
-        if let Err(error) = create_dir_with_mode(folder, 0o700) {
+fn make_private<'a>(dirs: impl Iterator<Item = &'a PathBuf>) {
+    for dir in dirs.filter(|dir| !dir.exists()) {
+        if let Err(error) = create_dir_with_mode(dir, 0o700) {
             // Opening the directory reports the error.
-            tracing::debug!("cannot create {}: {error}", folder.display());
+            tracing::debug!("cannot create {}: {error}", dir.display());
         }
     }
 }
@@ -401,7 +401,7 @@ impl Startup {
                 (files, needs)
             }
             (None, Some(_)) => {
-                let files = ClientFiles::of(&self.folder, None);
+                let files = ClientFiles::of(&self.dir, None);
                 files.write(&endpoints, client.as_ref(), None, replace_with_mode)?;
                 (files, "TLS")
             }
@@ -538,7 +538,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_says_the_same_however_it_is_saved() {
+    fn a_file_has_the_same_settings_however_it_is_saved() {
         let text = "# f\u{fc}r den Laden\r\nnum.partitions=6\r\nbroker.rack=K\u{f6}ln\r\n";
         let meant = properties::parse(text).unwrap();
         let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
@@ -553,8 +553,8 @@ mod tests {
             assert_eq!(read_properties(file.path()).unwrap(), meant, "{name}");
         }
         fs::write(file.path(), utf16).unwrap();
-        let said = read_properties(file.path()).unwrap_err().to_string();
-        assert!(said.contains("UTF-16LE"), "{said}");
+        let message = read_properties(file.path()).unwrap_err().to_string();
+        assert!(message.contains("UTF-16LE"), "{message}");
     }
 
     #[test]

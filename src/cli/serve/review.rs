@@ -34,7 +34,7 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
             remove(&mut layers, |name| name.starts_with("config.providers"));
         }
     }
-    if remove_refused(&mut layers, findings, klamm_findings) {
+    if remove_rejected(&mut layers, findings, klamm_findings) {
         let warnings = references::add_jaas_file(&mut layers);
         findings.extend(warnings.into_iter().map(|warning| Finding::warning("sasl", warning, None)));
     }
@@ -48,8 +48,8 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
     add_warnings(warnings, klamm_findings);
     add_kerberos(&config, klamm_findings);
     let start = StartReview::of(&config);
-    for error in &start.refusals {
-        let finding = refusal(error);
+    for error in &start.rejections {
+        let finding = rejection(error);
         let is_of_listener = matches!(error, StartError::Tls(_) | StartError::Login(_));
         if is_of_listener && (has_plugins || finding.found.contains("GSSAPI")) {
             klamm_findings.push(finding);
@@ -106,7 +106,7 @@ fn has_other_provider(layers: &Layers) -> bool {
 }
 
 /// Reports and removes the settings that `serve` refuses, until the rest loads. Returns whether it does.
-fn remove_refused(
+fn remove_rejected(
     layers: &mut Layers,
     findings: &mut Vec<Finding>,
     klamm_findings: &mut Vec<Finding>,
@@ -168,7 +168,7 @@ fn add_warnings(warnings: Vec<Warning>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn refusal(error: &StartError) -> Finding {
+fn rejection(error: &StartError) -> Finding {
     let (step, remedy) = match error {
         StartError::Tls(_) => ("tls", "correct the listener's ssl.* settings, or replace the key store"),
         StartError::Login(_) => (

@@ -30,19 +30,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn systemd_hears_it_at_a_path_and_at_an_abstract_address() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("notify");
+    fn systemd_is_notified_at_a_path_and_at_an_abstract_address() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("notify");
         let name = format!("klamm-test-{}", path.display());
         let address = SocketAddr::from_abstract_name(&name).unwrap();
-        for (socket, place) in [
+        for (socket, location) in [
             (UnixDatagram::bind(&path).unwrap(), path.into_os_string()),
             (UnixDatagram::bind_addr(&address).unwrap(), format!("@{name}").into()),
         ] {
-            send(&place, READY).unwrap();
+            send(&location, READY).unwrap();
             let mut heard = [0; 64];
             let length = socket.recv(&mut heard).unwrap();
-            assert_eq!(&heard[..length], READY.as_bytes(), "{place:?}");
+            assert_eq!(&heard[..length], READY.as_bytes(), "{location:?}");
         }
         assert!(send(OsStr::new("/nowhere/notify"), READY).is_err());
     }

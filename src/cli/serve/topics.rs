@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_is_its_name_and_what_is_said_of_it() {
+    fn a_topic_argument_has_a_name_and_settings() {
         assert_eq!(parse("orders"), Ok(topic("orders", 0, 0, &[])));
         assert_eq!(parse("orders:3"), Ok(topic("orders", 3, 0, &[])));
         assert_eq!(parse("orders::2"), Ok(topic("orders", 0, 2, &[])));
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_mistake_is_named() {
-        for (text, said) in [
+        for (text, message) in [
             ("", "empty"),
             ("or ders", "illegal"),
             ("orders:0", "\"0\" is not a valid number of partitions"),
@@ -199,7 +199,7 @@ mod tests {
             ("orders,a=1,a=2", "a twice"),
         ] {
             let error = parse(text).unwrap_err();
-            assert!(error.contains(said), "{text:?}: {error}");
+            assert!(error.contains(message), "{text:?}: {error}");
         }
     }
 

@@ -99,8 +99,8 @@ mod tests {
             (&[""], "letters"),
             (&["klamm-node"], "reserved for the nodes"),
         ] {
-            let said = read(arguments).unwrap_err();
-            assert!(said.contains(word) && !said.contains("sesame"), "{said}");
+            let message = read(arguments).unwrap_err();
+            assert!(message.contains(word) && !message.contains("sesame"), "{message}");
         }
     }
 }

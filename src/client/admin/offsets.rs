@@ -306,7 +306,7 @@ mod tests {
 
     #[tokio::test]
     async fn older_brokers_are_not_sent_fields_they_would_misread() {
-        let script = |request: MockRequest| request.answer(&DescribeConfigsResponse::default());
+        let script = |request: MockRequest| request.respond(&DescribeConfigsResponse::default());
         let bootstrap = Bootstrap::Dial(kafka_2_4(script));
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);

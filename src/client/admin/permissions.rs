@@ -90,7 +90,7 @@ pub async fn group_operations_at(
     let groups = vec![name.into()];
     let request = DescribeGroupsRequest { groups, include_authorized_operations: true, ..Default::default() };
     let version = connection.version_of::<DescribeGroupsRequest>(MISSING_GROUPS_UP_TO)?;
-    let response = connection.start(&request, version, timeout)?.answer().await?;
+    let response = connection.start(&request, version, timeout)?.response().await?;
     let Some(group) = response.groups.first() else { return Ok(AuthorizedOperations::UNKNOWN) };
     BrokerError::check(group.error_code, || format!("group {name}"), None)?;
     Ok(AuthorizedOperations(group.authorized_operations))

@@ -110,16 +110,16 @@ mod tests {
 
     /// Accepts the first topic of each request and throttles the others for `throttle_time_ms`.
     async fn create(throttle_time_ms: i32) -> (Vec<(String, i16)>, Vec<usize>) {
-        let asked_for = Arc::<Mutex<Vec<usize>>>::default();
-        let seen = Arc::clone(&asked_for);
-        let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
+        let requested = Arc::<Mutex<Vec<usize>>>::default();
+        let seen = Arc::clone(&requested);
+        let bootstrap = Fake::bootstrap(move |mut received: MockRequest| match received.key() {
+            ApiKey::ApiVersions => received.respond_api_versions(),
             ApiKey::Metadata => {
                 let brokers = vec![MetadataResponseBroker { node_id: 1, ..Default::default() }];
-                asked.answer(&MetadataResponse { brokers, controller_id: 1, ..Default::default() })
+                received.respond(&MetadataResponse { brokers, controller_id: 1, ..Default::default() })
             }
             _ => {
-                let request: CreateTopicsRequest = asked.read();
+                let request: CreateTopicsRequest = received.read();
                 seen.lock().push(request.topics.len());
                 let codes = std::iter::once(0).chain(std::iter::repeat(89));
                 let results = request.topics.into_iter().zip(codes).map(|(topic, error_code)| {
@@ -127,7 +127,7 @@ mod tests {
                 });
                 let topics: Vec<_> = results.collect();
                 let throttle_time_ms = if topics.len() > 1 { throttle_time_ms } else { 0 };
-                asked.answer(&CreateTopicsResponse { throttle_time_ms, topics, ..Default::default() })
+                received.respond(&CreateTopicsResponse { throttle_time_ms, topics, ..Default::default() })
             }
         });
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
@@ -135,20 +135,20 @@ mod tests {
         let request = CreateTopicsRequest { topics: ["a", "b", "c"].map(topic).into(), ..Default::default() };
         let response = cluster.change_topics(|_| request.clone()).await.unwrap();
         let codes = response.topics.iter().map(|topic| (topic.name.to_string(), topic.error_code)).collect();
-        let asked_for = asked_for.lock().clone();
-        (codes, asked_for)
+        let requested = requested.lock().clone();
+        (codes, requested)
     }
 
     #[tokio::test]
-    async fn what_is_put_off_is_asked_for_again_by_itself() {
+    async fn only_the_throttled_topics_are_requested_again() {
         let done = ["a", "b", "c"].map(|name| (name.to_owned(), 0)).to_vec();
         assert_eq!(create(1).await, (done, vec![3, 2, 1]));
     }
 
     #[tokio::test]
-    async fn nobody_waits_for_a_quota_that_comes_too_late() {
-        let (codes, asked_for) = create(60_000).await;
+    async fn a_throttle_beyond_the_timeout_is_not_awaited() {
+        let (codes, requested) = create(60_000).await;
         assert_eq!(codes.iter().map(|(_, code)| *code).collect::<Vec<_>>(), [0, 89, 89]);
-        assert_eq!(asked_for, [3]);
+        assert_eq!(requested, [3]);
     }
 }

@@ -15,9 +15,9 @@ struct Balance<'a> {
     /// (partition count, rank, index) of each member.
     loads: BTreeSet<(usize, usize, usize)>,
     /// Each member's rank in the sort order.
-    places: Vec<usize>,
+    positions: Vec<usize>,
     /// The subscribers of each topic.
-    wanted_by: BTreeMap<Arc<str>, Vec<usize>>,
+    subscribers: BTreeMap<Arc<str>, Vec<usize>>,
 }
 
 /// Computes a balanced assignment close to the previous one.
@@ -30,7 +30,7 @@ pub(super) fn assign(
     let mut unowned: Vec<PartitionKey> = Vec::new();
     let owners = owners(members);
     for (topic, &count) in layout {
-        let Some(wanting) = balance.wanted_by.get(topic).cloned() else { continue };
+        let Some(wanting) = balance.subscribers.get(topic).cloned() else { continue };
         for partition in 0..count {
             let part = (Arc::clone(topic), partition);
             match owners.get(&part).and_then(|owner| *owner).filter(|owner| wanting.contains(owner)) {
@@ -40,7 +40,7 @@ pub(super) fn assign(
         }
     }
     // Assign partitions with the fewest subscribers first.
-    unowned.sort_by_cached_key(|part| (balance.wanted_by.get(&part.0).map_or(0, Vec::len), part.clone()));
+    unowned.sort_by_cached_key(|part| (balance.subscribers.get(&part.0).map_or(0, Vec::len), part.clone()));
     for part in unowned {
         if let Some(member) = balance.least_loaded(&part.0) {
             balance.give(member, part);
@@ -96,22 +96,22 @@ fn owners(members: &[Subscriber]) -> HashMap<PartitionKey, Option<usize>> {
 
 impl<'a> Balance<'a> {
     fn new(members: &'a [Subscriber], order: &[usize], layout: &PartitionCounts) -> Self {
-        let mut places = vec![0; members.len()];
-        for (place, &member) in order.iter().enumerate() {
-            places[member] = place;
+        let mut positions = vec![0; members.len()];
+        for (position, &member) in order.iter().enumerate() {
+            positions[member] = position;
         }
-        let mut wanted_by: BTreeMap<Arc<str>, Vec<usize>> = BTreeMap::new();
+        let mut subscribers: BTreeMap<Arc<str>, Vec<usize>> = BTreeMap::new();
         for &member in order {
             for topic in members[member].topics.iter().filter(|topic| layout.contains_key(*topic)) {
-                wanted_by.entry(Arc::clone(topic)).or_default().push(member);
+                subscribers.entry(Arc::clone(topic)).or_default().push(member);
             }
         }
         Self {
             members,
             shares: vec![BTreeSet::new(); members.len()],
-            loads: order.iter().map(|&member| (0, places[member], member)).collect(),
-            places,
-            wanted_by,
+            loads: order.iter().map(|&member| (0, positions[member], member)).collect(),
+            positions,
+            subscribers,
         }
     }
 
@@ -122,9 +122,9 @@ impl<'a> Balance<'a> {
     }
 
     fn change(&mut self, member: usize, change: impl FnOnce(&mut BTreeSet<PartitionKey>)) {
-        self.loads.remove(&(self.shares[member].len(), self.places[member], member));
+        self.loads.remove(&(self.shares[member].len(), self.positions[member], member));
         change(&mut self.shares[member]);
-        self.loads.insert((self.shares[member].len(), self.places[member], member));
+        self.loads.insert((self.shares[member].len(), self.positions[member], member));
     }
 
     /// The least loaded subscriber of `topic`.
@@ -276,8 +276,8 @@ mod tests {
                 );
             }
         }
-        let wanted = layout.iter().filter(|(topic, _)| members.iter().any(|m| m.topics.contains(*topic)));
-        assert_eq!(seen.len(), wanted.map(|(_, count)| *count as usize).sum::<usize>(), "seed {seed}");
+        let requested = layout.iter().filter(|(topic, _)| members.iter().any(|m| m.topics.contains(*topic)));
+        assert_eq!(seen.len(), requested.map(|(_, count)| *count as usize).sum::<usize>(), "seed {seed}");
         if alike {
             let loads: Vec<usize> = shares.iter().map(Vec::len).collect();
             let least = loads.iter().min().unwrap();

@@ -289,7 +289,7 @@ impl Cluster {
         let start = self.clock().elapsed();
         let response = tokio::select! {
             biased;
-            response = pending.answer() => response,
+            response = pending.response() => response,
             error = self.until_unresponsive(connection, R::KEY) => Err(error),
         };
         match &response {

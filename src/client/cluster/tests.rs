@@ -14,11 +14,11 @@ use crate::fake::{Fake, MockResponse};
 use crate::{Group, IsolationLevel};
 
 #[tokio::test]
-async fn a_broker_that_hangs_up_fails_what_waits_and_is_called_anew() {
+async fn a_disconnect_fails_pending_requests_and_the_next_one_reconnects() {
     let bootstrap = Fake::bootstrap(|request| match request.key() {
         ApiKey::Metadata if request.connection == 0 => MockResponse::Close,
         ApiKey::ApiVersions => request.respond_api_versions(),
-        _ => request.answer(&MetadataResponse { controller_id: 7, ..Default::default() }),
+        _ => request.respond(&MetadataResponse { controller_id: 7, ..Default::default() }),
     });
     let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
     assert_eq!(cluster.latest().controller, Some(BrokerId(7)));
@@ -32,7 +32,7 @@ async fn a_broker_that_is_stopped_leaves_time_for_the_next_one() {
     listen(&stopped, |_| MockResponse::Nothing);
     listen(&alive, |request| match request.key() {
         ApiKey::ApiVersions => request.respond_api_versions(),
-        _ => request.answer(&MetadataResponse { controller_id: 7, ..Default::default() }),
+        _ => request.respond(&MetadataResponse { controller_id: 7, ..Default::default() }),
     });
     let bootstrap = Bootstrap::Addresses(vec![Address::Unix(stopped), Address::Unix(alive)]);
     let options = ClientOptions { bootstrap_timeout: Duration::from_millis(600), ..ClientOptions::default() };
@@ -41,7 +41,7 @@ async fn a_broker_that_is_stopped_leaves_time_for_the_next_one() {
 }
 
 #[tokio::test]
-async fn a_broker_that_is_silent_and_fenced_is_waited_for_no_longer_than_it_takes_to_hear_so() {
+async fn the_wait_for_a_silent_broker_ends_when_it_is_fenced() {
     let directory = tempfile::tempdir().unwrap();
     let stopped = directory.path().join("stopped");
     let alive = directory.path().join("alive");
@@ -56,7 +56,7 @@ async fn a_broker_that_is_silent_and_fenced_is_waited_for_no_longer_than_it_take
     listen(&stopped, move |request| match request.key() {
         ApiKey::ApiVersions => request.respond_api_versions(),
         ApiKey::Metadata if first_requests.fetch_add(1, Ordering::SeqCst) == 0 => {
-            request.answer(&MetadataResponse { brokers: all.clone(), ..Default::default() })
+            request.respond(&MetadataResponse { brokers: all.clone(), ..Default::default() })
         }
         _ => MockResponse::Nothing,
     });
@@ -66,7 +66,7 @@ async fn a_broker_that_is_silent_and_fenced_is_waited_for_no_longer_than_it_take
         ApiKey::ApiVersions => request.respond_api_versions(),
         _ => {
             let from = usize::from(second_requests.fetch_add(1, Ordering::SeqCst) > 0);
-            request.answer(&MetadataResponse { brokers: brokers[from..].to_vec(), ..Default::default() })
+            request.respond(&MetadataResponse { brokers: brokers[from..].to_vec(), ..Default::default() })
         }
     });
     let liveness_timeout = Duration::from_millis(20);
@@ -78,7 +78,7 @@ async fn a_broker_that_is_silent_and_fenced_is_waited_for_no_longer_than_it_take
     let connection = cluster.connection(BrokerId(1), Channel::Produce).await.unwrap();
     let other = cluster.connection(BrokerId(1), Channel::Requests).await.unwrap();
     let pending = connection.start(&ProduceRequest::default(), 9, Duration::from_secs(600)).unwrap();
-    let response = cluster.await_response((BrokerId(1), &connection), pending.answer()).await;
+    let response = cluster.await_response((BrokerId(1), &connection), pending.response()).await;
     assert!(matches!(&response, Err(ConnectionError::Disconnected { .. })), "{response:?}");
     assert!(connection.broken().is_some() && other.broken().is_some());
     assert_eq!(cluster.latest().brokers.len(), 1);
@@ -106,7 +106,7 @@ impl StoppableBroker {
         listen(&path, move |request| match request.key() {
             _ if seen.load(Ordering::SeqCst) => MockResponse::Nothing,
             ApiKey::ApiVersions => request.respond_api_versions(),
-            ApiKey::Metadata => request.answer(&metadata),
+            ApiKey::Metadata => request.respond(&metadata),
             _ => MockResponse::Nothing,
         });
         let clock = ManualClock::new(0);

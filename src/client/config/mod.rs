@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn what_means_nothing_says_so() {
+    fn settings_without_effect_are_reported() {
         let (_, notes) = with(&[("statistics.interval.ms", "5")]).unwrap();
         assert!(notes[0].starts_with("statistics.interval.ms has no effect: "), "{notes:?}");
     }

@@ -208,7 +208,8 @@ impl SaslOptions {
         &self,
     ) -> Result<(Vec<(String, String)>, Option<String>, Vec<(String, String)>), &'static str> {
         let words = pairs(&self.unsecured, ' ').map_err(|_| "sasl.oauthbearer.config: expected KEY=VALUE")?;
-        let of = |wanted: &str| words.iter().find(|(key, _)| key == wanted).map(|(_, value)| value.clone());
+        let of =
+            |requested: &str| words.iter().find(|(key, _)| key == requested).map(|(_, value)| value.clone());
         let claim = |name: &str, default: &str, value: &str| {
             of(value).map(|value| (of(name).unwrap_or_else(|| default.to_owned()), value))
         };
@@ -264,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bearer_has_its_token_from_a_file_or_one_that_nobody_signs() {
+    fn a_bearer_token_comes_from_a_file_or_is_unsigned() {
         let bearer = |key, value| with(&[SASL, ("sasl.mechanism", "OAUTHBEARER"), (key, value)]);
         let file = Login::TokenFile { path: "/run/token".into(), extensions: Vec::new() };
         assert_eq!(bearer("sasl.oauthbearer.token.endpoint.url", "file:///run/token"), Ok(Some(file)));
@@ -282,11 +283,11 @@ mod tests {
     }
 
     #[test]
-    fn cve_2025_27817_no_address_is_asked_for_a_token_because_a_property_says_so() {
+    fn cve_2025_27817_no_token_is_requested_from_an_address_in_a_property() {
         for url in ["https://evil/token", "http://169.254.169.254/", "file://host/etc/passwd", "/etc/passwd"]
         {
-            let said = with(&[SASL, ("sasl.oauthbearer.token.endpoint.url", url)]).unwrap_err();
-            assert!(said.contains("file:///PATH"), "{said}");
+            let message = with(&[SASL, ("sasl.oauthbearer.token.endpoint.url", url)]).unwrap_err();
+            assert!(message.contains("file:///PATH"), "{message}");
         }
     }
 
@@ -306,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named_and_what_is_secret_is_not_repeated() {
+    fn errors_name_missing_settings_and_omit_secrets() {
         let line = "M required password=\"hunter2\"";
         for (properties, word) in [
             (&[SASL][..], "sasl.mechanism"),
@@ -316,8 +317,8 @@ mod tests {
             (&[SASL, ("sasl.jaas.config", line)], "semicolon"),
             (&[("security.protocol", "TLS")], "SASL_SSL"),
         ] {
-            let said = with(properties).unwrap_err();
-            assert!(said.contains(word) && !said.contains("hunter2"), "{properties:?}: {said}");
+            let message = with(properties).unwrap_err();
+            assert!(message.contains(word) && !message.contains("hunter2"), "{properties:?}: {message}");
         }
         let mut config = ClientConfig::default();
         config.set_all([("sasl.username", "anna")]).unwrap();

@@ -201,8 +201,8 @@ mod tests {
         let notes = config.secure().unwrap();
         assert_eq!(notes, ["ssl.truststore.location has no effect: security.protocol is PLAINTEXT"]);
         config.set_all([("security.protocol", "ssl")]).unwrap();
-        let said = config.secure().unwrap_err().to_string();
-        assert!(said.contains("cannot read /nowhere/ca.pem"), "{said}");
+        let message = config.secure().unwrap_err().to_string();
+        assert!(message.contains("cannot read /nowhere/ca.pem"), "{message}");
         assert!(config.client.tls.is_none());
     }
 

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn g1a_what_a_transaction_took_back_is_not_read() {
+    fn g1a_aborted_records_are_not_read() {
         let parts = [
             batch(0, Some(1), &["a", "b"]),
             batch(2, Some(2), &["c"]),
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_offsets_that_were_asked_for_are_read() {
+    fn only_the_requested_offsets_are_read() {
         let parts = [batch(10, None, &["a", "b", "c"]), batch(13, None, &["d", "e"])];
         let mut some = fetched(&parts, &[]);
         some.from = 11;

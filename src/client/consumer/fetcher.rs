@@ -71,7 +71,7 @@ pub(super) async fn run(
         }
         let data = match start_fetch(&context, &connection, &states) {
             Ok(pending) => tokio::select! {
-                data = context.cluster.await_response((broker, &connection), pending.answer()) => data.map_err(ClientError::from),
+                data = context.cluster.await_response((broker, &connection), pending.response()) => data.map_err(ClientError::from),
                 () = context.events.closed() => return,
             },
             Err(error) => Err(error),
@@ -284,7 +284,7 @@ async fn handle_error(
             retry_elsewhere(context, state, &BrokerError { code, about, message: None }.into());
             Ok(Next::Removed)
         }
-        code => fail(context, state, ConsumeError::Refused(code)).await,
+        code => fail(context, state, ConsumeError::Rejected(code)).await,
     }
 }
 

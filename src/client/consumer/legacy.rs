@@ -53,7 +53,7 @@ fn put_first(bytes: &[u8], scratch: &mut Scratch, out: &mut Vec<u8>) -> Result<u
 
 #[cfg(test)]
 mod tests {
-    use klamm_record::{BatchBuilder, Compression, DecompressionLimits, RecordFault, batches};
+    use klamm_record::{BatchBuilder, Compression, DecompressionLimits, RecordErrorKind, batches};
     use klamm_types::LeaderEpoch;
 
     use super::*;
@@ -94,15 +94,15 @@ mod tests {
 
     #[test]
     fn segments_that_kafka_wrote_in_formats_0_and_1_are_read_compressed_or_not() {
-        for (folder, stamps) in [("magic-0-0", [-1; 3]), ("magic-1-0", [0, 1, 2])] {
-            let path = format!("../../testdata/kafka/old-magic/{folder}/00000000000000000000.log");
+        for (dir, stamps) in [("magic-0-0", [-1; 3]), ("magic-1-0", [0, 1, 2])] {
+            let path = format!("../../testdata/kafka/old-magic/{dir}/00000000000000000000.log");
             let seen = read(&std::fs::read(path).unwrap().into());
             let offsets: Vec<i64> = seen.iter().map(|one| one.0).collect();
-            assert_eq!(offsets, (0..i64::try_from(seen.len()).unwrap()).collect::<Vec<_>>(), "{folder}");
-            assert!(seen.len() > 3, "{folder} has compressed messages behind the plain ones");
+            assert_eq!(offsets, (0..i64::try_from(seen.len()).unwrap()).collect::<Vec<_>>(), "{dir}");
+            assert!(seen.len() > 3, "{dir} has compressed messages behind the plain ones");
             for (one, stamp) in seen.iter().zip(stamps) {
                 let expected = if stamp < 0 { -1 } else { 1_700_000_000_000 + stamp };
-                assert_eq!(one.1, expected, "{folder}");
+                assert_eq!(one.1, expected, "{dir}");
             }
             assert_eq!(seen[0].2.as_deref(), Some(&b"k0"[..]));
             assert_eq!((&seen[1].2, &seen[2].3), (&None, &None), "null stays null");
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_an_old_message_is_read_on_and_a_cut_one_is_left_for_the_next_answer() {
+    fn reading_continues_after_an_old_message_and_stops_at_a_truncated_one() {
         let mut new = BatchBuilder::new(Compression::NONE).at(Offset(2), LeaderEpoch(3));
         new.append(9, None, Some(b"c"), []);
         let new = new.build().unwrap();
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_old_message_is_named_and_what_is_sound_before_it_is_kept() {
+    fn a_damaged_old_message_is_named_and_intact_earlier_ones_are_kept() {
         let mut damaged = message(1, 1, Codec::None, b"b");
         *damaged.last_mut().unwrap() ^= 1;
         assert!(matches!(up_convert(&damaged.clone().into()), Err(BatchError::CrcMismatch { .. })));
@@ -141,8 +141,8 @@ mod tests {
         };
         assert_eq!(read(&wrapped([5, 9])).iter().map(|one| one.0).collect::<Vec<_>>(), [5, 9]);
         for second in [5, 4, i64::MAX, i64::MIN] {
-            let fault = RecordFault::OffsetOutOfOrder(second);
-            assert_eq!(up_convert(&wrapped([5, second])), Err(BatchError::Record { index: 1, fault }));
+            let kind = RecordErrorKind::OffsetOutOfOrder(second);
+            assert_eq!(up_convert(&wrapped([5, second])), Err(BatchError::Record { index: 1, kind }));
         }
     }
 

@@ -90,7 +90,7 @@ pub enum ConsumeError {
     Client(#[from] ClientError),
     /// A non-retriable error code in the Fetch response.
     #[error("{} ({})", .0.message(), .0.name())]
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
     #[error("offset {offset} is out of range (auto.offset.reset=none)")]
     OutOfRange { offset: i64 },
     /// Records that were already consumed have been truncated.

@@ -47,13 +47,13 @@ fn metadata() -> MetadataResponse {
 }
 
 /// The log start offset and the local log start offset.
-fn list_offsets(mut asked: MockRequest, start: i64, local_start: i64) -> MockResponse {
-    let request: ListOffsetsRequest = asked.read();
+fn list_offsets(mut requested: MockRequest, start: i64, local_start: i64) -> MockResponse {
+    let request: ListOffsetsRequest = requested.read();
     let offset = if request.topics[0].partitions[0].timestamp == -4 { local_start } else { start };
     let partition = ListOffsetsPartitionResponse { offset, ..Default::default() };
     let topic =
         ListOffsetsTopicResponse { name: "t".into(), partitions: vec![partition], ..Default::default() };
-    asked.answer(&ListOffsetsResponse { topics: vec![topic], ..Default::default() })
+    requested.respond(&ListOffsetsResponse { topics: vec![topic], ..Default::default() })
 }
 
 /// Reads `t-0` from 0 to `end`. `fetch` maps the fetch offset and the number of earlier fetches to an error code,
@@ -63,13 +63,13 @@ async fn read(
     fetch: impl Fn(i64, usize) -> (ErrorCode, Bytes, i64) + Send + Sync + 'static,
 ) -> (Vec<String>, Vec<String>) {
     let count = AtomicUsize::new(0);
-    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
-        match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
-            ApiKey::Metadata => asked.answer(&metadata()),
-            ApiKey::ListOffsets => list_offsets(asked, 3, 0),
+    let bootstrap = Fake::bootstrap(move |mut requested: MockRequest| -> MockResponse {
+        match requested.key() {
+            ApiKey::ApiVersions => requested.respond_api_versions(),
+            ApiKey::Metadata => requested.respond(&metadata()),
+            ApiKey::ListOffsets => list_offsets(requested, 3, 0),
             _ => {
-                let request: FetchRequest = asked.read();
+                let request: FetchRequest = requested.read();
                 let offset = request.topics[0].partitions[0].fetch_offset;
                 let nth = count.fetch_add(1, Ordering::SeqCst);
                 let (code, records, high_watermark) = fetch(offset, nth);
@@ -84,7 +84,7 @@ async fn read(
                     partitions: vec![partition],
                     ..Default::default()
                 };
-                asked.answer(&FetchResponse { responses: vec![topic], ..Default::default() })
+                requested.respond(&FetchResponse { responses: vec![topic], ..Default::default() })
             }
         }
     });
@@ -116,7 +116,7 @@ async fn read_assigned(
     });
     let mut consumer = Consumer::start(&cluster, options, assignments.collect());
     let mut values = Vec::new();
-    let mut told = Vec::new();
+    let mut events = Vec::new();
     while values.len() < count
         && let Some(pulled) = consumer.next().await
     {
@@ -128,65 +128,65 @@ async fn read_assigned(
                 });
                 let _ = read.unwrap();
             }
-            ConsumerEvent::Ended(_) => told.push("ended".to_owned()),
-            ConsumerEvent::PositionReset { from, to, .. } => told.push(format!("{from}->{to}")),
+            ConsumerEvent::Ended(_) => events.push("ended".to_owned()),
+            ConsumerEvent::PositionReset { from, to, .. } => events.push(format!("{from}->{to}")),
             ConsumerEvent::TopicRecreated { topic_id, .. } => {
-                told.push(format!("made again: {}", topic_id.0[0]));
+                events.push(format!("made again: {}", topic_id.0[0]));
             }
             ConsumerEvent::Delayed(_, error) | ConsumerEvent::Failed(_, ConsumeError::Client(error)) => {
-                told.push(error.to_string());
+                events.push(error.to_string());
             }
-            ConsumerEvent::Failed(_, error) => told.push(error.to_string()),
+            ConsumerEvent::Failed(_, error) => events.push(error.to_string()),
             ConsumerEvent::Warning(_, text)
             | ConsumerEvent::Damage(_, text)
-            | ConsumerEvent::Failure(_, text) => told.push(text),
+            | ConsumerEvent::Failure(_, text) => events.push(text),
         }
     }
-    (values, told)
+    (values, events)
 }
 
 #[tokio::test]
 async fn an_end_within_a_batch_is_exact() {
-    let (values, told) =
+    let (values, events) =
         read(2, |_, _| (ErrorCode::None, [batch(0, &["a"]), batch(1, &["b", "c"])].concat().into(), 9)).await;
-    assert_eq!((values, told), (vec!["a".into(), "b".into()], vec!["ended".to_owned()]));
+    assert_eq!((values, events), (vec!["a".into(), "b".into()], vec!["ended".to_owned()]));
 }
 
 #[tokio::test]
 async fn a_hole_up_to_the_end_ends_the_partition() {
-    let (values, told) = read(9, |offset, _| match offset {
+    let (values, events) = read(9, |offset, _| match offset {
         0 => (ErrorCode::None, batch(0, &["a"]), 9),
         _ => (ErrorCode::None, Bytes::new(), 9),
     })
     .await;
-    assert_eq!((values, told), (vec!["a".into()], vec!["ended".to_owned()]));
+    assert_eq!((values, events), (vec!["a".into()], vec!["ended".to_owned()]));
 }
 
 #[tokio::test]
 async fn a_leader_that_is_none_is_looked_up_again() {
-    let (values, told) = read(1, |_, nth| match nth {
+    let (values, events) = read(1, |_, nth| match nth {
         0 => (ErrorCode::NotLeaderOrFollower, Bytes::new(), -1),
         _ => (ErrorCode::None, batch(0, &["a"]), 1),
     })
     .await;
-    assert_eq!((values, told), (vec!["a".into()], vec!["ended".to_owned()]));
+    assert_eq!((values, events), (vec!["a".into()], vec!["ended".to_owned()]));
 }
 
 #[tokio::test]
 async fn kip_392_the_replica_that_the_leader_names_is_read_from_until_it_lacks_the_offset() {
     let leader = std::sync::OnceLock::new();
-    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
-        match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
+    let bootstrap = Fake::bootstrap(move |mut requested: MockRequest| -> MockResponse {
+        match requested.key() {
+            ApiKey::ApiVersions => requested.respond_api_versions(),
             ApiKey::Metadata => {
                 let mut metadata = metadata();
                 metadata.brokers.push(MetadataResponseBroker { node_id: 2, ..Default::default() });
-                asked.answer(&metadata)
+                requested.respond(&metadata)
             }
             _ => {
-                let request: FetchRequest = asked.read();
+                let request: FetchRequest = requested.read();
                 assert_eq!(request.rack_id, "b");
-                let is_leader = *leader.get_or_init(|| asked.connection) == asked.connection;
+                let is_leader = *leader.get_or_init(|| requested.connection) == requested.connection;
                 let mut partition = PartitionData { high_watermark: 2, ..Default::default() };
                 match (is_leader, request.topics[0].partitions[0].fetch_offset) {
                     (true, 0) => partition.preferred_read_replica = 2,
@@ -196,63 +196,66 @@ async fn kip_392_the_replica_that_the_leader_names_is_read_from_until_it_lacks_t
                 }
                 let partitions = vec![partition];
                 let topic = FetchableTopicResponse { topic_id: TOPIC_ID, partitions, ..Default::default() };
-                asked.answer(&FetchResponse { responses: vec![topic], ..Default::default() })
+                requested.respond(&FetchResponse { responses: vec![topic], ..Default::default() })
             }
         }
     });
     let options = ConsumerOptions { rack: "b".to_owned(), ..Default::default() };
-    let (values, told) = read_with(bootstrap, &options, 2).await;
-    assert_eq!((values, told), (vec!["a".into(), "b".into()], vec!["ended".to_owned()]));
+    let (values, events) = read_with(bootstrap, &options, 2).await;
+    assert_eq!((values, events), (vec!["a".into(), "b".into()], vec!["ended".to_owned()]));
 }
 
 #[tokio::test]
-async fn offsets_that_are_gone_are_said_and_reading_goes_on_behind_them() {
-    let (values, told) = read(4, |offset, _| match offset {
+async fn deleted_offsets_are_reported_and_reading_continues_after_them() {
+    let (values, events) = read(4, |offset, _| match offset {
         3 => (ErrorCode::None, batch(3, &["d"]), 4),
         _ => (ErrorCode::OffsetOutOfRange, Bytes::new(), -1),
     })
     .await;
-    assert_eq!((values, told), (vec!["d".into()], vec!["0->3".to_owned(), "ended".to_owned()]));
+    assert_eq!((values, events), (vec!["d".into()], vec!["0->3".to_owned(), "ended".to_owned()]));
 }
 
 #[tokio::test]
 async fn a_damaged_batch_is_never_handed_out() {
-    let (values, told) = read(1, |_, _| {
+    let (values, events) = read(1, |_, _| {
         let mut bytes = batch(0, &["a"]).to_vec();
         let at = bytes.len() - 2;
         bytes[at] ^= 1;
         (ErrorCode::None, bytes.into(), 1)
     })
     .await;
-    assert!(values.is_empty() && told.len() == 1 && told[0].contains("CRC"), "{told:?}");
+    assert!(values.is_empty() && events.len() == 1 && events[0].contains("CRC"), "{events:?}");
 }
 
 #[tokio::test]
-async fn a_batch_that_never_comes_whole_is_damage_and_not_asked_for_without_end() {
-    let (values, told) = read(1, |_, _| (ErrorCode::None, batch(0, &["a"]).slice(..64), 1)).await;
-    assert!(values.is_empty() && told.len() == 1 && told[0].contains("offset 0 is corrupt"), "{told:?}");
+async fn a_batch_that_is_always_truncated_is_damage_and_not_fetched_forever() {
+    let (values, events) = read(1, |_, _| (ErrorCode::None, batch(0, &["a"]).slice(..64), 1)).await;
+    assert!(
+        values.is_empty() && events.len() == 1 && events[0].contains("offset 0 is corrupt"),
+        "{events:?}"
+    );
 }
 
 #[tokio::test]
 async fn kip_320_records_that_were_taken_back_are_noticed_and_reading_goes_on_where_logs_agree() {
-    let asked_for = Arc::new(Mutex::new(Vec::new()));
-    let log = Arc::clone(&asked_for);
-    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
-        let mut asked_for = log.lock();
-        match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
+    let requested = Arc::new(Mutex::new(Vec::new()));
+    let log = Arc::clone(&requested);
+    let bootstrap = Fake::bootstrap(move |mut received: MockRequest| -> MockResponse {
+        let mut requested = log.lock();
+        match received.key() {
+            ApiKey::ApiVersions => received.respond_api_versions(),
             ApiKey::Metadata => {
                 let mut metadata = metadata();
                 // The metadata names the new leader once the old epoch has been fenced.
-                metadata.topics[0].partitions[0].leader_epoch = i32::from(asked_for.len() >= 2);
-                asked.answer(&metadata)
+                metadata.topics[0].partitions[0].leader_epoch = i32::from(requested.len() >= 2);
+                received.respond(&metadata)
             }
             _ => {
-                let request: FetchRequest = asked.read();
+                let request: FetchRequest = received.read();
                 let of = &request.topics[0].partitions[0];
-                asked_for.push((of.fetch_offset, of.current_leader_epoch, of.last_fetched_epoch));
+                requested.push((of.fetch_offset, of.current_leader_epoch, of.last_fetched_epoch));
                 let mut partition = PartitionData { high_watermark: 4, ..Default::default() };
-                match asked_for.len() {
+                match requested.len() {
                     1 => partition.records = Some(Records::Inline(batch(0, &["a", "b", "c"]))),
                     2 => partition.error_code = ErrorCode::FencedLeaderEpoch.code(),
                     3 => {
@@ -270,14 +273,14 @@ async fn kip_320_records_that_were_taken_back_are_noticed_and_reading_goes_on_wh
                     partitions: vec![partition],
                     ..Default::default()
                 };
-                asked.answer(&FetchResponse { responses: vec![topic], ..Default::default() })
+                received.respond(&FetchResponse { responses: vec![topic], ..Default::default() })
             }
         }
     });
-    let (values, told) = read_from(bootstrap, 4).await;
+    let (values, events) = read_from(bootstrap, 4).await;
     assert_eq!(values, ["a", "b", "c", "x", "y"]);
-    assert_eq!(told, ["3->2", "ended"]);
-    assert_eq!(*asked_for.lock(), [(0, 0, -1), (3, 0, 0), (3, 1, 0), (2, 1, 0)]);
+    assert_eq!(events, ["3->2", "ended"]);
+    assert_eq!(*requested.lock(), [(0, 0, -1), (3, 0, 0), (3, 1, 0), (2, 1, 0)]);
 }
 
 fn one_partition(topic_id: Uuid, partition: PartitionData) -> FetchResponse {
@@ -288,28 +291,28 @@ fn one_partition(topic_id: Uuid, partition: PartitionData) -> FetchResponse {
 }
 
 #[tokio::test]
-async fn what_remote_storage_does_not_deliver_in_time_is_no_hole() {
+async fn a_late_remote_read_is_no_gap() {
     let waits = Arc::new(Mutex::new(Vec::new()));
     let waited = Arc::clone(&waits);
-    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
-        match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
-            ApiKey::Metadata => asked.answer(&metadata()),
-            ApiKey::ListOffsets => list_offsets(asked, 0, 2),
+    let bootstrap = Fake::bootstrap(move |mut requested: MockRequest| -> MockResponse {
+        match requested.key() {
+            ApiKey::ApiVersions => requested.respond_api_versions(),
+            ApiKey::Metadata => requested.respond(&metadata()),
+            ApiKey::ListOffsets => list_offsets(requested, 0, 2),
             _ => {
-                let request: FetchRequest = asked.read();
+                let request: FetchRequest = requested.read();
                 let mut waited = waited.lock();
                 waited.push(request.max_wait_ms > 0);
                 let mut partition = PartitionData { high_watermark: 2, ..Default::default() };
                 if waited.len() > 4 {
                     partition.records = Some(Records::Inline(batch(0, &["a", "b"])));
                 }
-                asked.answer(&one_partition(TOPIC_ID, partition))
+                requested.respond(&one_partition(TOPIC_ID, partition))
             }
         }
     });
-    let (values, told) = read_from(bootstrap, 2).await;
-    assert_eq!((values, told), (vec!["a".into(), "b".into()], vec!["ended".to_owned()]));
+    let (values, events) = read_from(bootstrap, 2).await;
+    assert_eq!((values, events), (vec!["a".into(), "b".into()], vec!["ended".to_owned()]));
     assert_eq!(*waits.lock(), [false, true, true, true, true], "who was silent gets time");
 }
 
@@ -318,9 +321,9 @@ async fn what_remote_storage_does_not_deliver_in_time_is_no_hole() {
 async fn partitions_take_turns() {
     let served = Arc::new(Mutex::new(Vec::new()));
     let log = Arc::clone(&served);
-    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
-        match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
+    let bootstrap = Fake::bootstrap(move |mut requested: MockRequest| -> MockResponse {
+        match requested.key() {
+            ApiKey::ApiVersions => requested.respond_api_versions(),
             ApiKey::Metadata => {
                 let mut metadata = metadata();
                 let partition = |partition_index| MetadataResponsePartition {
@@ -329,10 +332,10 @@ async fn partitions_take_turns() {
                     ..Default::default()
                 };
                 metadata.topics[0].partitions = (0..3).map(partition).collect();
-                asked.answer(&metadata)
+                requested.respond(&metadata)
             }
             _ => {
-                let request: FetchRequest = asked.read();
+                let request: FetchRequest = requested.read();
                 let mut all = request.topics.iter().flat_map(|topic| &topic.partitions);
                 let first = all.next().unwrap();
                 log.lock().push(first.partition);
@@ -349,7 +352,7 @@ async fn partitions_take_turns() {
                     ..Default::default()
                 }));
                 let topic = FetchableTopicResponse { topic_id: TOPIC_ID, partitions, ..Default::default() };
-                asked.answer(&FetchResponse { responses: vec![topic], ..Default::default() })
+                requested.respond(&FetchResponse { responses: vec![topic], ..Default::default() })
             }
         }
     });
@@ -363,24 +366,24 @@ async fn partitions_take_turns() {
 fn remade(ids: [Uuid; 2], missing: usize) -> Bootstrap {
     let fetches = AtomicUsize::new(0);
     let looks = AtomicUsize::new(0);
-    Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
+    Fake::bootstrap(move |mut requested: MockRequest| -> MockResponse {
         let has_read = fetches.load(Ordering::SeqCst) > 0;
-        match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
+        match requested.key() {
+            ApiKey::ApiVersions => requested.respond_api_versions(),
             ApiKey::Metadata => {
-                let request: MetadataRequest = asked.read();
+                let request: MetadataRequest = requested.read();
                 let mut metadata = metadata();
-                let is_asked = request.topics.is_some_and(|topics| !topics.is_empty());
-                let is_missing = is_asked && has_read && looks.fetch_add(1, Ordering::SeqCst) < missing;
+                let is_requested = request.topics.is_some_and(|topics| !topics.is_empty());
+                let is_missing = is_requested && has_read && looks.fetch_add(1, Ordering::SeqCst) < missing;
                 metadata.topics[0].topic_id = ids[usize::from(has_read)];
                 if is_missing {
                     metadata.topics[0].error_code = ErrorCode::UnknownTopicOrPartition.code();
                     metadata.topics[0].partitions.clear();
                 }
-                asked.answer(&metadata)
+                requested.respond(&metadata)
             }
             _ => {
-                let request: FetchRequest = asked.read();
+                let request: FetchRequest = requested.read();
                 let id = request.topics[0].topic_id;
                 let of = &request.topics[0].partitions[0];
                 let mut partition = PartitionData { high_watermark: 3, ..Default::default() };
@@ -390,7 +393,7 @@ fn remade(ids: [Uuid; 2], missing: usize) -> Bootstrap {
                     0 if id == ids[1] => partition.records = Some(Records::Inline(batch(0, &["x"]))),
                     _ => partition.error_code = ErrorCode::UnknownTopicOrPartition.code(),
                 }
-                asked.answer(&one_partition(id, partition))
+                requested.respond(&one_partition(id, partition))
             }
         }
     })
@@ -399,19 +402,19 @@ fn remade(ids: [Uuid; 2], missing: usize) -> Bootstrap {
 #[tokio::test]
 async fn a_topic_that_was_made_again_is_read_from_its_beginning() {
     let options = ConsumerOptions { offset_reset: OffsetReset::Latest, ..Default::default() };
-    for (ids, told) in [([TOPIC_ID, Uuid([8; 16])], "made again: 8"), ([Uuid::ZERO; 2], "made again: 0")] {
+    for (ids, events) in [([TOPIC_ID, Uuid([8; 16])], "made again: 8"), ([Uuid::ZERO; 2], "made again: 0")] {
         for missing in [1, 3] {
             let read = read_assigned(remade(ids, missing), &options, &[(0, 0, None)], 4).await;
-            assert_eq!(read, (["a", "b", "c", "x"].map(Into::into).to_vec(), vec![told.to_owned()]));
+            assert_eq!(read, (["a", "b", "c", "x"].map(Into::into).to_vec(), vec![events.to_owned()]));
         }
     }
 }
 
 #[tokio::test]
-async fn what_had_an_end_is_not_filled_up_from_another_topic_of_the_name() {
+async fn a_bounded_read_does_not_continue_in_a_recreated_topic() {
     let remade = remade([TOPIC_ID, Uuid([8; 16])], 0);
-    let (values, told) = read_assigned(remade, &ConsumerOptions::default(), &[(0, 0, Some(9))], 9).await;
-    assert_eq!((values.len(), told), (3, vec![ConsumeError::TopicRecreated.to_string()]));
+    let (values, events) = read_assigned(remade, &ConsumerOptions::default(), &[(0, 0, Some(9))], 9).await;
+    assert_eq!((values.len(), events), (3, vec![ConsumeError::TopicRecreated.to_string()]));
 }
 
 #[tokio::test]
@@ -421,24 +424,24 @@ async fn a_start_beyond_the_end_is_out_of_range_where_the_log_does_not_reach_the
         // The high watermark lags.
         (ErrorCode::None, 0, vec!["ended"]),
     ] {
-        let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
-            match asked.key() {
-                ApiKey::ApiVersions => asked.respond_api_versions(),
-                ApiKey::Metadata => asked.answer(&metadata()),
-                ApiKey::ListOffsets => list_offsets(asked, 3, 3),
+        let bootstrap = Fake::bootstrap(move |mut requested: MockRequest| -> MockResponse {
+            match requested.key() {
+                ApiKey::ApiVersions => requested.respond_api_versions(),
+                ApiKey::Metadata => requested.respond(&metadata()),
+                ApiKey::ListOffsets => list_offsets(requested, 3, 3),
                 _ => {
-                    let request: FetchRequest = asked.read();
+                    let request: FetchRequest = requested.read();
                     let mut partition = PartitionData { high_watermark: 4, ..Default::default() };
                     match request.topics[0].partitions[0].fetch_offset {
                         10 => partition.error_code = code.code(),
                         at => partition.records = Some(Records::Inline(batch(at, &["d"]))),
                     }
-                    asked.answer(&one_partition(TOPIC_ID, partition))
+                    requested.respond(&one_partition(TOPIC_ID, partition))
                 }
             }
         });
         let options = ConsumerOptions::default();
-        let (values, told) = read_assigned(bootstrap, &options, &[(0, 10, Some(4))], 9).await;
-        assert_eq!((values.len(), told), (expected, events.into_iter().map(str::to_owned).collect()));
+        let (values, reported) = read_assigned(bootstrap, &options, &[(0, 10, Some(4))], 9).await;
+        assert_eq!((values.len(), reported), (expected, events.into_iter().map(str::to_owned).collect()));
     }
 }

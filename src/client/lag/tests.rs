@@ -64,13 +64,13 @@ impl Log {
     }
 
     /// Reads as Kafka does: complete batches up to the limit, and the first batch of a response regardless of its size.
-    fn read(&self, asked: &FetchPartition, is_committed: bool, is_first: bool) -> PartitionData {
+    fn read(&self, request: &FetchPartition, is_committed: bool, is_first: bool) -> PartitionData {
         let stable = self.stable.unwrap_or(self.end());
         let shown = if is_committed { stable } else { self.end() };
         let mut records = Vec::new();
-        let max = usize::try_from(asked.partition_max_bytes).unwrap();
-        let wanted = |end: i64| end > asked.fetch_offset && end <= shown && end > self.local_start;
-        for (_, batch) in self.batches.iter().filter(|(end, _)| wanted(*end)) {
+        let max = usize::try_from(request.partition_max_bytes).unwrap();
+        let requested = |end: i64| end > request.fetch_offset && end <= shown && end > self.local_start;
+        for (_, batch) in self.batches.iter().filter(|(end, _)| requested(*end)) {
             if records.len() + batch.len() > max && !(is_first && records.is_empty()) {
                 break;
             }
@@ -82,7 +82,7 @@ impl Log {
             ..Default::default()
         });
         PartitionData {
-            partition_index: asked.partition,
+            partition_index: request.partition,
             error_code: self.error,
             high_watermark: self.end(),
             last_stable_offset: stable,
@@ -95,14 +95,14 @@ impl Log {
 
 /// A cluster of one broker with these partitions of topic `t`.
 async fn cluster(logs: Vec<Log>) -> Cluster {
-    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
-        match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
-            ApiKey::Metadata => asked.answer(&metadata(logs.len())),
+    let bootstrap = Fake::bootstrap(move |mut requested: MockRequest| -> MockResponse {
+        match requested.key() {
+            ApiKey::ApiVersions => requested.respond_api_versions(),
+            ApiKey::Metadata => requested.respond(&metadata(logs.len())),
             ApiKey::ListOffsets => {
                 let offset = logs.iter().map(|log| log.local_start).max().unwrap();
                 let partition_index =
-                    asked.read::<ListOffsetsRequest>().topics[0].partitions[0].partition_index;
+                    requested.read::<ListOffsetsRequest>().topics[0].partitions[0].partition_index;
                 let partition =
                     ListOffsetsPartitionResponse { partition_index, offset, ..Default::default() };
                 let topic = ListOffsetsTopicResponse {
@@ -110,21 +110,21 @@ async fn cluster(logs: Vec<Log>) -> Cluster {
                     partitions: vec![partition],
                     ..Default::default()
                 };
-                asked.answer(&ListOffsetsResponse { topics: vec![topic], ..Default::default() })
+                requested.respond(&ListOffsetsResponse { topics: vec![topic], ..Default::default() })
             }
             _ => {
-                let request: FetchRequest = asked.read();
+                let request: FetchRequest = requested.read();
                 let mut is_first = true;
-                let mut answers = Vec::new();
+                let mut outcomes = Vec::new();
                 for one in &request.topics[0].partitions {
                     let log = &logs[usize::try_from(one.partition).unwrap()];
-                    let answer = log.read(one, request.isolation_level == 1, is_first);
-                    is_first &= answer.records.as_ref().unwrap().is_empty();
-                    answers.push(answer);
+                    let response = log.read(one, request.isolation_level == 1, is_first);
+                    is_first &= response.records.as_ref().unwrap().is_empty();
+                    outcomes.push(response);
                 }
                 let topic =
-                    FetchableTopicResponse { topic: "t".into(), partitions: answers, ..Default::default() };
-                asked.answer(&FetchResponse { responses: vec![topic], ..Default::default() })
+                    FetchableTopicResponse { topic: "t".into(), partitions: outcomes, ..Default::default() };
+                requested.respond(&FetchResponse { responses: vec![topic], ..Default::default() })
             }
         }
     });
@@ -150,7 +150,7 @@ fn position(partition: i32, committed: i64, end: i64) -> Position {
 }
 
 #[test]
-fn lag_is_what_can_still_be_read() {
+fn lag_counts_the_readable_records() {
     for (committed, (start, end), expected) in [
         (Some(3), (0, 10), Some(7)),
         (None, (4, 10), Some(6)),
@@ -167,7 +167,7 @@ fn lag_is_what_can_still_be_read() {
 }
 
 #[test]
-fn what_nobody_knows_is_no_time_of_zero() {
+fn an_unknown_time_is_not_zero() {
     assert_eq!(Unread::Unknown("why".into()).age(5_000), Err("why"));
     assert_eq!(Unread::Nothing.age(5_000), Ok(Duration::ZERO));
     assert_eq!(Unread::Since(3_000).age(5_000), Ok(Duration::from_secs(2)));
@@ -231,17 +231,17 @@ async fn several_readers_of_a_partition_have_each_their_own() {
 }
 
 #[tokio::test]
-async fn what_a_leader_does_not_show_stays_unknown() {
+async fn lag_stays_unknown_if_the_leader_does_not_report_it() {
     let log = Log::default().batch(None, &[10], 9);
-    let refused = Log { error: ErrorCode::TopicAuthorizationFailed.code(), ..log.clone() };
+    let rejected = Log { error: ErrorCode::TopicAuthorizationFailed.code(), ..log.clone() };
     let remote = Log { local_start: 5, ..log.clone() };
     for (log, committed, end, why) in [
-        (refused, 0, 1, "TOPIC_AUTHORIZATION_FAILED"),
+        (rejected, 0, 1, "TOPIC_AUTHORIZATION_FAILED"),
         (remote, 0, 1, "remote storage"),
         (log.clone(), 1, 3, "shows no more than 1 offsets"),
         (log, 9, 1, "ends before the committed offset"),
     ] {
         let found = cluster(vec![log]).await.unread(&[position(0, committed, end)]).await;
-        assert!(matches!(&found[..], [Unread::Unknown(said)] if said.contains(why)), "{found:?}");
+        assert!(matches!(&found[..], [Unread::Unknown(message)] if message.contains(why)), "{found:?}");
     }
 }

@@ -142,10 +142,10 @@ impl Driver {
             };
             *self.identity.lock() = self.protocol.identity();
             match self.wait(&clock, until, &mut commands).await {
-                Wakeup::Response(answer) => {
+                Wakeup::Response(response) => {
                     self.call = None;
-                    self.check_coordinator(&answer);
-                    self.protocol.on_response(clock.elapsed(), answer);
+                    self.check_coordinator(&response);
+                    self.protocol.on_response(clock.elapsed(), response);
                 }
                 Wakeup::Topics(found) => {
                     self.refresh = None;
@@ -200,7 +200,7 @@ impl Driver {
         tokio::select! {
             biased;
             command = commands.recv() => Wakeup::Command(command),
-            answer = poll_slot(&mut self.call) => Wakeup::Response(answer),
+            response = poll_slot(&mut self.call) => Wakeup::Response(response),
             found = poll_slot(&mut self.refresh) => Wakeup::Topics(found),
             () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Wakeup::Time,
         }
@@ -223,8 +223,8 @@ impl Driver {
     }
 
     /// Triggers coordinator discovery if the coordinator has moved or is unreachable.
-    fn check_coordinator(&self, answer: &Result<Response, ClientError>) {
-        let code = match answer {
+    fn check_coordinator(&self, outcome: &Result<Response, ClientError>) {
+        let code = match outcome {
             Ok(Response::Join(response)) => response.error_code,
             Ok(Response::Sync(response)) => response.error_code,
             Ok(Response::Heartbeat(response)) => response.error_code,
@@ -313,7 +313,7 @@ async fn at_coordinator<R: Request>(
 ) -> Result<R::Response, ClientError> {
     let connection = group.connection(Channel::Group).await?;
     let version = connection.version_of::<R>(i16::MAX)?;
-    group.answer(&connection, connection.start(&request(version), version, timeout)?).await
+    group.await_response(&connection, connection.start(&request(version), version, timeout)?).await
 }
 
 async fn layout_of(group: &Group, topics: &[Arc<str>]) -> Result<PartitionCounts, ClientError> {
@@ -322,7 +322,7 @@ async fn layout_of(group: &Group, topics: &[Arc<str>]) -> Result<PartitionCounts
     }
     let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
     let metadata = group.cluster().metadata(Topics::Named { names: &names, create: false }).await?;
-    Ok(partition_counts(&metadata, |topic| topics.iter().any(|wanted| **wanted == *topic)))
+    Ok(partition_counts(&metadata, |topic| topics.iter().any(|requested| **requested == *topic)))
 }
 
 /// The partition counts of the selected topics that have no error.
@@ -377,7 +377,7 @@ async fn send_leave(group: &Group, leave_request: LeaveRequest) {
             LeaveRequest::Classic(request) => {
                 let version = connection.version_of::<LeaveGroupRequest>(i16::MAX)?;
                 let request = in_version(request, version);
-                connection.start(&request, version, LEAVE_REQUEST_TIMEOUT)?.answer().await.map(|_| ())?;
+                connection.start(&request, version, LEAVE_REQUEST_TIMEOUT)?.response().await.map(|_| ())?;
             }
             LeaveRequest::Reconciling(request) => connection.call(&request).await.map(|_| ())?,
         }

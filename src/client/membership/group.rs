@@ -86,12 +86,12 @@ impl Group {
     }
 
     /// Awaits a response from the coordinator; see [`Cluster::await_response`].
-    pub(super) async fn answer<R: Request>(
+    pub(super) async fn await_response<R: Request>(
         &self,
         connection: &Connection,
         pending: Pending<R>,
     ) -> Result<R::Response, ClientError> {
-        self.coordinator.answer(connection, pending).await
+        self.coordinator.await_response(connection, pending).await
     }
 
     /// Sends a request to the group's coordinator, with the retries of [`Coordinator::call`].

@@ -117,7 +117,7 @@ impl Membership {
         rack: &str,
         member_id: &str,
     ) -> Self {
-        let (tell, events) = mpsc::unbounded_channel();
+        let (sender, events) = mpsc::unbounded_channel();
         let (commands, given) = mpsc::unbounded_channel();
         let busy_since = Arc::<AtomicU64>::default();
         let identity = Arc::new(Mutex::new(ConsumerGroupMetadata::default()));
@@ -143,7 +143,7 @@ impl Membership {
         let reader = driver::Reader { busy_since: Arc::clone(&busy_since), poll_interval_max };
         let driver =
             driver::Driver::new(group.clone(), protocol, subscription, Arc::clone(&identity), reader);
-        let task = task::spawn(driver.run(tell, given));
+        let task = task::spawn(driver.run(sender, given));
         Self { events, commands, identity, busy_since, group: group.clone(), task }
     }
 

@@ -80,7 +80,7 @@ pub(super) trait Protocol: Send {
     fn next(&mut self, now: Duration) -> Step;
 
     /// Handles the result of the last call.
-    fn on_response(&mut self, now: Duration, answer: Result<Response, ClientError>);
+    fn on_response(&mut self, now: Duration, response: Result<Response, ClientError>);
 
     /// The application has finished revoking partitions.
     fn released(&mut self, now: Duration);

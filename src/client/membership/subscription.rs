@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_member_says_is_what_the_leader_hears() {
+    fn the_leader_reads_the_subscription_that_a_member_wrote() {
         let owned = owned();
         let wish =
             MemberSubscription { topics: vec!["t", "u"], owned: &owned, generation: 7, rack: Some("r1") };
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn older_members_say_the_generation_in_their_user_data() {
+    fn older_members_send_the_generation_in_their_user_data() {
         let of = |user_data: Bytes| {
             let subscription = ConsumerProtocolSubscription {
                 topics: vec!["t".into()],

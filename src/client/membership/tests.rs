@@ -40,23 +40,24 @@ struct Coordinator1 {
 }
 
 impl Coordinator1 {
-    fn reply(&self, mut asked: MockRequest) -> MockResponse {
-        match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
-            ApiKey::Metadata => asked.answer(&metadata()),
+    fn reply(&self, mut requested: MockRequest) -> MockResponse {
+        match requested.key() {
+            ApiKey::ApiVersions => requested.respond_api_versions(),
+            ApiKey::Metadata => requested.respond(&metadata()),
             ApiKey::FindCoordinator => {
                 let found = Coordinator { key: "g".into(), node_id: 1, ..Default::default() };
-                asked.answer(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
+                requested
+                    .respond(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
             }
             ApiKey::JoinGroup => {
                 let nth = self.joins.fetch_add(1, Ordering::SeqCst);
-                let request: JoinGroupRequest = asked.read();
-                asked.answer(&self.joined(nth, &request))
+                let request: JoinGroupRequest = requested.read();
+                requested.respond(&self.joined(nth, &request))
             }
             ApiKey::SyncGroup => {
-                let request: SyncGroupRequest = asked.read();
+                let request: SyncGroupRequest = requested.read();
                 let assignment = request.assignments[0].assignment.clone();
-                asked.answer(&SyncGroupResponse { assignment, ..Default::default() })
+                requested.respond(&SyncGroupResponse { assignment, ..Default::default() })
             }
             ApiKey::Heartbeat => {
                 self.heartbeats.fetch_add(1, Ordering::SeqCst);
@@ -66,11 +67,11 @@ impl Coordinator1 {
                 } else {
                     ErrorCode::None
                 };
-                asked.answer(&HeartbeatResponse { error_code: code.code(), ..Default::default() })
+                requested.respond(&HeartbeatResponse { error_code: code.code(), ..Default::default() })
             }
             ApiKey::LeaveGroup => {
                 self.left.notify_one();
-                asked.answer(&LeaveGroupResponse::default())
+                requested.respond(&LeaveGroupResponse::default())
             }
             other => panic!("{other:?} was not expected"),
         }
@@ -137,7 +138,7 @@ fn partitions(event: MembershipEvent) -> (&'static str, Vec<i32>) {
 async fn a_member_joins_rebalances_and_takes_leave() {
     let coordinator = Arc::new(Coordinator1 { rebalances: true, ..Default::default() });
     let script = Arc::clone(&coordinator);
-    let group = group(move |asked| script.reply(asked)).await;
+    let group = group(move |request| script.reply(request)).await;
     let mut membership = join(&group);
     assert_eq!(partitions(membership.next().await), ("assigned", vec![0, 1]));
     assert_eq!(membership.identity().generation_or_epoch, 1);
@@ -155,13 +156,13 @@ async fn a_member_joins_rebalances_and_takes_leave() {
 async fn a_coordinator_that_moved_is_found_again() {
     let coordinator = Arc::new(Coordinator1 { is_elsewhere: 2, ..Default::default() });
     let script = Arc::clone(&coordinator);
-    let group = group(move |asked| script.reply(asked)).await;
+    let group = group(move |request| script.reply(request)).await;
     let mut membership = join(&group);
     assert_eq!(partitions(membership.next().await), ("assigned", vec![0, 1]));
     assert_eq!(coordinator.joins.load(Ordering::SeqCst), 4);
 }
 
-fn offset_fetch(asked: &MockRequest, group_code: ErrorCode) -> MockResponse {
+fn offset_fetch(request: &MockRequest, group_code: ErrorCode) -> MockResponse {
     let partition = |partition_index, committed_offset, code: ErrorCode| OffsetFetchResponsePartitions {
         partition_index,
         committed_offset,
@@ -182,11 +183,11 @@ fn offset_fetch(asked: &MockRequest, group_code: ErrorCode) -> MockResponse {
         error_code: group_code.code(),
         ..Default::default()
     };
-    asked.answer(&OffsetFetchResponse { groups: vec![group], ..Default::default() })
+    request.respond(&OffsetFetchResponse { groups: vec![group], ..Default::default() })
 }
 
-fn offset_commit(asked: &mut MockRequest, code: impl Fn(i32) -> ErrorCode) -> MockResponse {
-    let request: OffsetCommitRequest = asked.read();
+fn offset_commit(requested: &mut MockRequest, code: impl Fn(i32) -> ErrorCode) -> MockResponse {
+    let request: OffsetCommitRequest = requested.read();
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| OffsetCommitResponsePartition {
             partition_index: partition.partition_index,
@@ -199,23 +200,23 @@ fn offset_commit(asked: &mut MockRequest, code: impl Fn(i32) -> ErrorCode) -> Mo
             ..Default::default()
         }
     });
-    asked.answer(&OffsetCommitResponse { topics: topics.collect(), ..Default::default() })
+    requested.respond(&OffsetCommitResponse { topics: topics.collect(), ..Default::default() })
 }
 
 #[tokio::test]
 async fn offsets_are_read_and_committed_once_the_coordinator_is_ready() {
     let nth = AtomicUsize::new(0);
     let coordinator = Coordinator1::default();
-    let group = group(move |mut asked: MockRequest| {
+    let group = group(move |mut request: MockRequest| {
         let is_ready = || nth.fetch_add(1, Ordering::SeqCst) > 0;
-        match asked.key() {
-            ApiKey::OffsetFetch if is_ready() => offset_fetch(&asked, ErrorCode::None),
-            ApiKey::OffsetFetch => offset_fetch(&asked, ErrorCode::CoordinatorLoadInProgress),
-            ApiKey::OffsetCommit => offset_commit(&mut asked, |partition| match partition {
+        match request.key() {
+            ApiKey::OffsetFetch if is_ready() => offset_fetch(&request, ErrorCode::None),
+            ApiKey::OffsetFetch => offset_fetch(&request, ErrorCode::CoordinatorLoadInProgress),
+            ApiKey::OffsetCommit => offset_commit(&mut request, |partition| match partition {
                 1 => ErrorCode::OffsetMetadataTooLarge,
                 _ => ErrorCode::None,
             }),
-            _ => coordinator.reply(asked),
+            _ => coordinator.reply(request),
         }
     })
     .await;

@@ -93,7 +93,7 @@ pub struct DeliveryError {
 #[derive(Debug, Clone)]
 pub enum DeliveryCause {
     /// The broker rejected it.
-    Refused {
+    Rejected {
         code: ErrorCode,
         /// The broker's error message.
         message: Option<String>,
@@ -124,7 +124,7 @@ impl DeliveryError {
     /// The Kafka error code, if there is one.
     pub fn code(&self) -> Option<ErrorCode> {
         match &self.cause {
-            DeliveryCause::Refused { code, .. } => Some(*code),
+            DeliveryCause::Rejected { code, .. } => Some(*code),
             DeliveryCause::Client(error) | DeliveryCause::Unavailable(error) => error.code(),
             DeliveryCause::DiskFull(_) => Some(ErrorCode::KafkaStorageError),
             _ => None,
@@ -144,7 +144,7 @@ impl DeliveryError {
 impl fmt::Display for DeliveryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.cause {
-            DeliveryCause::Refused { code, message, .. } => {
+            DeliveryCause::Rejected { code, message, .. } => {
                 let words = message.as_deref().filter(|words| !words.is_empty());
                 write!(f, "{} ({})", words.unwrap_or(code.message()), code.name())?;
                 if *code == ErrorCode::UnsupportedForMessageFormat {

@@ -21,7 +21,7 @@ pub(super) fn classify(code: ErrorCode, message: Option<&str>) -> Outcome {
         | ErrorCode::KafkaStorageError
         | ErrorCode::NetworkException => Outcome::Retry { maybe_written: true, why: why() },
         code if code.is_retriable() => Outcome::Retry { maybe_written: false, why: why() },
-        _ => Outcome::Refused,
+        _ => Outcome::Rejected,
     }
 }
 

@@ -185,7 +185,7 @@ impl Producer {
         }
         let metadata = self.cluster.topic(name, self.options.create_topics).await?;
         let handle = TopicHandle(self.topics.len());
-        let (tell, newest) = watch::channel(Arc::clone(&metadata));
+        let (sender, newest) = watch::channel(Arc::clone(&metadata));
         let count = metadata.partitions.len();
         self.topics.push(Topic {
             metadata: Arc::clone(&metadata),
@@ -196,7 +196,7 @@ impl Producer {
         });
         self.by_name.insert(name.to_owned(), handle);
         self.queues += count;
-        self.send_event(Event::Opened { topic: metadata, newest: tell });
+        self.send_event(Event::Opened { topic: metadata, newest: sender });
         Ok(handle)
     }
 
@@ -392,8 +392,8 @@ impl Topic {
             }
             None => {
                 let partitions = &self.metadata.partitions;
-                Ok(self.chooser.partition(record.key, count, |place| {
-                    partitions.get(place).is_some_and(|partition| partition.leader.is_some())
+                Ok(self.chooser.partition(record.key, count, |position| {
+                    partitions.get(position).is_some_and(|partition| partition.leader.is_some())
                 }))
             }
         }
@@ -401,8 +401,8 @@ impl Topic {
 
     fn batch_is_full(&mut self) {
         let partitions = &self.metadata.partitions;
-        self.chooser.batch_is_full(self.open.len(), |place| {
-            partitions.get(place).is_some_and(|partition| partition.leader.is_some())
+        self.chooser.batch_is_full(self.open.len(), |position| {
+            partitions.get(position).is_some_and(|partition| partition.leader.is_some())
         });
     }
 }

@@ -101,7 +101,7 @@ pub(super) enum Outcome {
     /// The batch exceeds the broker's size limit.
     TooLarge,
     /// A non-retriable error.
-    Refused,
+    Rejected,
 }
 
 /// What became of a batch after a response.
@@ -277,7 +277,7 @@ impl Queue {
                 self.failures = 0;
                 self.complete(index)
             }
-            Outcome::Refused => self.complete_unwritten(index),
+            Outcome::Rejected => self.complete_unwritten(index),
             Outcome::TooLarge if self.in_flight[index].batch.records == 1 => self.complete_unwritten(index),
             Outcome::TooLarge => self.fail(index, State::Split),
             Outcome::Retry { maybe_written, why } => {

@@ -110,17 +110,19 @@ impl Model {
         }))
     }
 
-    fn answer(&mut self, mut asked: MockRequest) -> MockResponse {
-        match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
-            ApiKey::Metadata => asked.answer(&self.metadata()),
+    fn respond(&mut self, mut request: MockRequest) -> MockResponse {
+        match request.key() {
+            ApiKey::ApiVersions => request.respond_api_versions(),
+            ApiKey::Metadata => request.respond(&self.metadata()),
             ApiKey::InitProducerId => {
-                let _: InitProducerIdRequest = asked.read();
+                let _: InitProducerIdRequest = request.read();
                 self.next_producer += 1;
-                asked
-                    .answer(&InitProducerIdResponse { producer_id: self.next_producer, ..Default::default() })
+                request.respond(&InitProducerIdResponse {
+                    producer_id: self.next_producer,
+                    ..Default::default()
+                })
             }
-            ApiKey::Produce => self.produce(asked),
+            ApiKey::Produce => self.produce(request),
             ApiKey::DescribeConfigs => {
                 let config = DescribeConfigsResourceResult {
                     name: "socket.request.max.bytes".into(),
@@ -128,7 +130,7 @@ impl Model {
                     ..Default::default()
                 };
                 let results = vec![DescribeConfigsResult { configs: vec![config], ..Default::default() }];
-                asked.answer(&DescribeConfigsResponse { results, ..Default::default() })
+                request.respond(&DescribeConfigsResponse { results, ..Default::default() })
             }
             other => panic!("{other}"),
         }
@@ -153,14 +155,14 @@ impl Model {
         }
     }
 
-    fn produce(&mut self, mut asked: MockRequest) -> MockResponse {
-        let request: ProduceRequest = asked.read();
+    fn produce(&mut self, mut requested: MockRequest) -> MockResponse {
+        let request: ProduceRequest = requested.read();
         self.acks.push(request.acks);
         let fault = if self.dice.roll(1000) < self.faults { self.dice.roll(6) } else { 99 };
         if fault == 0 {
             return MockResponse::Close;
         }
-        let mut answers = Vec::new();
+        let mut outcomes = Vec::new();
         for topic in &request.topic_data {
             assert_eq!(topic.topic_id, TOPIC_ID);
             for partition in &topic.partition_data {
@@ -177,7 +179,7 @@ impl Model {
                 // The batch is appended, but the response is a timeout.
                 let code =
                     if fault == 4 && code == ErrorCode::None { ErrorCode::RequestTimedOut } else { code };
-                answers.push(PartitionProduceResponse {
+                outcomes.push(PartitionProduceResponse {
                     index: partition.index,
                     error_code: code.code(),
                     base_offset,
@@ -189,9 +191,9 @@ impl Model {
             return if fault == 5 { MockResponse::Close } else { MockResponse::Nothing };
         }
         let topic =
-            TopicProduceResponse { topic_id: TOPIC_ID, partition_responses: answers, ..Default::default() };
+            TopicProduceResponse { topic_id: TOPIC_ID, partition_responses: outcomes, ..Default::default() };
         let throttle_time_ms = self.throttle_time_ms;
-        asked.answer(&ProduceResponse { responses: vec![topic], throttle_time_ms, ..Default::default() })
+        requested.respond(&ProduceResponse { responses: vec![topic], throttle_time_ms, ..Default::default() })
     }
 }
 
@@ -201,7 +203,7 @@ async fn connect(model: &Arc<Mutex<Model>>) -> Cluster {
 
 async fn connect_with(model: &Arc<Mutex<Model>>, options: ClientOptions) -> Cluster {
     let model = Arc::clone(model);
-    let bootstrap = Fake::bootstrap(move |asked| model.lock().answer(asked));
+    let bootstrap = Fake::bootstrap(move |request| model.lock().respond(request));
     let backoff = Backoff { first: Duration::from_micros(100), max: Duration::from_millis(1) };
     Cluster::connect(bootstrap, ClientOptions { backoff, ..options }).await.unwrap()
 }
@@ -242,8 +244,8 @@ async fn produce_to(
     drop(producer);
     let mut reported = BTreeMap::new();
     while let Some(delivery) = deliveries.recv().await {
-        for (place, tag) in delivery.tags.iter().enumerate() {
-            let end = delivery.outcome.clone().map(|d| d.base_offset.map(|base| base + place as i64));
+        for (position, tag) in delivery.tags.iter().enumerate() {
+            let end = delivery.outcome.clone().map(|d| d.base_offset.map(|base| base + position as i64));
             let old = reported.insert(tag, (delivery.partition, end));
             assert!(old.is_none(), "record {tag} is reported twice");
         }
@@ -363,7 +365,7 @@ async fn a_batch_that_is_too_large_for_the_topic_is_split_and_delivered() {
 }
 
 #[tokio::test]
-async fn a_batch_that_is_split_after_a_lost_answer_is_never_doubled() {
+async fn a_batch_that_is_split_after_a_lost_response_is_never_doubled() {
     for seed in 1..=20 {
         let model = Model::new(seed, 500, 1);
         model.lock().largest_request = 1_200;
@@ -373,13 +375,13 @@ async fn a_batch_that_is_split_after_a_lost_answer_is_never_doubled() {
 }
 
 #[tokio::test]
-async fn closed_connections_are_retried_while_asking_for_metadata_and_a_producer_id() {
+async fn closed_connections_are_retried_while_requesting_metadata_and_a_producer_id() {
     let model = Model::new(1, 0, 2);
-    let asked_of = Arc::clone(&model);
+    let requested_of = Arc::clone(&model);
     let requests = Mutex::new(HashMap::<ApiKey, u32>::new());
-    let bootstrap = Fake::bootstrap(move |asked| {
-        let count = *requests.lock().entry(asked.key()).and_modify(|count| *count += 1).or_default();
-        if count % 3 == 0 { MockResponse::Close } else { asked_of.lock().answer(asked) }
+    let bootstrap = Fake::bootstrap(move |request| {
+        let count = *requests.lock().entry(request.key()).and_modify(|count| *count += 1).or_default();
+        if count % 3 == 0 { MockResponse::Close } else { requested_of.lock().respond(request) }
     });
     let backoff = Backoff { first: Duration::from_micros(100), max: Duration::from_millis(1) };
     let cluster = Cluster::connect(bootstrap, ClientOptions { backoff, ..Default::default() }).await.unwrap();
@@ -411,9 +413,9 @@ async fn a_broker_that_never_takes_anything_costs_the_delivery_timeout_and_every
     let model = Model::new(5, 0, 1);
     let (mut producer, mut deliveries) = {
         let model = Arc::clone(&model);
-        let bootstrap = Fake::bootstrap(move |asked| match asked.key() {
+        let bootstrap = Fake::bootstrap(move |request| match request.key() {
             ApiKey::Produce => MockResponse::Close,
-            _ => model.lock().answer(asked),
+            _ => model.lock().respond(request),
         });
         let backoff = Backoff { first: Duration::from_millis(1), max: Duration::from_millis(2) };
         let client = ClientOptions { backoff, ..Default::default() };
@@ -438,7 +440,7 @@ async fn a_broker_that_never_takes_anything_costs_the_delivery_timeout_and_every
 }
 
 #[tokio::test]
-async fn records_that_cannot_be_sent_are_refused_before_anything_is_kept() {
+async fn records_that_cannot_be_sent_are_rejected_before_anything_is_kept() {
     let model = Model::new(5, 0, 2);
     let (mut producer, _deliveries) = Producer::start(connect(&model).await, options()).unwrap();
     let topic = producer.open_topic("t").await.unwrap();
@@ -450,7 +452,7 @@ async fn records_that_cannot_be_sent_are_refused_before_anything_is_kept() {
 }
 
 #[tokio::test]
-async fn buffer_memory_holds_the_caller_back_until_batches_are_answered() {
+async fn buffer_memory_blocks_the_caller_until_batches_are_acknowledged() {
     let model = Model::new(5, 0, 1);
     let options = ProducerOptions { buffer_bytes: 1_000, ..options() };
     let (mut producer, mut deliveries) = Producer::start(connect(&model).await, options).unwrap();

@@ -25,8 +25,8 @@ pub(super) type Each<'a> = &'a mut dyn FnMut(&BatchHeader, &RecordRef<'_>, Offse
 
 impl Acquired {
     /// `None` if nothing was acquired.
-    pub(super) fn new(topic: Arc<str>, partition: PartitionId, answer: &PartitionData) -> Option<Self> {
-        let sound = answer.acquired_records.iter().filter(|one| one.first_offset <= one.last_offset);
+    pub(super) fn new(topic: Arc<str>, partition: PartitionId, response: &PartitionData) -> Option<Self> {
+        let sound = response.acquired_records.iter().filter(|one| one.first_offset <= one.last_offset);
         let mut spans: Vec<_> = sound
             .map(|one| {
                 (
@@ -41,7 +41,7 @@ impl Acquired {
             partition: partition.1,
             from: spans.first()?.0.first,
             end: spans.last()?.0.last.saturating_add(1),
-            batches: answer
+            batches: response
                 .records
                 .as_ref()
                 .and_then(|records| records.inline())
@@ -132,12 +132,12 @@ mod tests {
                 ..Default::default()
             },
         );
-        let answer = PartitionData {
+        let response = PartitionData {
             records: Some(Records::Inline([batch(0), batch(10), batch(20).slice(..70)].concat().into())),
             acquired_records: locked.into(),
             ..Default::default()
         };
-        let acquired = Acquired::new("t".into(), PartitionId::default(), &answer).unwrap();
+        let acquired = Acquired::new("t".into(), PartitionId::default(), &response).unwrap();
         let mut read = Vec::new();
         let rest =
             acquired.read(&mut ReadState::default(), &mut |_, _, span, count| read.push((span.first, count)));

@@ -62,18 +62,18 @@ impl Exchange {
         let mut is_uncounted = false;
         let (code, message, lock_ms) = if let Some(fetch) = &self.fetch {
             let pending = connection.start(&self.share_fetch(fetch), version, timeout + fetch.wait)?;
-            let answer = cluster.await_response(to, pending.answer()).await?;
-            for topic in answer.responses {
+            let response = cluster.await_response(to, pending.response()).await?;
+            for topic in response.responses {
                 for one in topic.partitions {
                     partitions.insert((topic.topic_id, one.partition_index), one);
                 }
             }
-            (answer.error_code, answer.error_message, answer.acquisition_lock_timeout_ms)
+            (response.error_code, response.error_message, response.acquisition_lock_timeout_ms)
         } else {
             let pending = connection.start(&self.share_acknowledge(), version, timeout)?;
-            let answer = cluster.await_response(to, pending.answer()).await?;
-            is_uncounted = uncounted::is_in(&answer.unknown_tags);
-            for topic in answer.responses {
+            let response = cluster.await_response(to, pending.response()).await?;
+            is_uncounted = uncounted::is_in(&response.unknown_tags);
+            for topic in response.responses {
                 for one in topic.partitions {
                     let data = PartitionData {
                         acknowledge_error_code: one.error_code,
@@ -83,7 +83,7 @@ impl Exchange {
                     partitions.insert((topic.topic_id, one.partition_index), data);
                 }
             }
-            (answer.error_code, answer.error_message, answer.acquisition_lock_timeout_ms)
+            (response.error_code, response.error_message, response.acquisition_lock_timeout_ms)
         };
         BrokerError::check(
             code,
@@ -94,7 +94,7 @@ impl Exchange {
         Ok(Response { lock: (version >= RENEWS_FROM).then_some(lock), partitions, is_uncounted })
     }
 
-    fn share_fetch(&self, wanted: &Fetch) -> ShareFetchRequest {
+    fn share_fetch(&self, requested: &Fetch) -> ShareFetchRequest {
         let batch = |(span, kind): &(OffsetRange, AcknowledgeType)| fetch::AcknowledgementBatch {
             first_offset: span.first,
             last_offset: span.last,
@@ -106,28 +106,28 @@ impl Exchange {
             let acknowledgement_batches = own.map(batch).collect();
             fetch::FetchPartition { partition_index: id.1, acknowledgement_batches, ..Default::default() }
         };
-        let ids: Vec<PartitionId> = wanted.partitions.iter().copied().collect();
+        let ids: Vec<PartitionId> = requested.partitions.iter().copied().collect();
         let topics = ids.chunk_by(|a, b| a.0 == b.0).map(|ids| fetch::FetchTopic {
             topic_id: ids[0].0,
             partitions: ids.iter().map(partition).collect(),
             ..Default::default()
         });
-        let forgotten = wanted.forgotten.chunk_by(|a, b| a.0 == b.0).map(|ids| fetch::ForgottenTopic {
+        let forgotten = requested.forgotten.chunk_by(|a, b| a.0 == b.0).map(|ids| fetch::ForgottenTopic {
             topic_id: ids[0].0,
             partitions: ids.iter().map(|id| id.1).collect(),
             ..Default::default()
         });
-        let max_records = wanted.records_max.try_into().unwrap_or(i32::MAX);
+        let max_records = requested.records_max.try_into().unwrap_or(i32::MAX);
         ShareFetchRequest {
             group_id: Some(self.group.clone()),
             member_id: Some(self.member.clone()),
             share_session_epoch: self.epoch,
-            max_wait_ms: wanted.wait.as_millis().try_into().unwrap_or(i32::MAX),
+            max_wait_ms: requested.wait.as_millis().try_into().unwrap_or(i32::MAX),
             min_bytes: 1,
-            max_bytes: wanted.bytes_max,
+            max_bytes: requested.bytes_max,
             max_records,
             batch_size: max_records,
-            share_acquire_mode: wanted.is_exact.into(),
+            share_acquire_mode: requested.is_exact.into(),
             topics: topics.collect(),
             forgotten_topics_data: forgotten.collect(),
             ..Default::default()

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_to_a_renewal_puts_off_no_verdict() {
+    fn the_response_to_a_renewal_delays_no_acknowledgement() {
         let mut locks = ten();
         locks.decide(span(4, 4), Accept);
         locks.repeat((span(0, 9), Renew), LATER * 2, false);
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_refused_together_is_said_again_alone() {
+    fn acknowledgements_rejected_together_are_resent_one_by_one() {
         let mut locks = ten();
         for offset in [2, 5] {
             locks.decide(span(offset, offset), Accept);

@@ -42,27 +42,27 @@ impl Member {
             subscribed_topic_names: Some(self.topics.clone()),
             ..Default::default()
         };
-        let code = |answer: &ShareGroupHeartbeatResponse| answer.error_code;
-        let answer = self.group.call(request, i16::MAX, code).await?;
+        let code = |response: &ShareGroupHeartbeatResponse| response.error_code;
+        let response = self.group.call(request, i16::MAX, code).await?;
         let is_forgotten = matches!(
-            ErrorCode::from_wire(answer.error_code),
+            ErrorCode::from_wire(response.error_code),
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch | ErrorCode::GroupIdNotFound
         );
         if is_forgotten && self.epoch != JOIN {
             return Ok(Self { epoch: JOIN, assigned: BTreeSet::new(), pause: Duration::ZERO, ..self });
         }
         let about = || format!("group {}", self.group.id());
-        BrokerError::check(answer.error_code, about, answer.error_message.as_deref())?;
-        if let Some(assignment) = &answer.assignment {
+        BrokerError::check(response.error_code, about, response.error_message.as_deref())?;
+        if let Some(assignment) = &response.assignment {
             self.assigned.clear();
             for topic in &assignment.topic_partitions {
                 self.assigned.extend(topic.partitions.iter().map(|&number| (topic.topic_id, number)));
             }
         }
-        let interval =
-            Duration::from_millis(answer.heartbeat_interval_ms.try_into().unwrap_or(0)).max(INITIAL_INTERVAL);
+        let interval = Duration::from_millis(response.heartbeat_interval_ms.try_into().unwrap_or(0))
+            .max(INITIAL_INTERVAL);
         let pause =
             if self.assigned.is_empty() { interval.min(self.pause + INITIAL_INTERVAL) } else { interval };
-        Ok(Self { epoch: answer.member_epoch, pause, ..self })
+        Ok(Self { epoch: response.member_epoch, pause, ..self })
     }
 }

@@ -127,14 +127,14 @@ impl ShareConsumer {
         Ok((!self.member.assigned.is_empty()).then_some(self.member.epoch))
     }
 
-    /// Fetches up to `wanted` records and returns the next event. Cancel safe. Fails only on non-retriable errors, such
+    /// Fetches up to `requested` records and returns the next event. Cancel safe. Fails only on non-retriable errors, such
     /// as an authorization failure.
-    pub async fn next(&mut self, wanted: usize) -> Result<ShareEvent, ClientError> {
+    pub async fn next(&mut self, requested: usize) -> Result<ShareEvent, ClientError> {
         loop {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
             }
-            self.step(wanted).await?;
+            self.step(requested).await?;
         }
     }
 
@@ -225,15 +225,16 @@ impl ShareConsumer {
         }
         self.member.epoch = LEAVE;
         self.start_heartbeat();
-        let answers = async {
+        let responses = async {
             while let Some(done) = self.running.join_next().await {
-                let is_confirmed = matches!(done, Ok(Done::Exchange(_, Ok(answer))) if answer.is_uncounted);
+                let is_confirmed =
+                    matches!(done, Ok(Done::Exchange(_, Ok(response))) if response.is_uncounted);
                 counting -= usize::from(is_confirmed);
             }
         };
         // A broker that misses these requests times the member out instead.
         tokio::select! {
-            () = answers => {}
+            () = responses => {}
             () = self.clock.wait(cluster.options().liveness_timeout) => {}
         }
         counting == 0
@@ -248,13 +249,13 @@ impl ShareConsumer {
     }
 
     /// Sends the requests that are due, and handles one response if it arrives within a tick.
-    async fn step(&mut self, wanted: usize) -> Result<(), ClientError> {
+    async fn step(&mut self, requested: usize) -> Result<(), ClientError> {
         let now = self.clock.elapsed();
         let is_unsettled = self.is_stale || self.member.assigned.is_empty();
         if is_unsettled || !self.locks.is_empty() {
             self.idle_since = now;
         }
-        if is_unsettled || wanted == 0 {
+        if is_unsettled || requested == 0 {
             self.drained_since = now;
         }
         if now >= self.heartbeat_at {
@@ -263,7 +264,7 @@ impl ShareConsumer {
         if self.is_stale && now >= self.metadata_at {
             self.look_up_leaders();
         }
-        self.send_requests(wanted, now);
+        self.send_requests(requested, now);
         let done = tokio::select! {
             biased;
             Some(Ok(done)) = self.running.join_next() => done,
@@ -281,7 +282,7 @@ impl ShareConsumer {
                 self.metadata_at = later;
                 self.tolerate(error)?;
             }
-            Done::Exchange(exchange, Ok(answer)) => self.on_leader_response(&exchange, &answer)?,
+            Done::Exchange(exchange, Ok(response)) => self.on_leader_response(&exchange, &response)?,
             Done::Exchange(exchange, Err(error)) => self.lose_session(exchange.leader, error)?,
         }
         Ok(())

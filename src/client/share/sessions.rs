@@ -37,13 +37,13 @@ pub(super) struct Session {
 
 impl ShareConsumer {
     /// Starts a request in every idle session that has acknowledgements to send or records to fetch.
-    pub(super) fn send_requests(&mut self, wanted: usize, now: Duration) {
+    pub(super) fn send_requests(&mut self, requested: usize, now: Duration) {
         let is_exact = self.mode == AcquireMode::RecordLimit;
         let leading = || self.sessions.values().filter(|session| !session.led.is_empty());
         let take_turns = is_exact && leading().count() > 1;
         let skips_wait = take_turns && leading().any(|session| session.has_records);
         let mut room =
-            wanted.saturating_sub(self.sessions.values().filter_map(|session| session.requested).sum());
+            requested.saturating_sub(self.sessions.values().filter_map(|session| session.requested).sum());
         let ready = self.ready(skips_wait, now);
         let mut fetching = ready.iter().filter(|(.., may_fetch)| *may_fetch).count();
         for (_, leader, may_fetch) in ready {
@@ -55,7 +55,7 @@ impl ShareConsumer {
             };
             let records_max = match may_fetch && due.iter().all(fits_fetch) {
                 true if is_exact => room.div_ceil(fetching),
-                true => wanted,
+                true => requested,
                 false => 0,
             };
             room = room.saturating_sub(records_max);
@@ -113,23 +113,23 @@ impl ShareConsumer {
         let exchange = Exchange { leader, group, member, epoch, acknowledgements, fetch, is_uncounted };
         let cluster = self.member.group.cluster().clone();
         self.running.spawn(async move {
-            let answer = exchange.send(&cluster).await;
-            Done::Exchange(exchange, answer)
+            let response = exchange.send(&cluster).await;
+            Done::Exchange(exchange, response)
         });
     }
 
     pub(super) fn on_leader_response(
         &mut self,
         exchange: &Exchange,
-        answer: &Response,
+        response: &Response,
     ) -> Result<(), ClientError> {
         let now = self.clock.elapsed();
-        let renew_at = answer.lock.map_or(Duration::MAX, |lock| now + TICK.max(lock / RENEWALS));
+        let renew_at = response.lock.map_or(Duration::MAX, |lock| now + TICK.max(lock / RENEWALS));
         // Handle acknowledgements first, since a record released by this request may be in the response again.
-        self.on_acknowledgements(exchange, answer, renew_at);
+        self.on_acknowledgements(exchange, response, renew_at);
         let mut acquired = Vec::new();
         let mut errors = Vec::new();
-        for (&partition, data) in &answer.partitions {
+        for (&partition, data) in &response.partitions {
             let about = || self.name_of(partition);
             errors.extend(BrokerError::check(data.error_code, about, data.error_message.as_deref()).err());
             let topic = self.names.get(&partition.0).cloned().unwrap_or_default();
@@ -159,10 +159,10 @@ impl ShareConsumer {
         errors.into_iter().try_for_each(|error| self.tolerate(error.into()))
     }
 
-    fn on_acknowledgements(&mut self, exchange: &Exchange, answer: &Response, renew_at: Duration) {
+    fn on_acknowledgements(&mut self, exchange: &Exchange, response: &Response, renew_at: Duration) {
         let now = self.clock.elapsed();
         for &(span, kind) in &exchange.acknowledgements {
-            let data = answer.partitions.get(&span.partition);
+            let data = response.partitions.get(&span.partition);
             let code = ErrorCode::from_wire(data.map_or(0, |data| data.acknowledge_error_code));
             match code {
                 ErrorCode::None if kind == AcknowledgeType::Renew => {
@@ -230,14 +230,14 @@ impl ShareConsumer {
     ) {
         self.unconfirmed.add(span, kind);
         let to = if span.last > span.first { format!(" to {}", span.last) } else { String::new() };
-        let place = format!("{}, offset {}{to}", self.name_of(span.partition), span.first);
+        let location = format!("{}, offset {}{to}", self.name_of(span.partition), span.first);
         self.events.push_back(match kind {
             AcknowledgeType::Gap | AcknowledgeType::Release => return,
             AcknowledgeType::Renew => {
-                ShareEvent::Warning(format!("{place}: failed to renew the acquisition lock: {why}"))
+                ShareEvent::Warning(format!("{location}: failed to renew the acquisition lock: {why}"))
             }
             _ => ShareEvent::Unconfirmed(format!(
-                "{place}: the acknowledgement failed, so the record may be redelivered: {why}"
+                "{location}: the acknowledgement failed, so the record may be redelivered: {why}"
             )),
         });
     }

@@ -22,7 +22,7 @@ use super::super::error::ControllerError;
 use super::super::metadata_log::{MetadataDir, MetadataLog};
 use super::super::preflight::{FoundMetadata, QUORUM_STATE_FILE};
 use super::super::quorum::{
-    AppendRefused, ElectionState, Endpoint, EpochEnd, LogFailure, Membership, QuorumLog, ReplicaKey,
+    AppendRejected, ElectionState, Endpoint, EpochEnd, LogFailure, Membership, QuorumLog, ReplicaKey,
     SnapshotId, SnapshotPart, Voter, VoterSet,
 };
 use super::super::quorum_state::QuorumState;
@@ -36,7 +36,7 @@ const READ_BYTES: usize = 1 << 20;
 /// This node's replica of the metadata log.
 pub(super) struct ReplicaLog {
     pub(super) inner: MetadataLog,
-    folder: PathBuf,
+    dir: PathBuf,
     clock: Arc<dyn Clock>,
     /// The snapshot being fetched.
     part: Option<Part>,
@@ -66,10 +66,10 @@ impl ReplicaLog {
         configured: VoterSet,
         clock: Arc<dyn Clock>,
     ) -> Result<Opened, ControllerError> {
-        let folder = home.claimant.folder();
+        let dir = home.identity.dir();
         let disk = Arc::clone(&home.home.disk);
-        disk.create_dir(&folder).map_err(io(&folder))?;
-        let marker = folder.join(VOTELESS_FILE);
+        disk.create_dir(&dir).map_err(io(&dir))?;
+        let marker = dir.join(VOTELESS_FILE);
         let replayed = &found.replayed;
         // A directory formatted with initial voters lists them with their directory ids.
         let has_snapshot = replayed.snapshot.is_some_and(|id| id != Snapshot::BOOTSTRAP);
@@ -85,7 +85,7 @@ impl ReplicaLog {
             home.format(None)?;
         }
         let may_vote = disk.stat(&marker).map_err(io(&marker))?.is_none();
-        let mut log = Self { inner: home.open(replayed)?, folder, clock, part: None };
+        let mut log = Self { inner: home.open(replayed)?, dir, clock, part: None };
         let mut membership = Membership::new(configured);
         let mut image = Image::default();
         if let Some(id) = replayed.snapshot {
@@ -98,7 +98,7 @@ impl ReplicaLog {
             membership.read_control_records(from, bytes);
             Ok(())
         })?;
-        let local = ReplicaKey::new(home.claimant.node_id, home.claimant.metadata_dir_id);
+        let local = ReplicaKey::new(home.identity.node_id, home.identity.metadata_dir_id);
         Ok(Opened { log, local, membership, may_vote, image })
     }
 
@@ -112,19 +112,19 @@ impl ReplicaLog {
         endpoint: Endpoint,
         clock: Arc<dyn Clock>,
     ) -> Result<Opened, ControllerError> {
-        let node_id = home.claimant.node_id;
-        let folder = home.claimant.folder();
+        let node_id = home.identity.node_id;
+        let dir = home.identity.dir();
         let replayed = &found.replayed;
         let only_voter = |directory_id, endpoints| {
             let key = ReplicaKey::new(node_id, directory_id);
             VoterSet::from_iter([Voter { key, endpoints, kraft_versions: (0, 1) }])
         };
-        home.home.disk.create_dir(&folder).map_err(io(&folder))?;
+        home.home.disk.create_dir(&dir).map_err(io(&dir))?;
         let mut voters = replayed.voters.as_ref().map(|(_, record)| VoterSet::from_record(record));
         // Voters at a negative offset are only in the bootstrap snapshot: the first leader writes them to the log.
         let mut voters_offset = Offset(replayed.end_offset.0 - 1);
         if found.is_new() {
-            let formatted = only_voter(home.claimant.metadata_dir_id, vec![endpoint]);
+            let formatted = only_voter(home.identity.metadata_dir_id, vec![endpoint]);
             home.format(Some(formatted.to_record()))?;
             voters.get_or_insert(formatted);
             voters_offset = Offset(-1);
@@ -137,7 +137,7 @@ impl ReplicaLog {
             membership.add_voters(voters_offset, voters);
             membership.add_kraft_version(voters_offset, 1);
         }
-        let log = Self { inner: home.open(replayed)?, folder, clock, part: None };
+        let log = Self { inner: home.open(replayed)?, dir, clock, part: None };
         Ok(Opened { log, local, membership, may_vote: true, image: replayed.image.clone() })
     }
 
@@ -155,7 +155,7 @@ impl ReplicaLog {
 
     /// Loads a snapshot's image and voters.
     pub(super) fn load_snapshot(&self, id: Snapshot) -> Result<Replay, ControllerError> {
-        let file = self.folder.join(id.file_name());
+        let file = self.dir.join(id.file_name());
         let bytes = read_small(self.disk(), &file).map_err(io(&file))?.unwrap_or_default();
         let mut replay = Replay::default();
         let damaged = |why: String| ControllerError::Damaged { file: file.clone(), why };
@@ -195,7 +195,7 @@ impl ReplicaLog {
 
     fn begin_part(&mut self, snapshot: SnapshotId) -> Result<(), ControllerError> {
         let unique = u64::try_from(self.clock.now_ms()).unwrap_or_default();
-        let path = self.folder.join(named(snapshot).part_name(unique));
+        let path = self.dir.join(named(snapshot).part_name(unique));
         let file = self.disk().open(&path, Access::Replace).map_err(io(&path))?;
         if let Some(before) = self.part.replace(Part { path, file }) {
             self.disk().remove_file(&before.path).map_err(io(&before.path))?;
@@ -203,16 +203,16 @@ impl ReplicaLog {
         Ok(())
     }
 
-    fn install(&mut self, id: Snapshot, part: &Part) -> Result<Replay, AppendRefused> {
-        let failed = |error: ControllerError| AppendRefused::Failed(failure(&error));
+    fn install(&mut self, id: Snapshot, part: &Part) -> Result<Replay, AppendRejected> {
+        let failed = |error: ControllerError| AppendRejected::Failed(failure(&error));
         part.file.sync().map_err(|error| failed(io(&part.path)(error)))?;
         let bytes = read_small(self.disk(), &part.path).map_err(|error| failed(io(&part.path)(error)))?;
         let mut replay = Replay::default();
         let whole = replay.load_snapshot(id, bytes.unwrap_or_default().into());
-        whole.map_err(|error| AppendRefused::Damaged(error.to_string()))?;
-        let kept = self.folder.join(id.file_name());
+        whole.map_err(|error| AppendRejected::Damaged(error.to_string()))?;
+        let kept = self.dir.join(id.file_name());
         self.disk().rename(&part.path, &kept).map_err(|error| failed(io(&kept)(error)))?;
-        self.keep(&self.folder).map_err(failed)?;
+        self.keep(&self.dir).map_err(failed)?;
         let now_ms = self.clock.now_ms();
         let emptied = self.inner.log.truncate_fully_and_start_at(id.end_offset, now_ms);
         emptied.map_err(|error| failed(error.into()))?;
@@ -285,7 +285,7 @@ impl QuorumLog for ReplicaLog {
         self.inner.append(epoch, batches, now_ms).map_err(|error| failure(&error))
     }
 
-    fn append_as_follower(&mut self, sent: &[u8]) -> Result<(), AppendRefused> {
+    fn append_as_follower(&mut self, sent: &[u8]) -> Result<(), AppendRejected> {
         let mut next = self.end_offset();
         let mut epoch = self.last_epoch();
         let mut timestamp_ms = -1;
@@ -294,16 +294,16 @@ impl QuorumLog for ReplicaLog {
                 Ok(batch) => batch,
                 // A partial batch at the fetch size limit.
                 Err(klamm_record::BatchError::Truncated { .. }) => break,
-                Err(error) => return Err(AppendRefused::Damaged(error.to_string())),
+                Err(error) => return Err(AppendRejected::Damaged(error.to_string())),
             };
-            batch.check_crc().map_err(|error| AppendRefused::Damaged(error.to_string()))?;
+            batch.check_crc().map_err(|error| AppendRejected::Damaged(error.to_string()))?;
             let header = &batch.header;
             if header.base_offset != next || header.leader_epoch < epoch {
                 let why = format!(
                     "unexpected batch at offset {} with epoch {}",
                     header.base_offset, header.leader_epoch
                 );
-                return Err(AppendRefused::Damaged(format!(
+                return Err(AppendRejected::Damaged(format!(
                     "{why}, expected offset {next} and epoch {epoch} or later"
                 )));
             }
@@ -314,8 +314,8 @@ impl QuorumLog for ReplicaLog {
         let now_ms = self.clock.now_ms();
         let appended =
             self.inner.log.append_as_follower(sent, epoch, now_ms).map_err(|error| match error {
-                AppendError::Storage(error) => AppendRefused::Failed(failure(&error)),
-                error => AppendRefused::Damaged(error.to_string()),
+                AppendError::Storage(error) => AppendRejected::Failed(failure(&error)),
+                error => AppendRejected::Damaged(error.to_string()),
             })?;
         self.inner.note_appended(appended.size as u64, timestamp_ms);
         Ok(())
@@ -359,7 +359,7 @@ impl QuorumLog for ReplicaLog {
         if !self.inner.snapshots.contains(named(snapshot)) {
             return Ok(None);
         }
-        let path = self.folder.join(named(snapshot).file_name());
+        let path = self.dir.join(named(snapshot).file_name());
         let file = self.disk().open(&path, Access::Read).map_err(|error| failure(&error))?;
         let size = file.len().map_err(|error| failure(&error))?;
         let left = usize::try_from(size.saturating_sub(position)).unwrap_or(usize::MAX);
@@ -388,9 +388,9 @@ impl QuorumLog for ReplicaLog {
         &mut self,
         snapshot: SnapshotId,
         membership: &mut Membership,
-    ) -> Result<(), AppendRefused> {
+    ) -> Result<(), AppendRejected> {
         let Some(part) = self.part.take() else {
-            return Err(AppendRefused::Damaged("the leader sent no snapshot data".to_owned()));
+            return Err(AppendRejected::Damaged("the leader sent no snapshot data".to_owned()));
         };
         let replay = self.install(named(snapshot), &part)?;
         membership.clear();
@@ -409,13 +409,13 @@ impl QuorumLog for ReplicaLog {
             voted: state.voted.unwrap_or(ReplicaKey::new(-1, Default::default())),
             current_voters: is_static.then(voters),
         };
-        let file = self.folder.join(QUORUM_STATE_FILE);
+        let file = self.dir.join(QUORUM_STATE_FILE);
         replace_file(self.disk(), &file, &state.render()).map_err(|error| failure(&io(&file)(error)))
     }
 
     fn allow_vote(&mut self) -> Result<(), LogFailure> {
-        let marker = self.folder.join(VOTELESS_FILE);
+        let marker = self.dir.join(VOTELESS_FILE);
         self.disk().remove_file(&marker).map_err(|error| failure(&error))?;
-        self.keep(&self.folder).map_err(|error| failure(&error))
+        self.keep(&self.dir).map_err(|error| failure(&error))
     }
 }

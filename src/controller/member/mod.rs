@@ -245,7 +245,7 @@ impl Member {
                         let _ = peers.send(Outgoing { call, endpoint, request });
                     }
                 }
-                Output::Answer { token, mut response } => {
+                Output::Respond { token, mut response } => {
                     if let Some((reply, listener)) = self.replies.remove(&token) {
                         self.quorum.address_for(&listener, &mut response);
                         let _ = reply.send(response);

@@ -93,9 +93,9 @@ async fn run(
         while calls.try_join_next().is_some() {}
         calls.spawn(async move {
             let result = send_request(&slot, &endpoint, &options, &cluster_id, &request).await;
-            let is_refused =
-                result.as_ref().is_ok_and(|answer| answer.error() == ErrorCode::InconsistentClusterId);
-            if is_refused && !is_foreign.swap(true, Ordering::Relaxed) {
+            let is_rejected =
+                result.as_ref().is_ok_and(|response| response.error() == ErrorCode::InconsistentClusterId);
+            if is_rejected && !is_foreign.swap(true, Ordering::Relaxed) {
                 report_other_cluster(&slot, &endpoint, &cluster_id).await;
             }
             if let Err(error) = &result {
@@ -105,7 +105,7 @@ async fn run(
                 ConnectionError::Connect { source, .. }
                     if source.kind() == io::ErrorKind::ConnectionRefused =>
                 {
-                    CallFailure::Refused
+                    CallFailure::Rejected
                 }
                 ConnectionError::Encode { .. } | ConnectionError::UnsupportedVersion { .. } => {
                     CallFailure::Unsupported
@@ -125,8 +125,8 @@ async fn run(
 /// Logs a cluster id mismatch, which retrying will never resolve.
 async fn report_other_cluster(slot: &Slot, endpoint: &Endpoint, cluster_id: &str) {
     let Some(connection) = slot.lock().await.clone() else { return };
-    let described = describe_cluster(&connection).await.ok().filter(|answer| answer.error_code == 0);
-    let theirs = described.map(|answer| format!(", {}", answer.cluster_id)).unwrap_or_default();
+    let described = describe_cluster(&connection).await.ok().filter(|response| response.error_code == 0);
+    let theirs = described.map(|response| format!(", {}", response.cluster_id)).unwrap_or_default();
     let host = &endpoint.host;
     let port = endpoint.port;
     tracing::error!(
@@ -164,13 +164,13 @@ async fn send_request(
     };
     match request {
         Request::Vote(requested) => {
-            Ok(vote::answered(&connection.call(&vote::request(requested, cluster_id)).await?))
+            Ok(vote::from_response(&connection.call(&vote::request(requested, cluster_id)).await?))
         }
         Request::BeginEpoch(requested) => {
-            Ok(begin::answered(&connection.call(&begin::request(requested, cluster_id)).await?))
+            Ok(begin::from_response(&connection.call(&begin::request(requested, cluster_id)).await?))
         }
         Request::EndEpoch(requested) => {
-            Ok(end::answered(&connection.call(&end::request(requested, cluster_id)).await?))
+            Ok(end::from_response(&connection.call(&end::request(requested, cluster_id)).await?))
         }
         Request::Fetch(requested) => {
             let version = connection.version_of::<FetchRequest>(i16::MAX)?;
@@ -182,19 +182,19 @@ async fn send_request(
                 request.replica_state = Default::default();
             }
             let pending = connection.start(&request, version, options.request_timeout)?;
-            Ok(fetch::answered(&pending.answer().await?))
+            Ok(fetch::from_response(&pending.response().await?))
         }
         Request::FetchSnapshot(requested) => {
-            Ok(snapshot::answered(&connection.call(&snapshot::request(requested, cluster_id)).await?))
+            Ok(snapshot::from_response(&connection.call(&snapshot::request(requested, cluster_id)).await?))
         }
         Request::UpdateVoter(requested) => {
-            Ok(update::answered(&connection.call(&update::request(requested, cluster_id)).await?))
+            Ok(update::from_response(&connection.call(&update::request(requested, cluster_id)).await?))
         }
         Request::AddVoter(requested) => {
             let version = connection.version_of::<AddRaftVoterRequest>(i16::MAX)?;
             let request = add::request(requested, cluster_id, version);
             let pending = connection.start(&request, version, options.request_timeout)?;
-            Ok(add::answered(&pending.answer().await?))
+            Ok(add::from_response(&pending.response().await?))
         }
         Request::ApiVersions => {
             // Some servers reject a request without a client software name.
@@ -203,11 +203,11 @@ async fn send_request(
                 client_software_version: env!("CARGO_PKG_VERSION").into(),
                 ..ApiVersionsRequest::default()
             };
-            let answer = connection.call(&request).await?;
+            let response = connection.call(&request).await?;
             let supported =
-                answer.supported_features.iter().find(|feature| &*feature.name == "kraft.version");
+                response.supported_features.iter().find(|feature| &*feature.name == "kraft.version");
             let kraft_versions = supported.map_or((0, 0), |known| (known.min_version, known.max_version));
-            Ok(Response::ApiVersions { error: ErrorCode::from_wire(answer.error_code), kraft_versions })
+            Ok(Response::ApiVersions { error: ErrorCode::from_wire(response.error_code), kraft_versions })
         }
     }
 }

@@ -71,7 +71,7 @@ fn open_log(
     let home = MetadataDir {
         is_clean: options.clean_broker_epoch.is_some(),
         home: &options.home,
-        claimant: &options.claimant(),
+        identity: &options.identity(),
         config: &options.config,
         now_ms: options.clock.now_ms(),
     };

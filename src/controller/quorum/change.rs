@@ -64,7 +64,7 @@ impl Change {
 }
 
 /// The error for a rejected change.
-type Refused = (ErrorCode, String);
+type Rejected = (ErrorCode, String);
 
 /// The error message for a new voter whose controller listener does not respond.
 fn unreachable_voter(voter: &Voter, listener: &str, failure: CallFailure) -> String {
@@ -72,7 +72,7 @@ fn unreachable_voter(voter: &Voter, listener: &str, failure: CallFailure) -> Str
     let endpoint = Endpoint::named(&voter.endpoints, listener).or(voter.endpoints.first());
     let address = endpoint.map(|it| format!("{}:{}", it.host, it.port)).unwrap_or_default();
     let what = match failure {
-        CallFailure::Refused => "nothing listens",
+        CallFailure::Rejected => "nothing listens",
         CallFailure::Lost | CallFailure::Unsupported => "no controller is responding",
     };
     format!(
@@ -109,7 +109,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// The preconditions of every change.
-    fn check_change(&self) -> Result<(), Refused> {
+    fn check_change(&self) -> Result<(), Rejected> {
         let Role::Leader(leader_state) = &self.role else {
             return Err((ErrorCode::NotLeaderOrFollower, "This node is not the quorum leader.".to_owned()));
         };
@@ -129,7 +129,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    fn check_request(&self, now_ms: i64, request: &VoterChangeRequest) -> Result<(), Refused> {
+    fn check_request(&self, now_ms: i64, request: &VoterChangeRequest) -> Result<(), Rejected> {
         let voters = self.membership.voters();
         match request {
             VoterChangeRequest::Add { voter, .. } => {
@@ -167,7 +167,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// The remaining voters must have a caught-up majority.
-    fn check_remaining_voters(&self, now_ms: i64, rest: &VoterSet) -> Result<(), Refused> {
+    fn check_remaining_voters(&self, now_ms: i64, rest: &VoterSet) -> Result<(), Rejected> {
         let has_log =
             |voter: &&Voter| voter.key.matches(&self.local) || self.is_caught_up(now_ms, &voter.key);
         let count = rest.iter().filter(has_log).count();
@@ -263,11 +263,11 @@ impl<L: QuorumLog> Quorum<L> {
         kraft_versions: (i16, i16),
     ) -> Result<(), LogFailure> {
         let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
-        let is_asked = matches!(
+        let is_requested = matches!(
             &leader_state.change,
             Some(Change { stage: Stage::CheckingVersions { voter, .. }, .. }) if voter.key.id == target
         );
-        if !is_asked || error != ErrorCode::None {
+        if !is_requested || error != ErrorCode::None {
             self.calls.back_off(target, now_ms + self.settings.retry_backoff_ms);
             return Ok(());
         }

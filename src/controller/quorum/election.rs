@@ -5,7 +5,7 @@ use klamm_types::{LeaderEpoch, Offset};
 
 use super::log::{ElectionState, LogFailure, QuorumLog};
 use super::message::{BeginEpoch, EndEpoch, EpochEnd, Leadership, Request, Response, Vote};
-use super::role::{Ballot, FollowerState, Role};
+use super::role::{FollowerState, Role, Votes};
 use super::voters::{Endpoint, ReplicaKey};
 use super::{CallFailure, Quorum};
 
@@ -116,13 +116,13 @@ impl<L: QuorumLog> Quorum<L> {
             self.calls.back_off(target, now_ms + DISCOVERY_BACKOFF_MS);
             return Ok(());
         }
-        let ballot = match &mut self.role {
-            Role::Prospective { ballot, .. } if vote.pre_vote => ballot,
-            Role::Candidate { ballot, .. } if !vote.pre_vote => ballot,
+        let votes = match &mut self.role {
+            Role::Prospective { votes, .. } if vote.pre_vote => votes,
+            Role::Candidate { votes, .. } if !vote.pre_vote => votes,
             _ => return Ok(()),
         };
         if error == ErrorCode::None {
-            ballot.record(target, granted);
+            votes.record(target, granted);
             return self.count(now_ms);
         }
         self.calls.back_off(target, now_ms + self.settings.retry_backoff_ms);
@@ -132,8 +132,8 @@ impl<L: QuorumLog> Quorum<L> {
     /// A voter of Kafka 3 has no pre-vote. Only a real election can show whether it would vote for this node, so it
     /// counts as granting.
     pub(super) fn handle_unsupported_pre_vote(&mut self, now_ms: i64, target: i32) -> Result<(), LogFailure> {
-        if let Role::Prospective { ballot, .. } = &mut self.role {
-            ballot.record(target, true);
+        if let Role::Prospective { votes, .. } = &mut self.role {
+            votes.record(target, true);
             return self.count(now_ms);
         }
         // A node that may not vote yet learns of the leader from the responses to its pre-votes, or else to a fetch.
@@ -152,20 +152,20 @@ impl<L: QuorumLog> Quorum<L> {
             ids.iter().filter(|id| voters.get(**id).is_some()).count()
         };
         match &mut self.role {
-            Role::Prospective { ballot, .. } => {
-                if count(&ballot.granted) >= majority {
+            Role::Prospective { votes, .. } => {
+                if count(&votes.granted) >= majority {
                     return self.become_candidate(now_ms);
                 }
-                if count(&ballot.refused) > all - majority {
+                if count(&votes.rejected) > all - majority {
                     return self.abandon_pre_vote(now_ms);
                 }
             }
-            Role::Candidate { ballot, backoff_until_ms, .. } => {
-                if count(&ballot.granted) >= majority {
-                    let granting: Vec<i32> = ballot.granted.iter().copied().collect();
+            Role::Candidate { votes, backoff_until_ms, .. } => {
+                if count(&votes.granted) >= majority {
+                    let granting: Vec<i32> = votes.granted.iter().copied().collect();
                     return self.become_leader(now_ms, &granting);
                 }
-                if count(&ballot.refused) > all - majority && backoff_until_ms.is_none() {
+                if count(&votes.rejected) > all - majority && backoff_until_ms.is_none() {
                     let backoff_ms = 1 + self.random.below(self.settings.election_backoff_ms_max);
                     *backoff_until_ms = Some(now_ms + backoff_ms);
                 }
@@ -211,11 +211,11 @@ impl<L: QuorumLog> Quorum<L> {
         }
         let endpoint = self.reachable(&end.leader_endpoints);
         self.learn(now_ms, &Leadership { leader_id: Some(end.leader_id), epoch: end.epoch, endpoint })?;
-        let place = end.preferred.iter().position(|preferred| preferred.matches(&self.local));
-        let wait_ms = match place {
+        let position = end.preferred.iter().position(|preferred| preferred.matches(&self.local));
+        let wait_ms = match position {
             Some(0) => 0,
-            Some(place) => {
-                let step_ms = self.settings.retry_backoff_ms << place.min(10);
+            Some(position) => {
+                let step_ms = self.settings.retry_backoff_ms << position.min(10);
                 step_ms.min(self.settings.election_backoff_ms_max) + self.random.below(step_ms)
             }
             None => self.settings.election_backoff_ms_max,
@@ -257,7 +257,7 @@ impl<L: QuorumLog> Quorum<L> {
         self.handle_new_voter_failure(target, failure);
         if let Role::Follower(following) = &mut self.role
             && following.leader_id == target
-            && failure == CallFailure::Refused
+            && failure == CallFailure::Rejected
         {
             // The leader's process is gone, so skip the fetch timeout. If that is wrong, voters that still reach the
             // leader reject the pre-vote and no harm is done.
@@ -289,34 +289,34 @@ impl<L: QuorumLog> Quorum<L> {
                 self.may_vote = true;
                 return self.become_prospective(now_ms, None);
             }
-            self.ask_for_votes(now_ms, true, &Ballot::default());
+            self.request_votes(now_ms, true, &Votes::default());
             return Ok(());
         }
         self.discover_leader(now_ms);
         Ok(())
     }
 
-    pub(super) fn tick_ballot(&mut self, now_ms: i64) -> Result<(), LogFailure> {
+    pub(super) fn tick_votes(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         match &mut self.role {
-            Role::Prospective { ballot, election_deadline_ms, .. } => {
+            Role::Prospective { votes, election_deadline_ms, .. } => {
                 if *election_deadline_ms <= now_ms {
                     return self.abandon_pre_vote(now_ms);
                 }
-                let ballot = std::mem::take(ballot);
-                self.ask_for_votes(now_ms, true, &ballot);
-                if let Role::Prospective { ballot: place, .. } = &mut self.role {
-                    *place = ballot;
+                let votes = std::mem::take(votes);
+                self.request_votes(now_ms, true, &votes);
+                if let Role::Prospective { votes: position, .. } = &mut self.role {
+                    *position = votes;
                 }
                 self.count(now_ms)
             }
-            Role::Candidate { ballot, election_deadline_ms, backoff_until_ms } => {
+            Role::Candidate { votes, election_deadline_ms, backoff_until_ms } => {
                 if backoff_until_ms.unwrap_or(*election_deadline_ms) <= now_ms {
                     return self.become_prospective(now_ms, None);
                 }
-                let ballot = std::mem::take(ballot);
-                self.ask_for_votes(now_ms, false, &ballot);
-                if let Role::Candidate { ballot: place, .. } = &mut self.role {
-                    *place = ballot;
+                let votes = std::mem::take(votes);
+                self.request_votes(now_ms, false, &votes);
+                if let Role::Candidate { votes: position, .. } = &mut self.role {
+                    *position = votes;
                 }
                 self.count(now_ms)
             }
@@ -349,9 +349,9 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    fn ask_for_votes(&mut self, now_ms: i64, pre_vote: bool, ballot: &Ballot) {
+    fn request_votes(&mut self, now_ms: i64, pre_vote: bool, votes: &Votes) {
         for (voter, endpoint) in self.other_voters() {
-            if ballot.is_open(voter.id) {
+            if votes.is_open(voter.id) {
                 let candidate = self.local;
                 let epoch = self.state.epoch;
                 let last = self.last();
@@ -384,8 +384,8 @@ impl<L: QuorumLog> Quorum<L> {
 
     fn become_prospective(&mut self, now_ms: i64, lost: Option<Endpoint>) -> Result<(), LogFailure> {
         let election_deadline_ms = now_ms + self.random_election_timeout();
-        self.change_role(Role::Prospective { ballot: Ballot::of(self.local.id), election_deadline_ms, lost });
-        self.tick_ballot(now_ms)
+        self.change_role(Role::Prospective { votes: Votes::of(self.local.id), election_deadline_ms, lost });
+        self.tick_votes(now_ms)
     }
 
     /// The pre-vote was lost or timed out: returns to the previous leader, or to Unattached.
@@ -427,9 +427,9 @@ impl<L: QuorumLog> Quorum<L> {
         self.state = ElectionState { epoch, leader_id: None, voted: Some(self.local) };
         self.store()?;
         let election_deadline_ms = now_ms + self.random_election_timeout();
-        let ballot = Ballot::of(self.local.id);
-        self.change_role(Role::Candidate { ballot, election_deadline_ms, backoff_until_ms: None });
-        self.tick_ballot(now_ms)
+        let votes = Votes::of(self.local.id);
+        self.change_role(Role::Candidate { votes, election_deadline_ms, backoff_until_ms: None });
+        self.tick_votes(now_ms)
     }
 
     pub(super) fn become_follower(

@@ -19,7 +19,7 @@ impl<L: QuorumLog> Quorum<L> {
         fetch: Fetch,
     ) -> Result<(), LogFailure> {
         if let Some(error) = self.not_leading_in(fetch.epoch) {
-            let fetched = Fetched::refusing(error, self.leadership());
+            let fetched = Fetched::rejecting(error, self.leadership());
             self.respond(token, Response::Fetch(fetched));
             return Ok(());
         }
@@ -136,12 +136,12 @@ impl<L: QuorumLog> Quorum<L> {
     pub(super) fn discover_leader(&mut self, now_ms: i64) {
         let voters = self.other_voters();
         let targets: Vec<(i32, super::Endpoint)> = if voters.is_empty() {
-            let number = |place: usize| -2 - i32::try_from(place).unwrap_or(0);
+            let number = |position: usize| -2 - i32::try_from(position).unwrap_or(0);
             self.bootstrap
                 .iter()
                 .cloned()
                 .enumerate()
-                .map(|(place, endpoint)| (number(place), endpoint))
+                .map(|(position, endpoint)| (number(position), endpoint))
                 .collect()
         } else {
             voters.into_iter().map(|(key, endpoint)| (key.id, endpoint)).collect()
@@ -149,8 +149,8 @@ impl<L: QuorumLog> Quorum<L> {
         let count = i64::try_from(targets.len()).unwrap_or(0);
         let Ok(drawn) = usize::try_from(self.random.below(count)) else { return };
         // One at a time, because the first node probably knows the leader.
-        let is_asking = targets.iter().any(|(id, _)| self.calls.is_open(*id));
-        if let Some((target, endpoint)) = targets.into_iter().nth(drawn).filter(|_| !is_asking) {
+        let is_requesting = targets.iter().any(|(id, _)| self.calls.is_open(*id));
+        if let Some((target, endpoint)) = targets.into_iter().nth(drawn).filter(|_| !is_requesting) {
             let request = Request::Fetch(self.next_fetch(0));
             self.send(now_ms, target, endpoint, request);
         }

@@ -6,7 +6,7 @@ use klamm_protocol::ErrorCode;
 use klamm_types::Offset;
 
 use super::Quorum;
-use super::log::{AppendRefused, LogFailure, QuorumLog};
+use super::log::{AppendRejected, LogFailure, QuorumLog};
 use super::message::{AddVoter, Content, EpochEnd, FetchSnapshot, Fetched, Leadership, Request, UpdateVoter};
 use super::role::Role;
 
@@ -147,13 +147,13 @@ impl<L: QuorumLog> Quorum<L> {
                 self.membership.read_control_records(from, records);
                 Ok(true)
             }
-            Err(AppendRefused::Damaged(_)) => {
+            Err(AppendRejected::Damaged(_)) => {
                 // Fetch again. If the leader's own copy is corrupt this repeats, and the leader sees that the fetch
                 // offset does not advance.
                 self.calls.back_off(target, now_ms + self.settings.retry_backoff_ms);
                 Ok(false)
             }
-            Err(AppendRefused::Failed(failure)) => Err(failure),
+            Err(AppendRejected::Failed(failure)) => Err(failure),
         }
     }
 
@@ -193,16 +193,18 @@ impl<L: QuorumLog> Quorum<L> {
         &mut self,
         now_ms: i64,
         target: i32,
-        asked: &FetchSnapshot,
+        request: &FetchSnapshot,
         leadership: &Leadership,
         part: &Part,
     ) -> Result<(), LogFailure> {
         self.learn(now_ms, leadership)?;
         let Role::Follower(following) = &mut self.role else { return Ok(()) };
-        if following.leader_id != target || following.download != Some((asked.snapshot, asked.position)) {
+        if following.leader_id != target || following.download != Some((request.snapshot, request.position)) {
             return Ok(());
         }
-        if part.error != ErrorCode::None || part.position != asked.position || asked.epoch != self.state.epoch
+        if part.error != ErrorCode::None
+            || part.position != request.position
+            || request.epoch != self.state.epoch
         {
             // The snapshot may have been superseded; the next fetch finds out.
             following.download = None;
@@ -211,24 +213,25 @@ impl<L: QuorumLog> Quorum<L> {
         }
         following.fetch_deadline_ms = now_ms + self.settings.fetch_timeout_ms;
         let next = part.position + part.bytes.len() as u64;
-        following.download = (!part.bytes.is_empty() || next >= part.size).then_some((asked.snapshot, next));
-        self.log.write_snapshot(asked.snapshot, part.position, &part.bytes)?;
+        following.download =
+            (!part.bytes.is_empty() || next >= part.size).then_some((request.snapshot, next));
+        self.log.write_snapshot(request.snapshot, part.position, &part.bytes)?;
         if next < part.size {
             return Ok(());
         }
         if let Role::Follower(following) = &mut self.role {
             following.download = None;
         }
-        match self.log.install_snapshot(asked.snapshot, &mut self.membership) {
+        match self.log.install_snapshot(request.snapshot, &mut self.membership) {
             Ok(()) => {
-                self.raise_high_watermark(asked.snapshot.end_offset);
+                self.raise_high_watermark(request.snapshot.end_offset);
                 Ok(())
             }
-            Err(AppendRefused::Damaged(_)) => {
+            Err(AppendRejected::Damaged(_)) => {
                 self.calls.back_off(target, now_ms + self.settings.retry_backoff_ms);
                 Ok(())
             }
-            Err(AppendRefused::Failed(failure)) => Err(failure),
+            Err(AppendRejected::Failed(failure)) => Err(failure),
         }
     }
 }

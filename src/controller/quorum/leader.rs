@@ -324,7 +324,7 @@ impl<L: QuorumLog> Quorum<L> {
     pub(super) fn close_leader_state(&mut self, leader_state: LeaderState) {
         let leadership = self.leadership();
         for delayed in leader_state.delayed {
-            let fetched = Fetched::refusing(ErrorCode::NotLeaderOrFollower, leadership.clone());
+            let fetched = Fetched::rejecting(ErrorCode::NotLeaderOrFollower, leadership.clone());
             self.respond(delayed.token, Response::Fetch(fetched));
         }
         if let Some(change) = leader_state.change {

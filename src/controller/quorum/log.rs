@@ -14,7 +14,7 @@ pub struct LogFailure(pub String);
 
 /// Why a follower could not append what it fetched.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum AppendRefused {
+pub enum AppendRejected {
     /// Corrupt data, which is dropped and fetched again.
     #[error("the leader sent damaged records: {0}")]
     Damaged(String),
@@ -60,8 +60,8 @@ pub trait QuorumLog {
     fn append_as_leader(&mut self, batches: &[u8], epoch: LeaderEpoch) -> Result<(), LogFailure>;
 
     /// Appends the leader's batches unchanged. They must start at the log end offset; otherwise nothing is appended and
-    /// the error is [`AppendRefused::Damaged`].
-    fn append_as_follower(&mut self, batches: &[u8]) -> Result<(), AppendRefused>;
+    /// the error is [`AppendRejected::Damaged`].
+    fn append_as_follower(&mut self, batches: &[u8]) -> Result<(), AppendRejected>;
 
     /// Makes all appends durable.
     fn flush(&mut self) -> Result<(), LogFailure>;
@@ -89,12 +89,12 @@ pub trait QuorumLog {
     -> Result<(), LogFailure>;
 
     /// Installs the completely fetched snapshot, restarts the log at its end offset, and loads its voters into
-    /// `membership`. An invalid snapshot changes nothing and yields [`AppendRefused::Damaged`].
+    /// `membership`. An invalid snapshot changes nothing and yields [`AppendRejected::Damaged`].
     fn install_snapshot(
         &mut self,
         snapshot: SnapshotId,
         membership: &mut Membership,
-    ) -> Result<(), AppendRefused>;
+    ) -> Result<(), AppendRejected>;
 
     /// Persists the election state.
     fn store(&mut self, state: &ElectionState, membership: &Membership) -> Result<(), LogFailure>;

@@ -232,7 +232,7 @@ pub enum Content {
 
 impl Fetched {
     /// An error response.
-    pub(super) fn refusing(error: ErrorCode, leadership: Leadership) -> Self {
+    pub(super) fn rejecting(error: ErrorCode, leadership: Leadership) -> Self {
         Self {
             error,
             leadership,

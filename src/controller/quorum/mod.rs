@@ -26,7 +26,7 @@ pub use change::VoterChangeRequest;
 use klamm_protocol::ErrorCode;
 use klamm_types::{LeaderEpoch, Offset};
 pub use leader::ReplicaProgress;
-pub use log::{AppendRefused, ElectionState, LogFailure, QuorumLog, SnapshotPart};
+pub use log::{AppendRejected, ElectionState, LogFailure, QuorumLog, SnapshotPart};
 pub use message::{
     AddVoter, BeginEpoch, Content, EndEpoch, EpochEnd, Fetch, FetchSnapshot, Fetched, Leadership, Request,
     Response, SnapshotId, UpdateVoter, Vote,
@@ -99,7 +99,7 @@ pub struct QuorumOptions {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CallFailure {
     /// The connection was refused: the host is up, but the process is gone.
-    Refused,
+    Rejected,
     /// A network error or a timeout.
     Lost,
     /// The peer supports no version of the API that can carry the request.
@@ -119,7 +119,7 @@ pub enum Output {
         request: Request,
     },
     /// Respond to the request that arrived with this token.
-    Answer {
+    Respond {
         token: u64,
         /// The response to send.
         response: Response,
@@ -297,11 +297,11 @@ impl<L: QuorumLog> Quorum<L> {
             }
             (Request::Fetch(_), Response::Fetch(fetched)) => self.fetched(now_ms, target, fetched),
             (
-                Request::FetchSnapshot(asked),
+                Request::FetchSnapshot(requested),
                 Response::FetchSnapshot { error, leadership, size, position, bytes, .. },
             ) => {
                 let part = follower::Part { error, size, position, bytes };
-                self.handle_fetch_snapshot_response(now_ms, target, &asked, &leadership, &part)
+                self.handle_fetch_snapshot_response(now_ms, target, &requested, &leadership, &part)
             }
             (Request::UpdateVoter(_), Response::UpdateVoter { error, leadership }) => {
                 self.handle_update_voter_response(error);
@@ -320,7 +320,7 @@ impl<L: QuorumLog> Quorum<L> {
         self.calls.expire(now_ms, self.settings.retry_backoff_ms);
         match &self.role {
             Role::Unattached { .. } => self.tick_unattached(now_ms),
-            Role::Prospective { .. } | Role::Candidate { .. } => self.tick_ballot(now_ms),
+            Role::Prospective { .. } | Role::Candidate { .. } => self.tick_votes(now_ms),
             Role::Follower(_) => self.tick_follower(now_ms),
             Role::Leader(_) => self.tick_leader(now_ms),
             Role::Resigned { .. } => self.tick_resigned(now_ms),
@@ -443,7 +443,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     fn respond(&mut self, token: u64, response: Response) {
-        self.outputs.push(Output::Answer { token, response });
+        self.outputs.push(Output::Respond { token, response });
     }
 
     /// Sends a request unless one to that node is in flight or its backoff has not expired.

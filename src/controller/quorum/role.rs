@@ -25,14 +25,14 @@ pub(super) enum Role {
     },
     /// Running a pre-vote.
     Prospective {
-        ballot: Ballot,
+        votes: Votes,
         /// When the pre-vote times out.
         election_deadline_ms: i64,
         /// The lost leader, which it follows again if the pre-vote fails.
         lost: Option<Endpoint>,
     },
     Candidate {
-        ballot: Ballot,
+        votes: Votes,
         /// When the election times out.
         election_deadline_ms: i64,
         /// After a lost election: when to try again.
@@ -70,28 +70,28 @@ pub(super) struct FollowerState {
 
 /// The results of one round of voting.
 #[derive(Debug, Default)]
-pub(super) struct Ballot {
+pub(super) struct Votes {
     pub granted: BTreeSet<i32>,
-    pub refused: BTreeSet<i32>,
+    pub rejected: BTreeSet<i32>,
 }
 
-impl Ballot {
+impl Votes {
     /// A ballot with the candidate's own vote.
     pub(super) fn of(id: i32) -> Self {
-        Self { granted: BTreeSet::from([id]), refused: BTreeSet::new() }
+        Self { granted: BTreeSet::from([id]), rejected: BTreeSet::new() }
     }
 
     pub(super) fn record(&mut self, id: i32, granted: bool) {
         if granted {
             self.granted.insert(id);
-            self.refused.remove(&id);
+            self.rejected.remove(&id);
         } else if !self.granted.contains(&id) {
-            self.refused.insert(id);
+            self.rejected.insert(id);
         }
     }
 
     pub(super) fn is_open(&self, id: i32) -> bool {
-        !self.granted.contains(&id) && !self.refused.contains(&id)
+        !self.granted.contains(&id) && !self.rejected.contains(&id)
     }
 }
 
@@ -210,11 +210,11 @@ mod tests {
 
     #[test]
     fn a_granted_vote_is_not_revoked() {
-        let mut ballot = Ballot::of(1);
-        ballot.record(2, false);
-        ballot.record(2, true);
-        ballot.record(2, false);
-        assert!(ballot.granted.contains(&2) && ballot.refused.is_empty());
+        let mut votes = Votes::of(1);
+        votes.record(2, false);
+        votes.record(2, true);
+        votes.record(2, false);
+        assert!(votes.granted.contains(&2) && votes.rejected.is_empty());
     }
 
     #[test]

@@ -76,7 +76,7 @@ fn cve_2024_27309_removing_one_of_several_acls_leaves_the_others() {
 }
 
 #[test]
-fn an_entry_that_kafka_would_not_take_is_refused_by_itself() {
+fn an_entry_that_kafka_would_not_take_is_rejected_by_itself() {
     let mut cluster = guarded(31);
     let good = || acl("a", "User:anna", Operation::Read);
     let range = |host: &str| AclCreation { host: host.into(), ..good() };
@@ -109,13 +109,13 @@ fn acl_changes_require_an_authorizer_and_permission() {
     assert_eq!(add(&mut cluster, creation()), [ErrorCode::SecurityDisabled]);
     let mut cluster = guarded(33);
     let request = CreateAclsRequest { creations: creation(), ..Default::default() };
-    let refused = ErrorCode::ClusterAuthorizationFailed.code();
-    assert_eq!(cluster.decide_as("anna", 0, create_acls, &request).results[0].error_code, refused);
+    let rejected = ErrorCode::ClusterAuthorizationFailed.code();
+    assert_eq!(cluster.decide_as("anna", 0, create_acls, &request).results[0].error_code, rejected);
     assert_eq!(cluster.image.acls().count(), 0);
     assert_eq!(cluster.decide_as("root", 0, create_acls, &request).results[0].error_code, 0);
     let request = DeleteAclsRequest { filters: vec![filter(None, None)], ..Default::default() };
     let response = cluster.decide_as("anna", 0, delete_acls, &request);
-    assert_eq!((response.filter_results[0].error_code, cluster.image.acls().count()), (refused, 1));
+    assert_eq!((response.filter_results[0].error_code, cluster.image.acls().count()), (rejected, 1));
     assert!(response.filter_results[0].matching_acls.is_empty(), "nobody learns what there is");
 }
 
@@ -156,10 +156,10 @@ fn topic_creation_and_deletion_are_authorized_per_topic() {
     ];
     let request = DeleteTopicsRequest { topics, ..Default::default() };
     let response = cluster.decide_as("anna", 0, crate::topic_changes::delete, &request);
-    let said: Vec<_> = response.responses.iter().map(|it| (it.name.as_deref(), it.error_code)).collect();
+    let message: Vec<_> = response.responses.iter().map(|it| (it.name.as_deref(), it.error_code)).collect();
     let unknown = ErrorCode::UnknownTopicOrPartition.code();
     assert_eq!(
-        said,
+        message,
         [
             (Some("known"), denied),
             (None, denied),

@@ -104,7 +104,7 @@ fn registering_the_same_incarnation_again_keeps_epoch_and_state() {
 }
 
 #[test]
-fn registrations_that_do_not_fit_the_cluster_are_refused() {
+fn registrations_that_do_not_fit_the_cluster_are_rejected() {
     let mut cluster = Cluster::with_brokers(1);
     let good = cluster.registration(2, -1);
     let with = |change: &dyn Fn(&mut BrokerRegistrationRequest)| {

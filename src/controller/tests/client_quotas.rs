@@ -134,15 +134,15 @@ fn invalid_entities_and_values_are_rejected() {
 fn entities_are_independent_and_duplicates_are_rejected() {
     let mut cluster = Cluster::new();
     let rate = [("producer_byte_rate", Some(7.0))];
-    let asked = || {
+    let request = || {
         let pair = entry(&[("user", Some("anna")), ("client-id", None)], &rate);
         let same_pair = entry(&[("client-id", None), ("user", Some("anna"))], &rate);
         vec![entry(ANNA, &rate), pair, same_pair, entry(ADDRESS, &rate)]
     };
     let invalid = ErrorCode::InvalidRequest;
-    assert_eq!(send(&mut cluster, asked(), true), [ErrorCode::None, invalid, invalid, invalid]);
+    assert_eq!(send(&mut cluster, request(), true), [ErrorCode::None, invalid, invalid, invalid]);
     assert!(cluster.image.client_quotas().is_empty(), "it was only asked");
-    assert_eq!(send(&mut cluster, asked(), false), [ErrorCode::None, invalid, invalid, invalid]);
+    assert_eq!(send(&mut cluster, request(), false), [ErrorCode::None, invalid, invalid, invalid]);
     assert_eq!(cluster.image.client_quotas().len(), 1);
 }
 

@@ -40,24 +40,24 @@ fn a_level_is_taken_only_if_every_node_supports_it() {
 }
 
 #[test]
-fn levels_go_down_only_when_asked_and_never_over_records_that_would_be_lost() {
+fn levels_go_down_only_on_request_and_never_if_records_would_be_lost() {
     let mut cluster = Cluster::at_level(29, true);
-    let refused = ErrorCode::InvalidUpdateVersion;
-    assert_eq!(set(&mut cluster, &[("metadata.version", 28, 1)], false), [refused]);
-    assert_eq!(set(&mut cluster, &[("metadata.version", 22, 2)], false), [refused]);
-    assert_eq!(set(&mut cluster, &[("metadata.version", 22, 3)], false), [refused]);
+    let rejected = ErrorCode::InvalidUpdateVersion;
+    assert_eq!(set(&mut cluster, &[("metadata.version", 28, 1)], false), [rejected]);
+    assert_eq!(set(&mut cluster, &[("metadata.version", 22, 2)], false), [rejected]);
+    assert_eq!(set(&mut cluster, &[("metadata.version", 22, 3)], false), [rejected]);
     assert_eq!(set(&mut cluster, &[("metadata.version", 23, 2)], false), [ErrorCode::None]);
     assert_eq!(set(&mut cluster, &[("group.version", 1, 2)], false), [ErrorCode::None], "it is there");
     for unknown in [("no.such", 1, 1), ("group.version", -1, 1), ("group.version", 9, 1)] {
-        assert_eq!(set(&mut cluster, &[unknown], false), [refused]);
+        assert_eq!(set(&mut cluster, &[unknown], false), [rejected]);
     }
 }
 
 #[test]
 fn there_is_no_way_back_from_kafka_4_4_to_4_3() {
-    let refused = ErrorCode::InvalidUpdateVersion;
+    let rejected = ErrorCode::InvalidUpdateVersion;
     for (from, to, expected) in
-        [(31, 30, ErrorCode::None), (32, 31, refused), (33, 32, refused), (33, 30, refused)]
+        [(31, 30, ErrorCode::None), (32, 31, rejected), (33, 32, rejected), (33, 30, rejected)]
     {
         let mut cluster = Cluster::at_level(from, true);
         for kind in [2, 3] {
@@ -72,7 +72,7 @@ fn there_is_no_way_back_from_kafka_4_4_to_4_3() {
     for level in 31..=33 {
         assert_eq!(set(&mut cluster, &[("metadata.version", level, 1)], false), [ErrorCode::None]);
     }
-    assert_eq!(set(&mut cluster, &[("metadata.version", 34, 1)], false), [refused], "not in production");
+    assert_eq!(set(&mut cluster, &[("metadata.version", 34, 1)], false), [rejected], "not in production");
 }
 
 #[test]

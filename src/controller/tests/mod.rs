@@ -269,7 +269,7 @@ impl Cluster {
             broker_epoch: self.epoch_of(*broker),
             ..Default::default()
         };
-        let asked = PartitionData {
+        let requested = PartitionData {
             partition_index: 0,
             leader_epoch: partition.leader_epoch,
             new_isr_with_epochs: isr.iter().map(state).collect(),
@@ -280,7 +280,7 @@ impl Cluster {
         AlterPartitionRequest {
             broker_id: partition.leader,
             broker_epoch: self.epoch_of(partition.leader),
-            topics: vec![TopicData { topic_id, partitions: vec![asked], ..Default::default() }],
+            topics: vec![TopicData { topic_id, partitions: vec![requested], ..Default::default() }],
             ..Default::default()
         }
     }

@@ -119,8 +119,8 @@ fn kafka_14139_a_wiped_follower_that_is_known_by_its_epoch_alone() {
     before.topics[0].partitions[0].partition_epoch = cluster.partition("t", 0).partition_epoch;
     assert_eq!(partition_code(&cluster.alter(&before)), ErrorCode::IneligibleReplica);
     // A leader from before KIP-903 sends no broker epochs, so its request is accepted.
-    let asked = &mut before.topics[0].partitions[0];
-    (asked.new_isr, asked.new_isr_with_epochs) = (vec![1, 2], Vec::new());
+    let requested = &mut before.topics[0].partitions[0];
+    (requested.new_isr, requested.new_isr_with_epochs) = (vec![1, 2], Vec::new());
     assert_eq!(partition_code(&cluster.alter(&before)), ErrorCode::None);
 }
 
@@ -287,7 +287,7 @@ fn elect_leaders_runs_preferred_and_unclean_elections() {
 }
 
 #[test]
-fn an_election_of_all_leaves_out_what_needs_none() {
+fn an_election_of_all_omits_partitions_that_need_none() {
     let mut cluster = Cluster::with_brokers(2);
     cluster.create("t", &[&[1, 2], &[2, 1]], &[]);
     cluster.kill(1);

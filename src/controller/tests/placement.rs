@@ -61,13 +61,13 @@ fn fenced_brokers_come_last_and_never_first() {
     for replicas in place(&cluster.image, 12, 3, &mut 0).unwrap() {
         assert!(replicas[0] != 1 && replicas.contains(&1));
     }
-    let refused = place(&cluster.image, 1, 4, &mut 0).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::InvalidReplicationFactor);
-    assert!(refused.description().contains("3 broker(s)"));
+    let rejected = place(&cluster.image, 1, 4, &mut 0).unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::InvalidReplicationFactor);
+    assert!(rejected.description().contains("3 broker(s)"));
     cluster.kill(2);
     cluster.kill(3);
-    let refused = place(&cluster.image, 1, 1, &mut 0).unwrap_err();
-    assert!(refused.description().contains("fenced"));
+    let rejected = place(&cluster.image, 1, 1, &mut 0).unwrap_err();
+    assert!(rejected.description().contains("fenced"));
 }
 
 #[test]

@@ -82,7 +82,7 @@ fn another_order_or_fewer_replicas_is_done_at_once() {
 }
 
 #[test]
-fn a_move_that_is_cancelled_leaves_what_was_there() {
+fn a_cancelled_reassignment_restores_the_replicas() {
     let mut cluster = four_brokers(&[1, 2]);
     assert_eq!(reassign_with(&mut cluster, None, true), ErrorCode::NoReassignmentInProgress);
     reassign(&mut cluster, &[3, 4]);

@@ -138,7 +138,7 @@ fn expired_tokens_are_removed_and_others_stay() {
 }
 
 #[test]
-fn tokens_are_refused_with_kafkas_codes() {
+fn tokens_are_rejected_with_kafkas_codes() {
     let anna = Principal::user("anna");
     let by_token = Principal { by_token: true, ..anna.clone() };
     let group = |name: &str| CreatableRenewers {

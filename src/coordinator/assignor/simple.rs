@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_new_member_gets_moves() {
+    fn only_the_partitions_for_a_new_member_move() {
         let mut before = of_a(&vec![Partitions::default(); 3], 13);
         before.insert(0, Partitions::default());
         let after = of_a(&before, 13);

@@ -145,9 +145,12 @@ fn any_previous_assignment_yields_one_subscribed_owner_per_partition() {
             let mut owned = BTreeSet::new();
             for (id, partitions) in &assigned {
                 let at = ids.iter().position(|other| other == id).unwrap();
-                for place in partitions.flat() {
-                    assert!(topics[at].contains(&place.0), "seed {seed}: {id} does not read {place:?}");
-                    assert!(owned.insert(place), "seed {seed}: {place:?} has two owners");
+                for partition in partitions.flat() {
+                    assert!(
+                        topics[at].contains(&partition.0),
+                        "seed {seed}: {id} does not read {partition:?}"
+                    );
+                    assert!(owned.insert(partition), "seed {seed}: {partition:?} has two owners");
                 }
             }
             let read: BTreeSet<Uuid> = topics.iter().flatten().copied().collect();

@@ -36,12 +36,13 @@ impl State {
 
     pub(crate) fn list_groups(&self, states: &[Str], types: &[Str]) -> Vec<ListedGroup> {
         // Kafka's filter spells the state NotReady as `not_ready`.
-        let is = |wanted: &Str, name: &str| {
-            wanted.eq_ignore_ascii_case(name)
-                || (name == "NotReady" && wanted.eq_ignore_ascii_case("not_ready"))
+        let is = |requested: &Str, name: &str| {
+            requested.eq_ignore_ascii_case(name)
+                || (name == "NotReady" && requested.eq_ignore_ascii_case("not_ready"))
         };
-        let allows =
-            |filter: &[Str], name: &str| filter.is_empty() || filter.iter().any(|wanted| is(wanted, name));
+        let allows = |filter: &[Str], name: &str| {
+            filter.is_empty() || filter.iter().any(|requested| is(requested, name))
+        };
         let listed = self.groups.iter().filter(|(_, group)| {
             allows(states, group.state_name()) && allows(types, group.group_type().name())
         });

@@ -77,7 +77,7 @@ impl OffsetIndexFile {
     }
 
     /// The error that Kafka's sanity check at startup would find, which makes it rebuild the index.
-    pub fn sanity_fault(&self) -> Option<String> {
+    pub fn sanity_error(&self) -> Option<String> {
         let last = self.last?;
         if last.offset < self.base {
             let last = last.offset;
@@ -109,7 +109,7 @@ impl TimeIndexFile {
     }
 
     /// The error that Kafka's sanity check at startup would find, which makes it rebuild the index.
-    pub fn sanity_fault(&self) -> Option<String> {
+    pub fn sanity_error(&self) -> Option<String> {
         let last = self.last?;
         let first = self.entries.first()?;
         if last.timestamp_ms < first.timestamp_ms {
@@ -220,7 +220,7 @@ mod tests {
             let entries: Vec<_> =
                 index.entries.iter().map(|entry| (entry.offset.0, entry.position)).collect();
             assert_eq!(entries, [(1_005, 100), (1_009, 200)]);
-            assert_eq!(index.sanity_fault(), None);
+            assert_eq!(index.sanity_error(), None);
             let positions =
                 [1_000, 1_005, 1_008, 1_009, 5_000].map(|offset| index.position_before(Offset(offset)));
             assert_eq!(positions, [0, 100, 100, 200, 200]);
@@ -231,17 +231,17 @@ mod tests {
     fn sanity_check_failures_are_reported() {
         written(&[0xff; 12], |disk, path| {
             let offsets = OffsetIndexFile::read(disk, path, Offset(7)).unwrap();
-            assert!(offsets.sanity_fault().unwrap().contains("before the segment's base"));
+            assert!(offsets.sanity_error().unwrap().contains("before the segment's base"));
             let times = TimeIndexFile::read(disk, path, Offset(7)).unwrap();
-            assert!(times.sanity_fault().unwrap().contains("before the segment's base"));
+            assert!(times.sanity_error().unwrap().contains("before the segment's base"));
         });
         written(&[0, 0, 0, 1, 0, 0, 0, 0, 0], |disk, path| {
             let index = OffsetIndexFile::read(disk, path, Offset(7)).unwrap();
-            assert!(index.sanity_fault().unwrap().contains("not a multiple of 8"));
+            assert!(index.sanity_error().unwrap().contains("not a multiple of 8"));
         });
         written(&[], |disk, path| {
             assert!(OffsetIndexFile::read(disk, path, Offset(7)).unwrap().is_empty());
-            assert_eq!(TimeIndexFile::read(disk, path, Offset(7)).unwrap().sanity_fault(), None);
+            assert_eq!(TimeIndexFile::read(disk, path, Offset(7)).unwrap().sanity_error(), None);
         });
     }
 }

@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn a_cursor_stops_before_the_offset_it_is_given() {
-        let (_folder, log) = log(&[(0, &[batch(0, 10, 1), batch(10, 10, 1)])]);
+        let (_dir, log) = log(&[(0, &[batch(0, 10, 1), batch(10, 10, 1)])]);
         let mut cursor = log.cursor(Offset::ZERO);
         assert_eq!(offsets(&cursor.read(1 << 20, Offset(10)).unwrap().unwrap()), [0]);
         assert_eq!(cursor.read(1 << 20, Offset(10)).unwrap(), None);
@@ -274,7 +274,7 @@ mod tests {
     #[test]
     fn damage_in_a_sealed_segment_is_an_error_and_not_an_end() {
         let good = batch(0, 1, 1);
-        let (_folder, log) = log(&[(0, &[good.clone(), good.slice(..30)]), (5, &[batch(5, 1, 1)])]);
+        let (_dir, log) = log(&[(0, &[good.clone(), good.slice(..30)]), (5, &[batch(5, 1, 1)])]);
         let mut cursor = log.cursor(Offset::ZERO);
         cursor.read(1 << 20, Offset(i64::MAX)).unwrap().unwrap();
         let Err(StorageError::Damaged(damage)) = cursor.read(1 << 20, Offset(i64::MAX)) else { panic!() };

@@ -192,11 +192,11 @@ impl DirectoryInfo {
         if bytes.is_empty() && (is_lazy || self.state != State::Clean) {
             return Ok(Some(BTreeMap::new()));
         }
-        let ParsedFile { value, fault } = text::offsets(&bytes);
-        if let Some(fault) = fault {
+        let ParsedFile { value, error } = text::offsets(&bytes);
+        if let Some(error) = error {
             // Recovery cannot tell which records were deleted.
             let severity = if name == LOG_START_OFFSET_FILE { Severity::Damage } else { self.severity() };
-            self.findings.push(Finding::damage(path, fault, Remedy::WriteCheckpoint).with_severity(severity));
+            self.findings.push(Finding::damage(path, error, Remedy::WriteCheckpoint).with_severity(severity));
         }
         Ok(value)
     }
@@ -212,10 +212,10 @@ impl DirectoryInfo {
             return Ok(());
         };
         self.files += 1;
-        let ParsedFile { value, fault } = text::meta_properties(&bytes);
+        let ParsedFile { value, error } = text::meta_properties(&bytes);
         let damage = |what: String| Finding::damage(&*path, what, properties_remedy(&bytes, known));
-        if let Some(fault) = fault {
-            self.findings.push(damage(fault));
+        if let Some(error) = error {
+            self.findings.push(damage(error));
         }
         let Some(meta) = value else { return Ok(()) };
         self.meta = Some(meta);

@@ -378,10 +378,10 @@ fn read_epochs(context: &Context, findings: &mut Findings) -> io::Result<Option<
     let Some(bytes) = read_bounded(&*context.disk, &path)?.filter(|bytes| !bytes.is_empty()) else {
         return Ok(None);
     };
-    let ParsedFile { value, fault } = text::epochs(&bytes);
-    if let Some(fault) = fault {
+    let ParsedFile { value, error } = text::epochs(&bytes);
+    if let Some(error) = error {
         findings.push(
-            Finding::damage(path, fault, Remedy::RebuildEpochs).with_severity(context.severity_of_files()),
+            Finding::damage(path, error, Remedy::RebuildEpochs).with_severity(context.severity_of_files()),
         );
     }
     Ok(value)
@@ -465,9 +465,9 @@ fn check_topic_id(context: &Context, known: Option<Uuid>, findings: &mut Finding
         }
         return Ok(());
     };
-    let ParsedFile { value, fault } = text::topic_id(&bytes);
-    if let Some(fault) = fault {
-        findings.push(Finding::damage(&*path, fault, remedy.clone()).with_severity(severity));
+    let ParsedFile { value, error } = text::topic_id(&bytes);
+    if let Some(error) = error {
+        findings.push(Finding::damage(&*path, error, remedy.clone()).with_severity(severity));
     }
     if let (Some(found), Some(due)) = (value, due)
         && found != due

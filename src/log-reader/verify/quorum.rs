@@ -41,7 +41,7 @@ pub(super) fn check_state(
     let latest = context.epochs.as_ref().and_then(|epochs| epochs.last()).map(|(epoch, _)| *epoch);
     let unknown = KnownQuorum::default();
     let quorum = known.map_or(&unknown, |known| &known.quorum);
-    if let Err(what) = state_fault(&bytes, latest, quorum) {
+    if let Err(what) = state_error(&bytes, latest, quorum) {
         let remedy =
             if needs_none { Remedy::RenameToKept(NEEDS_NO_VOTE) } else { Remedy::Manual(VOTE_IS_LOST) };
         findings.push(Finding::damage(path, what, remedy).with_severity(context.severity_of_files()));
@@ -63,7 +63,7 @@ impl MetadataSnapshots {
         path: &Path,
         (end, epoch): (Offset, i32),
     ) -> io::Result<()> {
-        match snapshot_fault(disk, path, epoch)? {
+        match snapshot_error(disk, path, epoch)? {
             Some(finding) => self.damaged.push((end, finding)),
             None => self.sound.push(end),
         }
@@ -104,7 +104,7 @@ impl MetadataSnapshots {
 pub(super) fn check_bootstrap(disk: &dyn Disk, path: &Path, findings: &mut Findings) -> io::Result<()> {
     const NEVER_STARTED: &str = "this node never started: format the directory again";
     const STARTED: &str = "it was read at the first start only";
-    let Some(mut finding) = snapshot_fault(disk, path, 0)? else { return Ok(()) };
+    let Some(mut finding) = snapshot_error(disk, path, 0)? else { return Ok(()) };
     let dir = path.with_file_name(format!("{METADATA_TOPIC}-0"));
     let mut has_begun = false;
     if disk.stat(&dir)?.is_some() {
@@ -118,7 +118,7 @@ pub(super) fn check_bootstrap(disk: &dyn Disk, path: &Path, findings: &mut Findi
 }
 
 /// `latest` is the log's last epoch, and `quorum` comes from its control records.
-fn state_fault(bytes: &[u8], latest: Option<LeaderEpoch>, quorum: &KnownQuorum) -> Result<(), String> {
+fn state_error(bytes: &[u8], latest: Option<LeaderEpoch>, quorum: &KnownQuorum) -> Result<(), String> {
     let json: Value = serde_json::from_slice(bytes).map_err(|error| format!("not JSON: {error}"))?;
     let integer =
         |name: &str| json.get(name).and_then(Value::as_i64).ok_or_else(|| format!("{name} is missing"));
@@ -214,7 +214,7 @@ impl QuorumState {
 
 /// Checks a metadata snapshot or `bootstrap.checkpoint`: contiguous batches from offset 0, all in the snapshot's epoch,
 /// from header to footer.
-fn snapshot_fault(disk: &dyn Disk, path: &Path, epoch: i32) -> io::Result<Option<Finding>> {
+fn snapshot_error(disk: &dyn Disk, path: &Path, epoch: i32) -> io::Result<Option<Finding>> {
     let file = match disk.open(path, Access::Read) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -257,7 +257,7 @@ impl SnapshotCheck {
     fn check(&mut self, bytes: &[u8]) -> Result<(), String> {
         let batch = BatchRef::first(bytes).map_err(|error| error.to_string())?;
         check_records(&batch, &DecompressionLimits::default(), &mut self.scratch)
-            .map_err(|fault| fault.to_string())?;
+            .map_err(|problem| problem.to_string())?;
         let header = &batch.header;
         if header.base_offset != self.next {
             return Err(format!("its base offset is {}, expected {}", header.base_offset, self.next));

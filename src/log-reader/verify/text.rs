@@ -14,15 +14,15 @@ pub(super) struct ParsedFile<T> {
     /// What a broker would read; `None` if it would reject the file.
     pub(super) value: Option<T>,
     /// How the file differs from what a broker writes.
-    pub(super) fault: Option<String>,
+    pub(super) error: Option<String>,
 }
 
 impl<T> ParsedFile<T> {
     /// Parses like a broker, then applies the strict check.
     fn read(lenient: Result<T, CheckpointError>, strict: impl FnOnce() -> Result<(), String>) -> Self {
         match lenient {
-            Err(error) => Self { value: None, fault: Some(error.to_string()) },
-            Ok(value) => Self { value: Some(value), fault: strict().err() },
+            Err(error) => Self { value: None, error: Some(error.to_string()) },
+            Ok(value) => Self { value: Some(value), error: strict().err() },
         }
     }
 }
@@ -34,7 +34,7 @@ pub(super) fn epochs(bytes: &[u8]) -> ParsedFile<Vec<(LeaderEpoch, Offset)>> {
     });
     let grows = |pair: &[(LeaderEpoch, Offset)]| pair[0].0 < pair[1].0 && pair[0].1 <= pair[1].1;
     if text.value.as_ref().is_some_and(|entries| !entries.windows(2).all(grows)) {
-        text = ParsedFile { value: None, fault: Some("its epochs do not grow".to_owned()) };
+        text = ParsedFile { value: None, error: Some("its epochs do not grow".to_owned()) };
     }
     text
 }
@@ -42,7 +42,7 @@ pub(super) fn epochs(bytes: &[u8]) -> ParsedFile<Vec<(LeaderEpoch, Offset)>> {
 /// One of the four offset checkpoints. Kafka creates them empty.
 pub(super) fn offsets(bytes: &[u8]) -> ParsedFile<BTreeMap<TopicPartition, Offset>> {
     if bytes.is_empty() {
-        return ParsedFile { value: Some(BTreeMap::new()), fault: None };
+        return ParsedFile { value: Some(BTreeMap::new()), error: None };
     }
     let is_entry = |words: &[&str]| match words {
         [topic, partition, offset] => {
@@ -51,12 +51,12 @@ pub(super) fn offsets(bytes: &[u8]) -> ParsedFile<BTreeMap<TopicPartition, Offse
         _ => false,
     };
     let mut text = ParsedFile::read(parse_offsets(bytes), || lines(bytes, is_entry));
-    if let (Some(value), None) = (&text.value, &text.fault) {
+    if let (Some(value), None) = (&text.value, &text.error) {
         let entries = bytes.iter().filter(|byte| **byte == b'\n').count().saturating_sub(2);
         if entries != value.len() {
-            text.fault = Some("a partition is listed twice".to_owned());
+            text.error = Some("a partition is listed twice".to_owned());
         } else if let Some((partition, offset)) = value.iter().find(|(_, offset)| offset.0 < 0) {
-            text.fault = Some(format!("{partition} is at {offset}"));
+            text.error = Some(format!("{partition} is at {offset}"));
         }
     }
     text
@@ -135,7 +135,7 @@ mod tests {
         sound: &[u8],
         read: impl Fn(&[u8]) -> ParsedFile<T>,
     ) -> Vec<String> {
-        let ParsedFile { value: Some(value), fault: None } = read(sound) else {
+        let ParsedFile { value: Some(value), error: None } = read(sound) else {
             panic!("the sound text is refused")
         };
         let mut changed: Vec<Vec<u8>> = Vec::new();
@@ -152,7 +152,7 @@ mod tests {
         }
         let is_unseen = |bytes: &Vec<u8>| {
             let text = read(bytes);
-            text.fault.is_none() && text.value.as_ref() == Some(&value)
+            text.error.is_none() && text.value.as_ref() == Some(&value)
         };
         changed
             .iter()
@@ -183,9 +183,9 @@ mod tests {
     fn tolerated_deviations_differ_from_parse_errors() {
         let text = epochs(b"0\n1\n 3 07\n");
         assert_eq!(text.value, Some(vec![(LeaderEpoch(3), Offset(7))]));
-        assert!(text.fault.is_some());
+        assert!(text.error.is_some());
         assert!(epochs(b"0\n2\n3 7\n2 9\n").value.is_none());
-        assert_eq!(offsets(b"0\n2\na 0 1\na 0 2\n").fault.as_deref(), Some("a partition is listed twice"));
-        assert_eq!(offsets(b"").fault, None);
+        assert_eq!(offsets(b"0\n2\na 0 1\na 0 2\n").error.as_deref(), Some("a partition is listed twice"));
+        assert_eq!(offsets(b"").error, None);
     }
 }

@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use klamm_record::{
-    BatchHeader, BatchRef, DecompressionLimits, LegacyMessage, Scratch, StoredFault, check_records,
+    BatchHeader, BatchRef, DecompressionLimits, LegacyMessage, Scratch, StoredBatchError, check_records,
 };
 use klamm_storage::disk::{Access, ReadFile};
 use klamm_storage::log_files::Suffix;
@@ -271,8 +271,8 @@ impl Reader<'_> {
         let batch = BatchRef { header: *header, bytes: scanner.bytes(scanned)? };
         let broken = match check_records(&batch, &LIMITS, scratch) {
             Ok(()) => None,
-            Err(fault) if fault.is_of_records() => Some(fault),
-            Err(fault) => return Err(ScanError::invalid(position, fault)),
+            Err(error) if error.is_of_records() => Some(error),
+            Err(error) => return Err(ScanError::invalid(position, error)),
         };
         while let Some(snapshot) = snapshots.first().filter(|snapshot| **snapshot <= header.base_offset) {
             producer_events.snapshot(*snapshot);
@@ -288,8 +288,8 @@ impl Reader<'_> {
         report.epochs.add(context, position, header);
         producer_events.batch(position, &batch, scratch);
         index_check.batch(position, header.base_offset, last, header.max_timestamp_ms, Some(&batch))?;
-        if let Some(fault) = broken {
-            let finding = broken_records(path, &fault);
+        if let Some(error) = broken {
+            let finding = broken_records(path, &error);
             report.findings.push(finding.at(position).of(header.base_offset));
         }
         self.misplaced(verdict);
@@ -420,8 +420,8 @@ impl Reader<'_> {
 }
 
 /// The CRC matches, so neither recovery nor a repair changes the batch.
-fn broken_records(path: &Path, fault: &StoredFault) -> Finding {
-    Finding::damage(path, format!("{fault}, but the CRC matches: it was written like this"), Remedy::Nothing)
+fn broken_records(path: &Path, error: &StoredBatchError) -> Finding {
+    Finding::damage(path, format!("{error}, but the CRC matches: it was written like this"), Remedy::Nothing)
 }
 
 impl EpochTally {

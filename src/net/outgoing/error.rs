@@ -47,7 +47,7 @@ pub enum ConnectionError {
     },
     /// The broker returned an error code while the connection was being set up.
     #[error("{peer}: {} ({})", .code.message(), .code.name())]
-    Refused { peer: Arc<str>, code: ErrorCode },
+    Rejected { peer: Arc<str>, code: ErrorCode },
 }
 
 impl ConnectionError {
@@ -56,8 +56,8 @@ impl ConnectionError {
         match self {
             Self::Connect { .. } | Self::Disconnected { .. } | Self::TimedOut { .. } => true,
             // A controller that has yet to learn its cluster id.
-            Self::Refused { code: ErrorCode::BrokerNotAvailable, .. } => true,
-            Self::Refused { code, .. } => code.is_retriable(),
+            Self::Rejected { code: ErrorCode::BrokerNotAvailable, .. } => true,
+            Self::Rejected { code, .. } => code.is_retriable(),
             _ => false,
         }
     }
@@ -71,14 +71,14 @@ impl ConnectionError {
                 | Self::Directory { .. }
                 | Self::Encode { .. }
                 | Self::UnsupportedVersion { .. }
-                | Self::Refused { .. }
+                | Self::Rejected { .. }
                 | Self::Login { .. }
         )
     }
 
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
-            Self::Refused { code, .. } => Some(*code),
+            Self::Rejected { code, .. } => Some(*code),
             _ => None,
         }
     }

@@ -36,15 +36,15 @@ pub(super) async fn read_frame(
     Ok(buffer.split_to(size).freeze())
 }
 
-/// Reads until `buffer` holds `wanted` bytes. Memory grows with the bytes received, not with the declared size.
+/// Reads until `buffer` holds `needed` bytes. Memory grows with the bytes received, not with the declared size.
 async fn fill(
     socket: &mut ReadHalf,
     buffer: &mut BytesMut,
-    wanted: usize,
+    needed: usize,
     last_bytes: usize,
 ) -> Result<(), FrameError> {
-    while buffer.len() < wanted {
-        let missing = wanted - buffer.len();
+    while buffer.len() < needed {
+        let missing = needed - buffer.len();
         if buffer.capacity() == buffer.len() {
             buffer.reserve(missing.min(buffer.len().max(last_bytes)).max(READ_STEP_BYTES));
         }

@@ -106,11 +106,11 @@ impl Entry {
     }
 
     /// The first SaslAuthenticate request, or why the broker rejects the mechanism.
-    pub fn first(&mut self, asked: &SaslHandshakeResponse) -> Result<SaslAuthenticateRequest, String> {
-        match ErrorCode::from_wire(asked.error_code) {
-            ErrorCode::None => Ok(said(std::mem::take(&mut self.first))),
+    pub fn first(&mut self, handshake: &SaslHandshakeResponse) -> Result<SaslAuthenticateRequest, String> {
+        match ErrorCode::from_wire(handshake.error_code) {
+            ErrorCode::None => Ok(request_with(std::mem::take(&mut self.first))),
             ErrorCode::UnsupportedSaslMechanism => {
-                let offered: Vec<&str> = asked.mechanisms.iter().map(|name| &**name).collect();
+                let offered: Vec<&str> = handshake.mechanisms.iter().map(|name| &**name).collect();
                 Err(format!("it accepts only {}", offered.join(", ")))
             }
             ErrorCode::IllegalSaslState => {
@@ -121,24 +121,24 @@ impl Entry {
     }
 
     /// Processes a response that succeeded or that rejects the credentials.
-    pub fn next(&mut self, answer: SaslAuthenticateResponse) -> Result<Entered, String> {
-        let code = ErrorCode::from_wire(answer.error_code);
+    pub fn next(&mut self, response: SaslAuthenticateResponse) -> Result<Entered, String> {
+        let code = ErrorCode::from_wire(response.error_code);
         if code != ErrorCode::None {
-            let why = answer.error_message.filter(|why| !why.is_empty());
+            let why = response.error_message.filter(|why| !why.is_empty());
             let why = why.map_or_else(|| code.message().to_owned(), |why| why.to_string());
             return Err(format!("{why} ({})", code.name()));
         }
-        Ok(match self.exchange.evaluate_challenge(&answer.auth_bytes).map_err(|why| why.to_string())? {
-            Some(next) => Entered::Not(said(next)),
+        Ok(match self.exchange.evaluate_challenge(&response.auth_bytes).map_err(|why| why.to_string())? {
+            Some(next) => Entered::Not(request_with(next)),
             None => {
-                let lifetime_ms = u64::try_from(answer.session_lifetime_ms).unwrap_or(0);
+                let lifetime_ms = u64::try_from(response.session_lifetime_ms).unwrap_or(0);
                 Entered::For((lifetime_ms > 0).then(|| Duration::from_millis(lifetime_ms)))
             }
         })
     }
 }
 
-fn said(token: Vec<u8>) -> SaslAuthenticateRequest {
+fn request_with(token: Vec<u8>) -> SaslAuthenticateRequest {
     SaslAuthenticateRequest { auth_bytes: token.into(), ..Default::default() }
 }
 
@@ -149,31 +149,35 @@ impl Connection {
             Login::By(ClientCredentials::Scram { user, .. }) if user == NODE_USER => NODE_PASSWORD_HINT,
             _ => "",
         };
-        let refused = |why: String| ConnectionError::Login {
+        let rejected = |why: String| ConnectionError::Login {
             peer: self.peer().into(),
             by: login.described().into(),
             why: format!("{why}{hint}").into(),
         };
-        let (mut entry, handshake) = Entry::begin(login, self.options().clock.now_ms()).map_err(refused)?;
-        let asked = self.ask(&handshake, Entry::HANDSHAKE_VERSION).await?;
-        let mut request = entry.first(&asked).map_err(refused)?;
+        let (mut entry, handshake) = Entry::begin(login, self.options().clock.now_ms()).map_err(rejected)?;
+        let mechanisms = self.call_in_version(&handshake, Entry::HANDSHAKE_VERSION).await?;
+        let mut request = entry.first(&mechanisms).map_err(rejected)?;
         let version = self.version_of::<SaslAuthenticateRequest>(i16::MAX)?;
         loop {
-            let answer = self.ask(&request, version).await?;
-            match ErrorCode::from_wire(answer.error_code) {
+            let response = self.call_in_version(&request, version).await?;
+            match ErrorCode::from_wire(response.error_code) {
                 ErrorCode::None | ErrorCode::SaslAuthenticationFailed | ErrorCode::IllegalSaslState => {}
                 // The broker has not checked the credentials; a later attempt may succeed.
-                code => return Err(ConnectionError::Refused { peer: self.peer().into(), code }),
+                code => return Err(ConnectionError::Rejected { peer: self.peer().into(), code }),
             }
-            match entry.next(answer).map_err(refused)? {
+            match entry.next(response).map_err(rejected)? {
                 Entered::Not(next) => request = next,
                 Entered::For(lifetime) => return Ok(lifetime),
             }
         }
     }
 
-    async fn ask<R: Request>(&self, request: &R, version: i16) -> Result<R::Response, ConnectionError> {
-        self.start(request, version, self.options().connect_timeout)?.answer().await
+    async fn call_in_version<R: Request>(
+        &self,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, ConnectionError> {
+        self.start(request, version, self.options().connect_timeout)?.response().await
     }
 
     /// Reauthenticates before `lifetime` ends, until the connection is dropped. Requests wait meanwhile.

@@ -18,6 +18,6 @@ pub use connection::{Connection, Pending, Written};
 pub use error::ConnectionError;
 pub use login::{Entered, Entry, Login};
 pub use options::ConnectionOptions;
-pub use stream::{Dial, Dialed, Target, knock};
+pub use stream::{Dial, Dialed, Target, probe_port};
 pub use traffic::Traffic;
 pub use versions::ApiVersions;

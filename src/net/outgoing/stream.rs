@@ -107,7 +107,7 @@ async fn connect_tcp(address: SocketAddr) -> io::Result<TcpStream> {
 
 /// Checks that something listens at `address`, by connecting and closing. Returns the error of the last resolved
 /// address.
-pub async fn knock(address: &Address) -> io::Result<()> {
+pub async fn probe_port(address: &Address) -> io::Result<()> {
     let mut outcome = Err(io::ErrorKind::NotFound.into());
     for endpoint in endpoints(address, None).await? {
         outcome = endpoint.connect().await.map(drop);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct Traffic {
     requests: AtomicU64,
     sent_bytes: AtomicU64,
-    answers: AtomicU64,
+    responses: AtomicU64,
     received_bytes: AtomicU64,
 }
 
@@ -18,7 +18,7 @@ impl Traffic {
     }
 
     pub(super) fn received(&self, bytes: usize) {
-        self.answers.fetch_add(1, Ordering::Relaxed);
+        self.responses.fetch_add(1, Ordering::Relaxed);
         self.received_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
@@ -28,7 +28,7 @@ impl Traffic {
     }
 
     /// How many responses were received, with how many bytes.
-    pub fn answers(&self) -> (u64, u64) {
-        (self.answers.load(Ordering::Relaxed), self.received_bytes.load(Ordering::Relaxed))
+    pub fn responses(&self) -> (u64, u64) {
+        (self.responses.load(Ordering::Relaxed), self.received_bytes.load(Ordering::Relaxed))
     }
 }

@@ -112,7 +112,7 @@ mod tests {
     const NOW_MS: i64 = 1_798_000_000_000;
 
     #[test]
-    fn a_certificate_holds_for_its_hosts_until_it_has_to_be_made_anew() {
+    fn a_certificate_is_valid_for_its_hosts_until_it_must_be_renewed() {
         let hosts = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         let (authority, text) = Authority::generate(NOW_MS).unwrap();
         let issued =

@@ -33,9 +33,9 @@ impl TlsClient {
 
     fn session(&self, host: &str) -> io::Result<ClientConnection> {
         let name = ServerName::try_from(host.to_owned())
-            .map_err(|_| refused(format!("{host:?} is not a valid host name for a certificate")))?;
+            .map_err(|_| rejected(format!("{host:?} is not a valid host name for a certificate")))?;
         ClientConnection::new(self.current.load_full(), name)
-            .map_err(|error| refused(explain_to_client(&error)))
+            .map_err(|error| rejected(explain_to_client(&error)))
     }
 
     /// Wraps a blocking socket. The handshake happens on first use.
@@ -52,25 +52,25 @@ impl TlsClient {
         let mut stream = TlsStream::new(tcp, self.session(host)?);
         stream.handshake().await.map_err(|failure| match failure {
             Failure::Io(error) => error,
-            Failure::Closed { .. } | Failure::NotTls(_) => refused(
+            Failure::Closed { .. } | Failure::NotTls(_) => rejected(
                 "it closed the connection during the TLS handshake; this may be the port of a PLAINTEXT or SASL_PLAINTEXT \
                 listener, and not of one with TLS"
                     .to_owned(),
             ),
-            Failure::Tls(error) => refused(explain_to_client(&error)),
+            Failure::Tls(error) => rejected(explain_to_client(&error)),
         })?;
         Ok(stream)
     }
 }
 
-fn refused(why: String) -> io::Error {
+fn rejected(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
 /// Rewords a failed handshake of a blocking stream.
 fn explained(error: io::Error) -> io::Error {
     let why = error.get_ref().and_then(|inner| inner.downcast_ref()).map(explain_to_client);
-    why.map_or(error, refused)
+    why.map_or(error, rejected)
 }
 
 #[derive(Debug)]
@@ -125,9 +125,9 @@ fn configure(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Arc<ClientCo
 fn system_authorities() -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found = rustls_native_certs::load_native_certs().certs;
     if found.is_empty() {
-        let place = "this machine".to_owned();
+        let location = "this machine".to_owned();
         return Err(TlsError::Missing {
-            place,
+            location,
             what: "trusted certificate: name one with ssl.truststore.location",
         });
     }

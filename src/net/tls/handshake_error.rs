@@ -5,7 +5,7 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-use super::refusal::SUPPORTED_KEYS;
+use super::rejection::SUPPORTED_KEYS;
 
 /// A failed handshake, as the server sees it.
 #[derive(Debug, thiserror::Error)]

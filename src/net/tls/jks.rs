@@ -108,7 +108,7 @@ mod tests {
     const KEYSTORE: &[u8] = include_bytes!("../../../testdata/tls/keytool.jks");
 
     #[test]
-    fn every_truncated_or_altered_keystore_is_refused() {
+    fn every_truncated_or_altered_keystore_is_rejected() {
         assert_eq!(read(KEYSTORE, Some("sesame")).unwrap().len(), 1);
         for at in 0..KEYSTORE.len() {
             assert_eq!(read(&KEYSTORE[..at], None).err(), Some(JksError::Damaged), "cut at {at}");

@@ -18,7 +18,7 @@ use webpki::{
 };
 use x509_parser::prelude::{FromDer as _, X509Certificate, X509Version};
 
-use super::refusal::{self, NEW_KEY, SIGN_WITHOUT_EXTENSIONS};
+use super::rejection::{self, NEW_KEY, SIGN_WITHOUT_EXTENSIONS};
 
 const VERSION_3: &[u8] = b"\xa0\x03\x02\x01\x02";
 const BASIC_CONSTRAINTS: &[u8] = b"\x06\x03\x55\x1d\x13";
@@ -51,8 +51,8 @@ impl<'a> Leaf<'a> {
     /// issuers' name constraints.
     pub(super) fn new(original: &'a CertificateDer<'a>, host: Option<&str>) -> Result<Self, Error> {
         let parsed = parse(original)?;
-        if let Some(key) = refusal::unsupported_key(&parsed) {
-            return Err(refusal::because(format!(
+        if let Some(key) = rejection::unsupported_key(&parsed) {
+            return Err(rejection::because(format!(
                 "its key is {key}, which klamm does not support; {NEW_KEY}"
             )));
         }
@@ -87,7 +87,7 @@ impl<'a> Leaf<'a> {
         if may_sign || !self.parsed.is_ca() {
             return Ok(());
         }
-        Err(refusal::because(format!(
+        Err(rejection::because(format!(
             "it is an authority's certificate whose key usage lacks digitalSignature; {SIGN_WITHOUT_EXTENSIONS}"
         )))
     }

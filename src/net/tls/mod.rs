@@ -11,7 +11,7 @@ mod handshake_error;
 mod jks;
 mod leaf;
 mod pem;
-mod refusal;
+mod rejection;
 mod server;
 mod signing;
 mod stores;
@@ -43,14 +43,14 @@ pub type ReadFile<'a> = dyn Fn(&Path) -> io::Result<Vec<u8>> + 'a;
 pub enum TlsError {
     #[error("cannot read {file}: {error}")]
     Read { file: String, error: io::Error },
-    #[error("{place} has no {what}")]
+    #[error("{location} has no {what}")]
     Missing {
         /// The file, or the configuration key that holds the PEM text.
-        place: String,
+        location: String,
         what: &'static str,
     },
-    #[error("{place}: {why}")]
-    Unusable { place: String, why: String },
+    #[error("{location}: {why}")]
+    Unusable { location: String, why: String },
     #[error("the private key in {key} does not belong to the certificate in {certificate}")]
     Mismatch { key: String, certificate: String },
     #[error(
@@ -91,16 +91,16 @@ fn provider(
     let mut provider = rustls::crypto::ring::default_provider();
     provider.kx_groups = groups.to_vec();
     provider.signature_verification_algorithms = curves::added_to(provider.signature_verification_algorithms);
-    let wanted = &settings.cipher_suites;
-    if wanted.is_empty() {
+    let requested = &settings.cipher_suites;
+    if requested.is_empty() {
         return Ok(Arc::new(provider));
     }
     // librdkafka separates them by colons.
-    let wanted: Vec<&str> = wanted.iter().flat_map(|names| names.split(':')).collect();
+    let requested: Vec<&str> = requested.iter().flat_map(|names| names.split(':')).collect();
     let name_of = |suite: &rustls::SupportedCipherSuite| suite.suite().as_str().unwrap_or_default();
     let mut known = Vec::new();
     let mut unknown = Vec::new();
-    for name in &wanted {
+    for name in &requested {
         match provider.cipher_suites.iter().find(|suite| plain_name(name_of(suite)) == plain_name(name)) {
             Some(suite) => known.push(*suite),
             None => unknown.push(*name),
@@ -108,7 +108,7 @@ fn provider(
     }
     if known.is_empty() {
         let all = provider.cipher_suites.iter().map(|suite| name_of(suite).replace("TLS13_", "TLS_"));
-        return Err(TlsError::CipherSuites(wanted.join(","), all.collect::<Vec<_>>().join(",")));
+        return Err(TlsError::CipherSuites(requested.join(","), all.collect::<Vec<_>>().join(",")));
     }
     if !unknown.is_empty() {
         warn!("ssl.cipher.suites: klamm does not support {}, and uses the others", unknown.join(", "));
@@ -156,7 +156,7 @@ mod tests {
             suites("ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-CHACHA20-POLY1305").unwrap(),
             "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256"
         );
-        let said = suites("TLS_RSA_WITH_AES_128_CBC_SHA").unwrap_err().to_string();
-        assert!(said.contains("TLS_AES_256_GCM_SHA384,"), "{said}");
+        let message = suites("TLS_RSA_WITH_AES_128_CBC_SHA").unwrap_err().to_string();
+        assert!(message.contains("TLS_AES_256_GCM_SHA384,"), "{message}");
     }
 }

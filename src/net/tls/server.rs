@@ -120,7 +120,7 @@ fn is_http(first: [u8; 4]) -> bool {
 fn configure(tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Current, TlsError> {
     let settings = &tls.settings;
     let provider = provider(settings, SERVER_GROUPS)?;
-    let missing = || TlsError::Missing { place: "ssl.keystore.location".to_owned(), what: "value" };
+    let missing = || TlsError::Missing { location: "ssl.keystore.location".to_owned(), what: "value" };
     let identity = stores::identity(settings.key_store.as_ref().ok_or_else(missing)?, read)?;
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(settings))?;

@@ -11,7 +11,7 @@ use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
 use super::TlsError;
 use super::leaf::parse;
-use super::refusal::{NEW_KEY, rsa_bits, unsupported_key};
+use super::rejection::{NEW_KEY, rsa_bits, unsupported_key};
 use super::stores::{Identity, unusable};
 
 /// The sizes that ring signs with.
@@ -21,9 +21,9 @@ pub(super) fn certified(
     identity: Identity,
     provider: &CryptoProvider,
 ) -> Result<Arc<SingleCertAndKey>, TlsError> {
-    let Identity { certificates, key, key_place, place } = identity;
+    let Identity { certificates, key, key_location, location } = identity;
     let leaf = certificates.first().and_then(|der| parse(der).ok());
-    let leaf = leaf.ok_or_else(|| TlsError::Missing { place: place.clone(), what: "certificate" })?;
+    let leaf = leaf.ok_or_else(|| TlsError::Missing { location: location.clone(), what: "certificate" })?;
     let Some(key) = load(&key, provider) else {
         let odd_size = rsa_bits(&leaf).filter(|bits| !RSA_BITS.contains(bits));
         let why = match unsupported_key(&leaf).or(odd_size.map(|bits| format!("RSA with {bits} bits"))) {
@@ -32,14 +32,14 @@ pub(super) fn certified(
                 "its private key is damaged, or has parameters that klamm does not support; {NEW_KEY}"
             ),
         };
-        return Err(unusable(&key_place, why));
+        return Err(unusable(&key_location, why));
     };
     if key.public_key().as_deref() != Some(leaf.public_key().raw) {
         return Err(match unsupported_key(&leaf) {
             Some(kind) => {
-                unusable(&place, format!("its key is {kind}, which klamm does not support; {NEW_KEY}"))
+                unusable(&location, format!("its key is {kind}, which klamm does not support; {NEW_KEY}"))
             }
-            None => TlsError::Mismatch { key: key_place, certificate: place },
+            None => TlsError::Mismatch { key: key_location, certificate: location },
         });
     }
     Ok(Arc::new(CertifiedKey::new(certificates, key).into()))

@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use super::encrypted_key::{self, DecryptError};
 use super::jks::{self, JksError};
 use super::pem::{self, Section};
-use super::refusal::NEW_KEY;
+use super::rejection::NEW_KEY;
 use super::{ReadFile, TlsError};
 
 /// A private key with its certificate chain, leaf first.
@@ -17,15 +17,15 @@ pub(super) struct Identity {
     pub certificates: Vec<CertificateDer<'static>>,
     pub key: PrivateKeyDer<'static>,
     /// The key's file or configuration key, for messages.
-    pub key_place: String,
+    pub key_location: String,
     /// The same for the certificates.
-    pub place: String,
+    pub location: String,
 }
 
 impl Identity {
     pub(super) fn holder(&self) -> Result<CertificateInfo, TlsError> {
         let first = self.certificates.first().and_then(|der| CertificateInfo::of(der).ok());
-        first.ok_or_else(|| damaged_certificate(&self.place))
+        first.ok_or_else(|| damaged_certificate(&self.location))
     }
 }
 
@@ -36,45 +36,45 @@ enum Content {
 }
 
 pub(super) fn identity(store: &KeyStore, read: &ReadFile<'_>) -> Result<Identity, TlsError> {
-    let (place, content) = open(&store.certificates, "ssl.keystore.certificate.chain", read)?;
+    let (location, content) = open(&store.certificates, "ssl.keystore.certificate.chain", read)?;
     let sections = match content {
-        Content::Pkcs12(bytes) => return pkcs12_identity(&bytes, place, store),
-        Content::Jks(bytes) => return jks_identity(&bytes, place, store),
+        Content::Pkcs12(bytes) => return pkcs12_identity(&bytes, location, store),
+        Content::Jks(bytes) => return jks_identity(&bytes, location, store),
         Content::Pem(sections) => sections,
     };
-    let certificates = certificates(&sections, &place)?;
-    let (key_place, key) = if store.key == store.certificates {
-        (place.clone(), private_key(&sections, &place, store)?)
+    let certificates = certificates(&sections, &location)?;
+    let (key_location, key) = if store.key == store.certificates {
+        (location.clone(), private_key(&sections, &location, store)?)
     } else {
-        let (key_place, content) = open(&store.key, "ssl.keystore.key", read)?;
+        let (key_location, content) = open(&store.key, "ssl.keystore.key", read)?;
         let Content::Pem(sections) = content else {
-            return Err(TlsError::Missing { place: key_place, what: "private key in PEM" });
+            return Err(TlsError::Missing { location: key_location, what: "private key in PEM" });
         };
-        let key = private_key(&sections, &key_place, store)?;
-        (key_place, key)
+        let key = private_key(&sections, &key_location, store)?;
+        (key_location, key)
     };
-    Ok(Identity { certificates, key, key_place, place })
+    Ok(Identity { certificates, key, key_location, location })
 }
 
 pub(super) fn authorities(
     store: &TrustStore,
     read: &ReadFile<'_>,
 ) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let (place, content) = open(&store.certificates, "ssl.truststore.certificates", read)?;
+    let (location, content) = open(&store.certificates, "ssl.truststore.certificates", read)?;
     let password = store.password.as_ref().map(Password::reveal);
     let trusted = match content {
-        Content::Pem(sections) => return certificates(&sections, &place),
+        Content::Pem(sections) => return certificates(&sections, &location),
         Content::Pkcs12(bytes) => pkcs12_authorities(&bytes, password.unwrap_or_default())
-            .map_err(|error| pkcs12_error(&place, "ssl.truststore.password", &error))?,
+            .map_err(|error| pkcs12_error(&location, "ssl.truststore.password", &error))?,
         // As in Java, a key entry contributes its own certificate, but not the rest of its chain.
         Content::Jks(bytes) => jks::read(&bytes, password)
-            .map_err(|error| jks_error(&place, "ssl.truststore.password", &error))?
+            .map_err(|error| jks_error(&location, "ssl.truststore.password", &error))?
             .iter()
             .filter_map(|entry| Some(entry.certificates.first()?.to_vec().into()))
             .collect(),
     };
     if trusted.is_empty() {
-        return Err(TlsError::Missing { place, what: "trusted certificate" });
+        return Err(TlsError::Missing { location, what: "trusted certificate" });
     }
     Ok(trusted)
 }
@@ -131,33 +131,35 @@ fn open(source: &Source, key: &str, read: &ReadFile<'_>) -> Result<(String, Cont
     Ok((file, content))
 }
 
-fn certificates(sections: &[Section], place: &str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn certificates(sections: &[Section], location: &str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let ours = |section: &&Section| matches!(section.label.as_str(), "CERTIFICATE" | "TRUSTED CERTIFICATE");
     let mut certificates = Vec::new();
     for section in sections.iter().filter(ours) {
         let der = section.der.as_ref().filter(|der| CertificateInfo::of(der).is_ok());
-        let der = der.ok_or_else(|| damaged_certificate(place))?;
+        let der = der.ok_or_else(|| damaged_certificate(location))?;
         certificates.push(CertificateDer::from(der.clone()));
     }
     if certificates.is_empty() {
-        return Err(TlsError::Missing { place: place.to_owned(), what: "certificate in PEM" });
+        return Err(TlsError::Missing { location: location.to_owned(), what: "certificate in PEM" });
     }
     Ok(certificates)
 }
 
 fn private_key(
     sections: &[Section],
-    place: &str,
+    location: &str,
     store: &KeyStore,
 ) -> Result<PrivateKeyDer<'static>, TlsError> {
     let found = sections.iter().find(|section| section.label.ends_with("PRIVATE KEY"));
-    let section =
-        found.ok_or_else(|| TlsError::Missing { place: place.to_owned(), what: "private key in PEM" })?;
-    let der = section.der.as_deref().ok_or_else(|| unusable(place, "its private key is damaged"))?;
+    let section = found
+        .ok_or_else(|| TlsError::Missing { location: location.to_owned(), what: "private key in PEM" })?;
+    let der = section.der.as_deref().ok_or_else(|| unusable(location, "its private key is damaged"))?;
     let der = match &section.encryption {
-        Some(header) => decrypt(place, store, |password| encrypted_key::traditional(header, der, password))?,
+        Some(header) => {
+            decrypt(location, store, |password| encrypted_key::traditional(header, der, password))?
+        }
         None if section.label == "ENCRYPTED PRIVATE KEY" => {
-            decrypt(place, store, |password| encrypted_key::pkcs8(der, password))?
+            decrypt(location, store, |password| encrypted_key::pkcs8(der, password))?
         }
         None => der.to_vec(),
     };
@@ -165,31 +167,31 @@ fn private_key(
         "PRIVATE KEY" | "ENCRYPTED PRIVATE KEY" => Ok(PrivateKeyDer::Pkcs8(der.into())),
         "RSA PRIVATE KEY" => Ok(PrivateKeyDer::Pkcs1(der.into())),
         "EC PRIVATE KEY" => Ok(PrivateKeyDer::Sec1(der.into())),
-        other => Err(unusable(place, format!("klamm does not read a key of type {other}; {NEW_KEY}"))),
+        other => Err(unusable(location, format!("klamm does not read a key of type {other}; {NEW_KEY}"))),
     }
 }
 
 /// As in Kafka, the keystore's password also serves for a key that has none of its own.
 fn decrypt(
-    place: &str,
+    location: &str,
     store: &KeyStore,
     with: impl Fn(&str) -> Result<Vec<u8>, DecryptError>,
 ) -> Result<Vec<u8>, TlsError> {
     let password = store.key_password.as_ref().or(store.password.as_ref());
-    let password = password.ok_or_else(|| unusable(place, "its private key needs ssl.key.password"))?;
-    with(password.reveal()).map_err(|error| unusable(place, error.to_string()))
+    let password = password.ok_or_else(|| unusable(location, "its private key needs ssl.key.password"))?;
+    with(password.reveal()).map_err(|error| unusable(location, error.to_string()))
 }
 
-fn pkcs12_identity(bytes: &[u8], place: String, store: &KeyStore) -> Result<Identity, TlsError> {
+fn pkcs12_identity(bytes: &[u8], location: String, store: &KeyStore) -> Result<Identity, TlsError> {
     let password = store.password.as_ref().or(store.key_password.as_ref()).map_or("", Password::reveal);
     let opened = Pkcs12::from_pkcs12(bytes, password, Pkcs12ImportPolicy::Strict)
-        .map_err(|error| pkcs12_error(&place, "ssl.keystore.password", &error))?;
+        .map_err(|error| pkcs12_error(&location, "ssl.keystore.password", &error))?;
     let Some((_, chain)) = opened.private_key_chain() else {
-        return Err(TlsError::Missing { place, what: "private key with a certificate" });
+        return Err(TlsError::Missing { location, what: "private key with a certificate" });
     };
     let certificates = chain.certs().iter().map(|certificate| certificate.as_der().to_vec().into()).collect();
     let key = PrivatePkcs8KeyDer::from(chain.key().as_der().to_vec());
-    Ok(Identity { certificates, key: key.into(), key_place: place.clone(), place })
+    Ok(Identity { certificates, key: key.into(), key_location: location.clone(), location })
 }
 
 /// Java trusts the certificates that it has marked, and those of key entries. OpenSSL marks none, but a file without keys
@@ -204,13 +206,14 @@ fn pkcs12_authorities(bytes: &[u8], password: &str) -> Result<Vec<CertificateDer
     Ok(trusted.map(|bag| bag.cert.as_der().to_vec().into()).collect())
 }
 
-fn pkcs12_error(place: &str, password_key: &str, error: &Pkcs12Error) -> TlsError {
-    let convert =
-        format!("convert it: openssl pkcs12 -legacy -in {place} -out NEW.pem (add -nokeys for a truststore)");
+fn pkcs12_error(location: &str, password_key: &str, error: &Pkcs12Error) -> TlsError {
+    let convert = format!(
+        "convert it: openssl pkcs12 -legacy -in {location} -out NEW.pem (add -nokeys for a truststore)"
+    );
     let why = match error {
         Pkcs12Error::UnpadError | Pkcs12Error::Pkcs5Error(_) => format!(
             "{password_key} does not decrypt all of it. If a key has a password of its own, convert it: keytool \
-            -importkeystore -srckeystore {place} -destkeystore NEW.jks -deststoretype JKS"
+            -importkeystore -srckeystore {location} -destkeystore NEW.jks -deststoretype JKS"
         ),
         Pkcs12Error::MacError(_) => {
             format!("it cannot be opened as PKCS12 with {password_key}: the password is wrong or missing")
@@ -220,40 +223,45 @@ fn pkcs12_error(place: &str, password_key: &str, error: &Pkcs12Error) -> TlsErro
         }
         error => format!("it is not PKCS12 that klamm can read ({error}); if it is not damaged, {convert}"),
     };
-    unusable(place, why)
+    unusable(location, why)
 }
 
 /// Of several keys, that with the first alias is used, as in a PKCS12 keystore.
-fn jks_identity(bytes: &[u8], place: String, store: &KeyStore) -> Result<Identity, TlsError> {
+fn jks_identity(bytes: &[u8], location: String, store: &KeyStore) -> Result<Identity, TlsError> {
     let entries = jks::read(bytes, store.password.as_ref().map(Password::reveal))
-        .map_err(|error| jks_error(&place, "ssl.keystore.password", &error))?;
+        .map_err(|error| jks_error(&location, "ssl.keystore.password", &error))?;
     let keys = entries.iter().filter_map(|entry| Some((entry, entry.encrypted_key?)));
     let Some((entry, key)) = keys.min_by_key(|(entry, _)| entry.alias) else {
-        return Err(TlsError::Missing { place, what: "private key with a certificate" });
+        return Err(TlsError::Missing { location, what: "private key with a certificate" });
     };
-    let key = decrypt(&place, store, |password| encrypted_key::pkcs8(key, password))?;
+    let key = decrypt(&location, store, |password| encrypted_key::pkcs8(key, password))?;
     let certificates = entry.certificates.iter().map(|der| der.to_vec().into()).collect();
-    Ok(Identity { certificates, key: PrivateKeyDer::Pkcs8(key.into()), key_place: place.clone(), place })
+    Ok(Identity {
+        certificates,
+        key: PrivateKeyDer::Pkcs8(key.into()),
+        key_location: location.clone(),
+        location,
+    })
 }
 
-fn jks_error(place: &str, password_key: &str, error: &JksError) -> TlsError {
+fn jks_error(location: &str, password_key: &str, error: &JksError) -> TlsError {
     let why = match error {
         JksError::Damaged => "the keystore is damaged".to_owned(),
         JksError::Checksum => format!("{password_key} is wrong, or the keystore was altered"),
         JksError::SecretKey => format!(
             "it contains a secret key, which only Java can read; convert it: keytool -importkeystore -srckeystore \
-            {place} -srcstoretype JCEKS -destkeystore NEW.p12"
+            {location} -srcstoretype JCEKS -destkeystore NEW.p12"
         ),
     };
-    unusable(place, why)
+    unusable(location, why)
 }
 
-fn damaged_certificate(place: &str) -> TlsError {
-    unusable(place, "a certificate in it is damaged")
+fn damaged_certificate(location: &str) -> TlsError {
+    unusable(location, "a certificate in it is damaged")
 }
 
-pub(super) fn unusable(place: &str, why: impl Into<String>) -> TlsError {
-    TlsError::Unusable { place: place.to_owned(), why: why.into() }
+pub(super) fn unusable(location: &str, why: impl Into<String>) -> TlsError {
+    TlsError::Unusable { location: location.to_owned(), why: why.into() }
 }
 
 #[cfg(test)]
@@ -262,10 +270,10 @@ mod tests {
 
     use super::*;
 
-    const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testdata/tls");
+    const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testdata/tls");
 
     fn read(path: &Path) -> std::io::Result<Vec<u8>> {
-        std::fs::read(Path::new(FOLDER).join(path))
+        std::fs::read(Path::new(DIR).join(path))
     }
 
     fn file(name: &str) -> Source {
@@ -307,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_said_with_the_remedy_and_without_a_password() {
+    fn an_unreadable_store_is_reported_with_the_remedy_and_without_a_password() {
         for (certificates, key, password, word) in [
             ("keytool.jks", "keytool.jks", "secret", "ssl.keystore.password is wrong"),
             ("keytool.p12", "keytool.p12", "secret", "ssl.keystore.password"),
@@ -316,8 +324,8 @@ mod tests {
             ("README.md", "README.md", "secret", "README.md has no certificate"),
             ("none.pem", "none.pem", "secret", "cannot read none.pem"),
         ] {
-            let said = identity(&key_store(certificates, key, password), &read).err().unwrap().to_string();
-            assert!(said.contains(word) && !said.contains("secret"), "{certificates}: {said}");
+            let message = identity(&key_store(certificates, key, password), &read).err().unwrap().to_string();
+            assert!(message.contains(word) && !message.contains("secret"), "{certificates}: {message}");
         }
     }
 }

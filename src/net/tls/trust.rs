@@ -17,7 +17,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use webpki::KeyUsage;
 
 use super::leaf::{Leaf, parse};
-use super::refusal::{self, may_issue};
+use super::rejection::{self, may_issue};
 
 #[derive(Debug)]
 pub(super) struct Trust {
@@ -62,7 +62,7 @@ impl Trust {
         if own.is_some_and(|own| verify(std::slice::from_ref(own)).is_ok()) {
             return Ok(());
         }
-        Err(refusal::of_chain(&error, leaf.original(), intermediates, &self.known))
+        Err(rejection::of_chain(&error, leaf.original(), intermediates, &self.known))
     }
 
     fn verify_tls12(

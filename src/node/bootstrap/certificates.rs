@@ -35,7 +35,7 @@ const CLIENTS: &str = "klamm-client";
 
 #[derive(Debug, Clone)]
 pub struct BootstrapCertificates {
-    folder: PathBuf,
+    dir: PathBuf,
     certificates: CertificateFiles,
 }
 
@@ -54,16 +54,15 @@ fn at(path: &Path) -> impl Fn(io::Error) -> BootstrapCertificatesError + '_ {
 }
 
 impl BootstrapCertificates {
-    /// The authority and the clients' files are in `folder`, this node's key in `log_dir`.
-    pub fn new(folder: &Path, log_dir: &Path) -> Self {
-        let certificates =
-            CertificateFiles { authority: folder.join("ca.pem"), node: log_dir.join("node.pem") };
-        Self { folder: folder.to_owned(), certificates }
+    /// The authority and the clients' files are in `dir`, this node's key in `log_dir`.
+    pub fn new(dir: &Path, log_dir: &Path) -> Self {
+        let certificates = CertificateFiles { authority: dir.join("ca.pem"), node: log_dir.join("node.pem") };
+        Self { dir: dir.to_owned(), certificates }
     }
 
     /// The directory of the certificate authority.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     pub fn certificates(&self) -> &CertificateFiles {
@@ -78,12 +77,12 @@ impl BootstrapCertificates {
             return Ok(());
         }
         let now_ms = SystemClock::new().now_ms();
-        let is_for_this_node = self.certificates.node.parent() == Some(&*self.folder);
-        if config.quorum.is_some() && is_for_this_node && !self.folder.join("authority.pem").exists() {
+        let is_for_this_node = self.certificates.node.parent() == Some(&*self.dir);
+        if config.quorum.is_some() && is_for_this_node && !self.dir.join("authority.pem").exists() {
             warn!(
                 "this node is creating its own certificate authority in {}, and the other nodes will not trust it: give \
                 each node '--tls=DIR' with the same DIR, or a copy of authority.pem and cluster.secret before its first start",
-                self.folder.display()
+                self.dir.display()
             );
         }
         let authority = Authority::read(&self.authority_text(now_ms)?)?;
@@ -95,8 +94,8 @@ impl BootstrapCertificates {
         let hosts = hosts(config, addresses_of_machine);
         let known = fs::read_to_string(node).unwrap_or_default();
         if !authority.still_holds(&known, &hosts, now_ms) {
-            if let Some(folder) = node.parent() {
-                create_dir_with_mode(folder, 0o777).map_err(at(folder))?;
+            if let Some(dir) = node.parent() {
+                create_dir_with_mode(dir, 0o777).map_err(at(dir))?;
             }
             replace_with_mode(node, &authority.issue(NODE_USER, &hosts, now_ms)?, 0o600).map_err(at(node))?;
         }
@@ -125,7 +124,7 @@ impl BootstrapCertificates {
     fn client_certificate(&self) -> Result<PathBuf, BootstrapCertificatesError> {
         let now_ms = SystemClock::new().now_ms();
         let authority = Authority::read(&self.authority_text(now_ms)?)?;
-        let path = self.folder.join("client.pem");
+        let path = self.dir.join("client.pem");
         if !authority.still_holds(&fs::read_to_string(&path).unwrap_or_default(), &[], now_ms) {
             replace_with_mode(&path, &authority.issue_to_client(CLIENTS, now_ms)?, 0o600)
                 .map_err(at(&path))?;
@@ -136,16 +135,16 @@ impl BootstrapCertificates {
     /// What the generated passwords of a node with `config` are derived from.
     pub fn secrets(&self, config: &BrokerConfig) -> Result<PasswordSecrets, BootstrapCertificatesError> {
         let authority = self.authority_text(SystemClock::new().now_ms())?;
-        Ok(PasswordSecrets::read(&self.folder, &authority, config.lacks_inter_broker_credentials())?)
+        Ok(PasswordSecrets::read(&self.dir, &authority, config.lacks_inter_broker_credentials())?)
     }
 
     /// Reads `authority.pem`, and creates it if it is missing. If several nodes race to create it, the first one wins.
     fn authority_text(&self, now_ms: i64) -> Result<String, BootstrapCertificatesError> {
-        let path = self.folder.join("authority.pem");
-        create_dir_with_mode(&self.folder, 0o777).map_err(at(&self.folder))?;
+        let path = self.dir.join("authority.pem");
+        create_dir_with_mode(&self.dir, 0o777).map_err(at(&self.dir))?;
         if !path.exists() {
             // The secret comes first, so that a node which finds the authority finds both.
-            let secret = self.folder.join(secret::FILE);
+            let secret = self.dir.join(secret::FILE);
             secret::create(&secret).map_err(at(&secret))?;
             let (_, text) = Authority::generate(now_ms)?;
             create_secret_file(&path, &format!("{AUTHORITY_HEAD}{text}")).map_err(at(&path))?;

@@ -18,9 +18,9 @@ impl RunningNode {
         let fitting = endpoints.filter(|endpoint| endpoint.security_protocol == protocol.id());
         // Prefer TCP: not all clients support Unix sockets.
         let config = core.config();
-        let place =
+        let location =
             |name: &str| config.advertised_listeners.iter().position(|listener| listener.name == name);
-        let own = fitting.min_by_key(|endpoint| (endpoint.port == 0, place(&endpoint.name)))?;
+        let own = fitting.min_by_key(|endpoint| (endpoint.port == 0, location(&endpoint.name)))?;
         // The metadata of a standalone node may still list the brokers of a former cluster.
         let is_alone = !core.controller.is_member();
         // Sorted by id, so that all nodes write the same list.

@@ -47,9 +47,9 @@ impl PasswordSecrets {
         Self { current: Secret::generate(random::bytes()), legacy: None }
     }
 
-    /// Reads the secret in `folder`. `is_shared`: this node authenticates to others with a derived password.
-    pub(super) fn read(folder: &Path, authority: &str, is_shared: bool) -> Result<Self, SecretError> {
-        let path = folder.join(FILE);
+    /// Reads the secret in `dir`. `is_shared`: this node authenticates to others with a derived password.
+    pub(super) fn read(dir: &Path, authority: &str, is_shared: bool) -> Result<Self, SecretError> {
+        let path = dir.join(FILE);
         let legacy =
             (!authority.starts_with(AUTHORITY_HEAD.trim_end())).then(|| without_white_space(authority));
         let current = match (fs::read_to_string(&path), &legacy) {

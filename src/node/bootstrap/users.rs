@@ -57,17 +57,17 @@ pub struct BootstrapUserError {
 }
 
 impl BootstrapUsers {
-    /// The users' files are in `folder`.
-    pub fn new(requested: Vec<BootstrapUser>, folder: &Path, secrets: &PasswordSecrets) -> Self {
+    /// The users' files are in `dir`.
+    pub fn new(requested: Vec<BootstrapUser>, dir: &Path, secrets: &PasswordSecrets) -> Self {
         let known: Vec<ClientLogin> = (requested.iter())
-            .flat_map(|user| [ClientFiles::of(folder, None), ClientFiles::of(folder, Some(&user.name))])
+            .flat_map(|user| [ClientFiles::of(dir, None), ClientFiles::of(dir, Some(&user.name))])
             .filter_map(|files| files.login())
             .collect();
-        let users = requested.into_iter().enumerate().map(|(place, BootstrapUser { name, password })| {
+        let users = requested.into_iter().enumerate().map(|(position, BootstrapUser { name, password })| {
             let is_given = password.is_some();
             let in_file = || Some(known.iter().find(|login| login.user == name)?.password.clone());
             let password = password.or_else(in_file).unwrap_or_else(|| secrets.password(&name));
-            let files = ClientFiles::of(folder, (place > 0).then_some(name.as_str()));
+            let files = ClientFiles::of(dir, (position > 0).then_some(name.as_str()));
             let legacy_password = secrets.legacy_password(&name);
             ResolvedUser {
                 login: ClientLogin { user: name, password },

@@ -148,8 +148,8 @@ impl Broker {
         Ok(reason)
     }
 
-    async fn wait_for(&mut self, wanted: impl FnMut(&State) -> bool) -> Result<State, EmbeddedError> {
-        match self.state.wait_for(wanted).await.map(|state| state.clone()) {
+    async fn wait_for(&mut self, requested: impl FnMut(&State) -> bool) -> Result<State, EmbeddedError> {
+        match self.state.wait_for(requested).await.map(|state| state.clone()) {
             Ok(State::Ended(Err(failure))) => Err(EmbeddedError::Shared(failure)),
             Ok(state) => Ok(state),
             Err(_) => Err(EmbeddedError::Panicked),

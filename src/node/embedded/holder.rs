@@ -85,7 +85,7 @@ impl LockHolder {
         let (incoming, requests) = unbounded_channel();
         let acceptor =
             Acceptor { role: Arc::new(Mutex::new(role.clone())), incoming, runtime: Handle::current() };
-        let told = Arc::clone(&acceptor.role);
+        let shared_role = Arc::clone(&acceptor.role);
         let as_member = role_in_cluster(&options.config);
         let on_claim: Arc<OnClaim> = Arc::new(move |dir| match acceptor.listen(dir) {
             Ok(listening) => Some(Box::new(listening)),
@@ -105,7 +105,7 @@ impl LockHolder {
             let membership = broker.core().controller.membership();
             task::spawn(async move {
                 if membership.await {
-                    *told.lock() = as_member;
+                    *shared_role.lock() = as_member;
                 }
             });
         }

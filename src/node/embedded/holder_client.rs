@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use klamm_controller::{Claimant, Controller};
+use klamm_controller::{Controller, NodeIdentity};
 use klamm_log_reader::DirectoryReader;
 use klamm_storage::RealDisk;
 use klamm_storage::disk::{LockFile, LockState, Reservation};
@@ -255,7 +255,7 @@ fn is_serve(pid: i32) -> bool {
 fn registered_address(dir: &Path) -> Option<String> {
     let meta = DirectoryReader::open(RealDisk::new(), dir).ok()?.meta_properties().ok()??;
     let node_id = meta.node_id?;
-    let found = Controller::examine(&Claimant {
+    let found = Controller::examine(&NodeIdentity {
         disk: RealDisk::new(),
         metadata_dir: dir.to_owned(),
         metadata_dir_id: meta.directory_id.unwrap_or_default(),

@@ -17,33 +17,33 @@ pub enum Incomplete {
     MetadataElsewhere { found: PathBuf, expected: PathBuf },
     /// There is no metadata, although a node has served from `used`.
     #[error(
-        "{folder} is missing or empty, but {used} has been used by a node, and an empty cluster would hide its \
+        "{dir} is missing or empty, but {used} has been used by a node, and an empty cluster would hide its \
         partitions. If the node has several directories, mount all of them and give them to 'klamm serve', the one with \
         the metadata log first; commands then take -b HOST:PORT. If the metadata log is lost, restore it from a backup, \
         or copy the records into a new directory ('klamm dump-segment --help' shows how)",
-        folder = folder.display(),
+        dir = dir.display(),
         used = used.display()
     )]
-    NoMetadata { folder: PathBuf, used: PathBuf },
+    NoMetadata { dir: PathBuf, used: PathBuf },
     /// The metadata log has lost records that were synced; `evidence` are the files that show it.
     #[error(
         "{}: the metadata log can be read up to offset {end}, but it had reached offset {reached}: it is truncated \
         or corrupt. Restore the directory from a backup. To continue without the lost changes to topics, \
         configurations and ACLs, remove {}",
-        folder.display(),
+        dir.display(),
         paths(evidence)
     )]
-    MetadataTruncated { folder: PathBuf, end: Offset, reached: Offset, evidence: Vec<PathBuf> },
+    MetadataTruncated { dir: PathBuf, end: Offset, reached: Offset, evidence: Vec<PathBuf> },
     /// Partition directories have records, but the metadata neither has nor has deleted their partitions.
     #[error(
         "there are records in {}, but the metadata log in {} has no such partition: it is truncated, is older than \
         the records, or belongs to another node. Restore it from a backup, or move what does not belong here out of \
         the log \
         directory; 'klamm dump-segment' reads the records there",
-        paths(folders),
+        paths(dirs),
         metadata.display()
     )]
-    UnknownPartitions { folders: Vec<PathBuf>, metadata: PathBuf },
+    UnknownPartitions { dirs: Vec<PathBuf>, metadata: PathBuf },
     /// A partition directory has records, but not the id of its topic.
     #[error(
         "{} does not have the id of topic {topic}, so the records beside it would be set aside as stray. If they are this \
@@ -89,10 +89,10 @@ pub enum Incomplete {
         "records are lost: {} had records, but is now missing or empty. Restore from a backup what is missing. To \
         continue with \
         empty partitions, whose offsets begin at 0 again, remove {}",
-        paths(folders),
+        paths(dirs),
         paths(checkpoints)
     )]
-    PartitionsLost { folders: Vec<PathBuf>, checkpoints: Vec<PathBuf> },
+    PartitionsLost { dirs: Vec<PathBuf>, checkpoints: Vec<PathBuf> },
 }
 
 fn paths(paths: &[PathBuf]) -> String {

@@ -233,7 +233,7 @@ async fn send<R: Request>(
     // A silent broker must not block the shared connection for long; others can serve these requests.
     let is_instant = matches!(R::KEY, ApiKey::ApiVersions | ApiKey::Metadata | ApiKey::FindCoordinator);
     let timeout = if is_instant { options.liveness_timeout } else { options.request_timeout };
-    Ok(connection.start(request, version, timeout)?.answer().await?)
+    Ok(connection.start(request, version, timeout)?.response().await?)
 }
 
 fn creates_schemas_topic(request: &CreateTopicsRequest) -> bool {

@@ -76,7 +76,7 @@ fn abort_transactions(directory: &Arc<LogDirectory>, image: &Image, now_ms: i64)
         };
         let (mut log, _) = planned.open(log_options(), now_ms)?;
         let aborted = log.abort_open_transactions(registered.epoch(), now_ms).map_err(|error| {
-            StorageError::Refused(format!("cannot abort the open transactions of {partition}: {error}"))
+            StorageError::Rejected(format!("cannot abort the open transactions of {partition}: {error}"))
         })?;
         for (producer, first) in aborted {
             warn!(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klamm_net::listener::Listener;
 use klamm_net::quotas::ConnectionLimits;
-use klamm_server::{BrokerOptions, RunningBroker, leaderless, lifeline};
+use klamm_server::{BrokerOptions, RunningBroker, crash_detector, leaderless};
 use tokio::sync::watch;
 
 use super::metadata::{Opened, registration};
@@ -59,7 +59,7 @@ pub(super) async fn start(
     if let Some(registration) = &registration {
         let core = Arc::clone(broker.core());
         let (unfenced, mut is_unfenced) = watch::channel(is_alone);
-        broker.spawn(lifeline::watch(core.controller.clone(), node_id));
+        broker.spawn(crash_detector::watch(core.controller.clone(), node_id));
         broker.spawn(leaderless::watch(core.controller.clone(), core.config(), controller_options));
         let clock = Arc::clone(&core.clock);
         broker.spawn(lifecycle::register_controller(core.controller.clone(), registration.clone(), clock));

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
 
-use klamm_controller::{Claimant, FoundMetadata, LOST_DIRECTORY, RemovedTopics};
+use klamm_controller::{FoundMetadata, LOST_DIRECTORY, NodeIdentity, RemovedTopics};
 use klamm_server::AbsentDirectory;
 use klamm_storage::checkpoint::{CLEAN_SHUTDOWN_FILE, PARTITION_METADATA_FILE};
 use klamm_storage::{DirKind, Disk, PartitionDir};
@@ -25,7 +25,7 @@ pub(super) struct Findings {
 }
 
 pub(super) struct StandaloneChecks<'a> {
-    pub(super) claimant: &'a Claimant,
+    pub(super) identity: &'a NodeIdentity,
     pub(super) found: &'a FoundMetadata,
     pub(super) scans: &'a [DirectoryScan],
     /// Whether a configured directory is unreadable. It goes offline, and its partitions are not recreated elsewhere.
@@ -41,14 +41,14 @@ impl StandaloneChecks<'_> {
         if unclaimed.is_empty() && missing.is_empty() {
             return Ok(Findings::default());
         }
-        let removed = self.found.removed_topics(self.claimant)?;
+        let removed = self.found.removed_topics(self.identity)?;
         let lost_topic_ids = self.check_owners(unclaimed, &removed)?;
         let absent = self.check_missing(missing, &emptied, &removed)?;
         Ok(Findings { absent, lost_topic_ids })
     }
 
     fn disk(&self) -> &dyn Disk {
-        &*self.claimant.disk
+        &*self.identity.disk
     }
 
     fn is_clean(&self) -> bool {
@@ -64,9 +64,7 @@ impl StandaloneChecks<'_> {
             return Ok(());
         }
         match self.scans.iter().find(|scan| scan.was_served() || scan.has_records(self.disk())) {
-            Some(used) => {
-                Err(Incomplete::NoMetadata { folder: self.claimant.folder(), used: used.path.clone() })
-            }
+            Some(used) => Err(Incomplete::NoMetadata { dir: self.identity.dir(), used: used.path.clone() }),
             None => Ok(()),
         }
     }
@@ -78,10 +76,10 @@ impl StandaloneChecks<'_> {
             let reached = Offset(scan.clean_epoch?.saturating_add(1));
             (reached > end).then(|| (scan.path.join(CLEAN_SHUTDOWN_FILE), reached))
         });
-        let (evidence, ends): (Vec<_>, Vec<_>) = self.found.later_files(self.claimant).chain(marks).unzip();
+        let (evidence, ends): (Vec<_>, Vec<_>) = self.found.later_files(self.identity).chain(marks).unzip();
         match ends.into_iter().max() {
             Some(reached) => {
-                Err(Incomplete::MetadataTruncated { folder: self.claimant.folder(), end, reached, evidence })
+                Err(Incomplete::MetadataTruncated { dir: self.identity.dir(), end, reached, evidence })
             }
             None => Ok(()),
         }
@@ -118,7 +116,7 @@ impl StandaloneChecks<'_> {
     fn is_only_directory_of_a_partition(&self, log: &PartitionDir) -> bool {
         let topic = self.found.image().topic(log.partition.topic.as_str());
         let registered = topic.and_then(|topic| topic.partitions.get(&log.partition.partition));
-        registered.is_some_and(|registered| registered.replicas.contains(&self.claimant.node_id))
+        registered.is_some_and(|registered| registered.replicas.contains(&self.identity.node_id))
             && self.logs().filter(|other| other.partition == log.partition).count() == 1
     }
 
@@ -155,12 +153,12 @@ impl StandaloneChecks<'_> {
         if unknown.is_empty() {
             return Ok(restorable);
         }
-        Err(Incomplete::UnknownPartitions { folders: unknown, metadata: self.claimant.folder() })
+        Err(Incomplete::UnknownPartitions { dirs: unknown, metadata: self.identity.dir() })
     }
 
     /// This node's partitions without a log, each with its assigned directory id.
     fn missing_partitions(&self, emptied: &HashSet<&TopicPartition>) -> Vec<(TopicPartition, Uuid)> {
-        let node_id = self.claimant.node_id;
+        let node_id = self.identity.node_id;
         let present: HashSet<_> =
             self.logs().map(|log| &log.partition).filter(|it| !emptied.contains(it)).collect();
         let mut missing = Vec::new();
@@ -191,24 +189,24 @@ impl StandaloneChecks<'_> {
         }
         let mut absent: BTreeMap<Uuid, Vec<TopicPartition>> = BTreeMap::new();
         let mut unlocated = Vec::new();
-        let mut folders = BTreeSet::new();
+        let mut dirs = BTreeSet::new();
         let mut checkpoints = BTreeSet::new();
         for (partition, directory) in missing {
-            let has_folder = emptied.contains(&partition);
+            let has_dir = emptied.contains(&partition);
             // After a crash the checkpoints may still list a deleted topic of the same name.
             let may_be_stale = !self.is_clean() && removed.names.contains(partition.topic.as_str());
-            if !has_folder && !directory.is_reserved() && !self.has_directory(directory) {
+            if !has_dir && !directory.is_reserved() && !self.has_directory(directory) {
                 absent.entry(directory).or_default().push(partition);
             } else if let Some(files) = checkpointed.remove(&partition).filter(|_| !may_be_stale) {
-                folders.extend(files.iter().map(|file| file.with_file_name(partition.to_string())));
+                dirs.extend(files.iter().map(|file| file.with_file_name(partition.to_string())));
                 checkpoints.extend(files);
-            } else if !has_folder && directory.is_reserved() && self.may_be_on_absent_disk(directory) {
+            } else if !has_dir && directory.is_reserved() && self.may_be_on_absent_disk(directory) {
                 unlocated.push(partition);
             }
         }
-        if !folders.is_empty() {
+        if !dirs.is_empty() {
             return Err(Incomplete::PartitionsLost {
-                folders: Vec::from_iter(folders),
+                dirs: Vec::from_iter(dirs),
                 checkpoints: Vec::from_iter(checkpoints),
             });
         }
@@ -227,7 +225,7 @@ impl StandaloneChecks<'_> {
 
     /// The directories that this node had at its last start.
     fn registered_ids(&self) -> &[Uuid] {
-        self.found.image().broker(self.claimant.node_id).map_or(&[], |broker| &broker.log_dirs)
+        self.found.image().broker(self.identity.node_id).map_or(&[], |broker| &broker.log_dirs)
     }
 
     fn absent_ids(&self) -> impl Iterator<Item = Uuid> {

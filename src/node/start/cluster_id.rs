@@ -17,7 +17,7 @@ use klamm_controller::describe_cluster;
 use klamm_net::frames::REQUEST_BYTES_MIN;
 use klamm_net::listener::SocketServer;
 use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
-use klamm_net::{Answer, Peer, Reply, Service, Unauthenticated};
+use klamm_net::{Peer, Reply, RequestOutcome, Service, Unauthenticated};
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::messages::vote_request::VoteRequest;
 use klamm_protocol::{ApiKey, ErrorCode};
@@ -272,7 +272,7 @@ async fn collect(
 async fn query(address: &Address, options: &ConnectionOptions, derived: Option<String>) -> ClusterIdResponse {
     let connection = match Connection::connect(address, options).await {
         Ok(connection) => connection,
-        Err(ConnectionError::Refused { code: NO_ID, .. }) => return ClusterIdResponse::NoId,
+        Err(ConnectionError::Rejected { code: NO_ID, .. }) => return ClusterIdResponse::NoId,
         Err(error) => {
             return ClusterIdResponse::Unavailable(format!(
                 "does not respond ({})",
@@ -330,7 +330,9 @@ impl Service for PendingClusterId {
         match Call::parse(frame, peer) {
             Ok(call) if call.key == ApiKey::ApiVersions && call.version <= call.key.api().highest => call
                 .reply(&ApiVersionsResponse { error_code: self.0.code(), ..ApiVersionsResponse::default() }),
-            _ => Reply::Now(Answer::Close { reason: "this node does not know its cluster yet".to_owned() }),
+            _ => Reply::Now(RequestOutcome::Close {
+                reason: "this node does not know its cluster yet".to_owned(),
+            }),
         }
     }
 }

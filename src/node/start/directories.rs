@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_config::BrokerConfig;
-use klamm_controller::{Claimant, Controller, ControllerError, FoundMetadata};
+use klamm_controller::{Controller, ControllerError, FoundMetadata, NodeIdentity};
 use klamm_storage::checkpoint::{
     LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, render_partition_metadata,
 };
@@ -103,7 +103,7 @@ fn validate_before_creating(
         Ok(validated) => Ok(validated.unused),
         // Another process has started to write there, so what was read may be incomplete.
         Err(_) if others.iter().any(has_lock_file) => Ok(Vec::new()),
-        Err(refusal) => Err(refusal),
+        Err(rejection) => Err(rejection),
     }
 }
 
@@ -122,7 +122,7 @@ pub(super) fn examine(
             Incomplete::MetadataElsewhere { found: other.path.clone(), expected: home.path.clone() }.into()
         );
     }
-    let claimant = Claimant {
+    let node_identity = NodeIdentity {
         disk: Arc::clone(disk),
         metadata_dir: home.path.clone(),
         metadata_dir_id: home.id().unwrap_or_default(),
@@ -131,11 +131,11 @@ pub(super) fn examine(
         has_several_voters: !config.may_run_alone(),
     };
     let (found, is_alone) =
-        read_metadata(&claimant, config).map_err(|error| blame_properties(error, home))?;
+        read_metadata(&node_identity, config).map_err(|error| blame_properties(error, home))?;
     let failed = paths.len() - scans.len();
     let Findings { absent, lost_topic_ids } = if is_alone {
         StandaloneChecks {
-            claimant: &claimant,
+            identity: &node_identity,
             found: &found,
             scans: &scans,
             has_failed_directory: failed > 0,
@@ -159,16 +159,16 @@ pub(super) fn examine(
 
 /// Returns the metadata, and whether the node is alone. If its configuration names no other node, the metadata decides.
 fn read_metadata(
-    claimant: &Claimant,
+    identity: &NodeIdentity,
     config: &BrokerConfig,
 ) -> Result<(FoundMetadata, bool), ControllerError> {
-    let as_member = || Controller::examine(&Claimant { has_several_voters: true, ..claimant.clone() });
+    let as_member = || Controller::examine(&NodeIdentity { has_several_voters: true, ..identity.clone() });
     let accepts_nodes = config.quorum.is_some();
-    match Controller::examine(claimant) {
-        Ok(found) => Ok((found, !claimant.has_several_voters)),
+    match Controller::examine(identity) {
+        Ok(found) => Ok((found, !identity.has_several_voters)),
         Err(ControllerError::OtherBrokers { .. }) if accepts_nodes => Ok((as_member()?, false)),
         Err(error @ ControllerError::OtherVoters { .. })
-            if accepts_nodes && !claimant.metadata_dir_id.is_zero() =>
+            if accepts_nodes && !identity.metadata_dir_id.is_zero() =>
         {
             // Static voters come from the configuration, by which this node would elect itself beside their leader.
             let found = as_member()?;
@@ -237,9 +237,9 @@ fn empty_log_dirs(scans: &[DirectoryScan], config: &BrokerConfig) -> Vec<PathBuf
 impl Validated {
     /// Rewrites a lost `partition.metadata`, if only one topic has ever had that name.
     pub(super) fn restore_topic_ids(&self, directories: &LogDirectories) -> Result<(), StorageError> {
-        for (folder, id) in &self.lost_topic_ids {
-            let Some(directory) = folder.parent().and_then(|path| directories.at(path)) else { continue };
-            let file = folder.join(PARTITION_METADATA_FILE);
+        for (dir, id) in &self.lost_topic_ids {
+            let Some(directory) = dir.parent().and_then(|path| directories.at(path)) else { continue };
+            let file = dir.join(PARTITION_METADATA_FILE);
             let written = replace_file(&*directory.context().disk, &file, &render_partition_metadata(*id));
             written.map_err(|source| StorageError::Io { action: "replace", path: file.clone(), source })?;
             warn!("{} was missing or damaged, and is restored from the metadata log", file.display());

@@ -164,8 +164,8 @@ pub(super) fn endpoints(config: &BrokerConfig, listeners: &[Listener]) -> Vec<Br
         Some(name) => endpoint.name == *name,
         None => endpoint.security_protocol == SecurityProtocol::Plaintext.id() && endpoint.port != 0,
     };
-    if let Some(place) = endpoints.iter().position(is_inter_broker).filter(|_| config.quorum.is_some()) {
-        endpoints[..=place].rotate_right(1);
+    if let Some(position) = endpoints.iter().position(is_inter_broker).filter(|_| config.quorum.is_some()) {
+        endpoints[..=position].rotate_right(1);
     }
     endpoints
 }

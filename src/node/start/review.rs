@@ -22,7 +22,7 @@ use crate::error::StartError;
 #[derive(Debug, Default)]
 pub struct StartReview {
     /// Everything that would stop the start. A start itself reports only the first.
-    pub refusals: Vec<StartError>,
+    pub rejections: Vec<StartError>,
     /// From `meta.properties`.
     pub node_id: Option<i32>,
     /// From `meta.properties`.
@@ -48,7 +48,7 @@ impl StartReview {
         let mut review = Self::default();
         let disk: Arc<dyn Disk> = RealDisk::new();
         review.check_listeners(config);
-        review.refuse(connection_limits::of(config).err());
+        review.reject(connection_limits::of(config).err());
         let paths = all_paths(config);
         review.scan(&disk, &paths, config);
         let examine = || examine(&disk, config, &paths, true);
@@ -59,15 +59,15 @@ impl StartReview {
                 review.check_listeners(&config);
                 review.load_credentials(&config);
             }
-            Err(error) => review.refuse(Some(error)),
+            Err(error) => review.reject(Some(error)),
         }
         review
     }
 
-    fn refuse(&mut self, error: Option<impl Into<StartError>>) {
+    fn reject(&mut self, error: Option<impl Into<StartError>>) {
         let Some(error) = error.map(Into::into) else { return };
-        if !self.refusals.iter().any(|known| known.to_string() == error.to_string()) {
-            self.refusals.push(error);
+        if !self.rejections.iter().any(|known| known.to_string() == error.to_string()) {
+            self.rejections.push(error);
         }
     }
 
@@ -79,16 +79,16 @@ impl StartReview {
         for (name, tls) in &config.tls {
             let mut one = bare.clone();
             one.tls.insert(name.clone(), tls.clone());
-            self.refuse(Certificates::load(&one).err());
+            self.reject(Certificates::load(&one).err());
         }
         for (name, sasl) in &config.sasl {
             let mut one = bare.clone();
             one.sasl.insert(name.clone(), sasl.clone());
-            self.refuse(SaslConfig::read(&one).err());
+            self.reject(SaslConfig::read(&one).err());
         }
         if let Ok(certificates) = Certificates::load(&bare) {
             let clock: Arc<dyn Clock> = SystemClock::new();
-            self.refuse(certificates.calls(config, &clock).err());
+            self.reject(certificates.calls(config, &clock).err());
         }
     }
 
@@ -110,7 +110,7 @@ impl StartReview {
             let scan = match DirectoryScan::read(&**disk, path) {
                 Ok(scan) => scan,
                 Err(error) => {
-                    self.refuse(Some(error));
+                    self.reject(Some(error));
                     continue;
                 }
             };
@@ -129,7 +129,7 @@ impl StartReview {
                     Ok(found) => self.old_formats.extend(found.then_some(log.partition)),
                     // The running node has deleted or moved it.
                     Err(_) if !log.path.exists() => {}
-                    Err(error) => self.refuse(Some(error)),
+                    Err(error) => self.reject(Some(error)),
                 }
             }
         }
@@ -137,9 +137,9 @@ impl StartReview {
 }
 
 /// Reads only the start of each segment, because a log changes from the old formats to the new one.
-fn has_old_formats(disk: &Arc<dyn Disk>, folder: &Path) -> Result<bool, StorageError> {
-    for segment in LogReader::in_dir(Arc::clone(disk), folder).segments()? {
-        let path = folder.join(file_name(segment.base, Suffix::Log));
+fn has_old_formats(disk: &Arc<dyn Disk>, dir: &Path) -> Result<bool, StorageError> {
+    for segment in LogReader::in_dir(Arc::clone(disk), dir).segments()? {
+        let path = dir.join(file_name(segment.base, Suffix::Log));
         match begins_in_old_format(&**disk, &path) {
             Ok(true) => return Ok(true),
             Err(source) if source.kind() != std::io::ErrorKind::NotFound => {

@@ -35,18 +35,18 @@ impl DirectoryScan {
             Ok(entries) => entries,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(scan),
             Err(error) if error.kind() == ErrorKind::NotADirectory => {
-                return Err(StorageError::Refused(format!("{} is not a directory", path.display())).into());
+                return Err(StorageError::Rejected(format!("{} is not a directory", path.display())).into());
             }
             Err(error) => return Err(unreadable(path)(error).into()),
         };
         scan.has_checkpoints = entries.iter().any(|entry| CHECKPOINTS.contains(&entry.name.as_str()));
-        let folders = entries.iter().filter(|entry| entry.is_dir);
-        for folder in folders.filter_map(|entry| PartitionDir::parse(&path.join(&entry.name))) {
-            match folder.kind {
-                DirKind::Current if folder.partition.topic.as_str() == METADATA_TOPIC => {
-                    scan.has_metadata_log |= has_records(disk, &folder.path)?;
+        let dirs = entries.iter().filter(|entry| entry.is_dir);
+        for dir in dirs.filter_map(|entry| PartitionDir::parse(&path.join(&entry.name))) {
+            match dir.kind {
+                DirKind::Current if dir.partition.topic.as_str() == METADATA_TOPIC => {
+                    scan.has_metadata_log |= has_records(disk, &dir.path)?;
                 }
-                DirKind::Current | DirKind::Future => scan.logs.push(folder),
+                DirKind::Current | DirKind::Future => scan.logs.push(dir),
                 DirKind::Deleted | DirKind::Stray => {}
             }
         }
@@ -95,10 +95,10 @@ impl DirectoryScan {
 }
 
 /// Whether any segment of the partition is non-empty.
-pub(super) fn has_records(disk: &dyn Disk, folder: &Path) -> Result<bool, StorageError> {
-    for entry in disk.list(folder).map_err(unreadable(folder))? {
+pub(super) fn has_records(disk: &dyn Disk, dir: &Path) -> Result<bool, StorageError> {
+    for entry in disk.list(dir).map_err(unreadable(dir))? {
         if let Some((_, Suffix::Log)) = parse_file_name(&entry.name) {
-            let path = folder.join(&entry.name);
+            let path = dir.join(&entry.name);
             if disk.stat(&path).map_err(unreadable(&path))?.is_some_and(|stat| stat.len > 0) {
                 return Ok(true);
             }
@@ -108,8 +108,8 @@ pub(super) fn has_records(disk: &dyn Disk, folder: &Path) -> Result<bool, Storag
 }
 
 /// The topic id in `partition.metadata`; `None` if the file is missing or corrupt.
-pub(super) fn topic_id(disk: &dyn Disk, folder: &Path) -> io::Result<Option<Uuid>> {
-    let bytes = read_small(disk, &folder.join(PARTITION_METADATA_FILE))?;
+pub(super) fn topic_id(disk: &dyn Disk, dir: &Path) -> io::Result<Option<Uuid>> {
+    let bytes = read_small(disk, &dir.join(PARTITION_METADATA_FILE))?;
     Ok(bytes.and_then(|bytes| parse_partition_metadata(&bytes).ok()))
 }
 

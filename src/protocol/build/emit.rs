@@ -293,39 +293,41 @@ impl Emitter<'_> {
     fn write_value(&self, field: &Field) -> String {
         let flexible = self.flexible(field);
         let name = camel(&field.name);
-        let place = format!("self.{}", snake(&field.name));
+        let access = format!("self.{}", snake(&field.name));
         let nullable = self.may_be_null(field);
         let is_nullable = !field.nullable.is_empty();
-        let option = if is_nullable { format!("{place}.as_ref()") } else { format!("Some(&{place})") };
+        let option = if is_nullable { format!("{access}.as_ref()") } else { format!("Some(&{access})") };
         match &field.holds {
             FieldType::Scalar(Scalar::Records) => {
-                format!("e.records({flexible}, {nullable}, {place}.as_ref(), \"{name}\");")
+                format!("e.records({flexible}, {nullable}, {access}.as_ref(), \"{name}\");")
             }
             FieldType::Scalar(scalar @ (Scalar::String | Scalar::Bytes)) => {
                 let method = method(*scalar);
                 if is_nullable {
                     format!("e.{method}_opt({flexible}, {nullable}, {option}, \"{name}\");")
                 } else {
-                    format!("e.{method}({flexible}, &{place});")
+                    format!("e.{method}({flexible}, &{access});")
                 }
             }
             // The throttle time may be raised once the size of the message is known.
-            FieldType::Scalar(_) if field.name == "ThrottleTimeMs" => format!("e.throttle_time_ms({place});"),
-            FieldType::Scalar(scalar) => format!("e.{}({place});", method(*scalar)),
+            FieldType::Scalar(_) if field.name == "ThrottleTimeMs" => {
+                format!("e.throttle_time_ms({access});")
+            }
+            FieldType::Scalar(scalar) => format!("e.{}({access});", method(*scalar)),
             FieldType::ScalarArray(scalar) => {
                 format!("e.{}s({flexible}, {nullable}, {option}, \"{name}\");", method(*scalar))
             }
             FieldType::StructArray(of) if is_nullable => {
                 format!("e.structs_opt({flexible}, {nullable}, v, {option}, \"{name}\", {of}::write);")
             }
-            FieldType::StructArray(of) => format!("e.structs({flexible}, v, &{place}, {of}::write);"),
+            FieldType::StructArray(of) => format!("e.structs({flexible}, v, &{access}, {of}::write);"),
             FieldType::Struct(_) if is_nullable && field.tag.is_some() => format!(
-                "e.present_in_tag({place}.is_some()); if let Some(inner) = &{place} {{ inner.write(e, v); }}"
+                "e.present_in_tag({access}.is_some()); if let Some(inner) = &{access} {{ inner.write(e, v); }}"
             ),
             FieldType::Struct(_) if is_nullable => format!(
-                "e.present({place}.is_some(), {nullable}, \"{name}\"); if let Some(inner) = &{place} {{ inner.write(e, v); }}"
+                "e.present({access}.is_some(), {nullable}, \"{name}\"); if let Some(inner) = &{access} {{ inner.write(e, v); }}"
             ),
-            FieldType::Struct(_) => format!("{place}.write(e, v);"),
+            FieldType::Struct(_) => format!("{access}.write(e, v);"),
         }
     }
 
@@ -495,15 +497,15 @@ fn has_rust_default(field: &Field) -> bool {
 
 /// The expression for "the field has its default".
 fn is_default(field: &Field) -> String {
-    let place = format!("self.{}", snake(&field.name));
+    let access = format!("self.{}", snake(&field.name));
     match default(field).as_str() {
-        "None" => format!("{place}.is_none()"),
-        "false" => format!("!{place}"),
-        "true" => place,
-        "Str::empty()" | "Bytes::new()" | "Vec::new()" => format!("{place}.is_empty()"),
+        "None" => format!("{access}.is_none()"),
+        "false" => format!("!{access}"),
+        "true" => access,
+        "Str::empty()" | "Bytes::new()" | "Vec::new()" => format!("{access}.is_empty()"),
         "Some(Str::empty())" | "Some(Bytes::new())" | "Some(Vec::new())" => {
-            format!("{place}.as_ref().is_some_and(|x| x.is_empty())")
+            format!("{access}.as_ref().is_some_and(|x| x.is_empty())")
         }
-        other => format!("{place} == {other}"),
+        other => format!("{access} == {other}"),
     }
 }

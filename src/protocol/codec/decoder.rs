@@ -13,12 +13,12 @@ use super::tags::{Tags, UnknownTags};
 use crate::text::Str;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum DecodeFault {
+pub enum DecodeErrorKind {
     #[error("the message does not exist in this version")]
     UnsupportedVersion,
     /// A value extends past the end.
-    #[error("the message is truncated: {wanted} more bytes are needed, {left} are left")]
-    UnexpectedEnd { wanted: usize, left: usize },
+    #[error("the message is truncated: {needed} more bytes are needed, {left} are left")]
+    UnexpectedEnd { needed: usize, left: usize },
     /// A length that is negative, or too large for its type.
     #[error("{field} has the invalid length {length}")]
     InvalidLength { field: &'static str, length: i64 },
@@ -77,7 +77,7 @@ pub struct Decoder {
     end: usize,
     /// The memory left for collections.
     allowance: usize,
-    fault: Option<(usize, DecodeFault)>,
+    kind: Option<(usize, DecodeErrorKind)>,
 }
 
 impl Decoder {
@@ -90,7 +90,7 @@ impl Decoder {
     /// Decoded collections may use `allowance` bytes of memory.
     pub fn with_allowance(bytes: Bytes, allowance: usize) -> Self {
         let end = bytes.len();
-        Self { bytes, position: 0, end, allowance, fault: None }
+        Self { bytes, position: 0, end, allowance, kind: None }
     }
 
     /// The memory allowance for a frame of `len` bytes: 64 KiB, plus 32 bytes per byte up to 8 MiB, and 4 per byte
@@ -117,28 +117,28 @@ impl Decoder {
 
     /// Whether an error is pending.
     pub fn failed(&self) -> bool {
-        self.fault.is_some()
+        self.kind.is_some()
     }
 
     /// Takes the first error and its position. After an error, the decoder is at its end.
-    pub fn take_fault(&mut self) -> Option<(usize, DecodeFault)> {
-        self.fault.take()
+    pub fn take_error(&mut self) -> Option<(usize, DecodeErrorKind)> {
+        self.kind.take()
     }
 
     /// Records an error, unless one is pending. Nothing can be read afterward.
     #[cold]
     #[inline(never)]
-    pub fn fail(&mut self, fault: DecodeFault) {
-        if self.fault.is_none() {
-            self.fault = Some((self.position, fault));
+    pub fn fail(&mut self, kind: DecodeErrorKind) {
+        if self.kind.is_none() {
+            self.kind = Some((self.position, kind));
         }
         self.end = self.position;
     }
 
     #[cold]
     #[inline(never)]
-    fn fail_end(&mut self, wanted: usize) {
-        self.fail(DecodeFault::UnexpectedEnd { wanted, left: self.remaining() });
+    fn fail_end(&mut self, needed: usize) {
+        self.fail(DecodeErrorKind::UnexpectedEnd { needed, left: self.remaining() });
     }
 
     fn array_of<const N: usize>(&mut self) -> [u8; N] {
@@ -204,7 +204,7 @@ impl Decoder {
         let mut value = 0u32;
         for (index, &byte) in self.bytes[self.position..self.end].iter().enumerate() {
             if index == 4 && byte > 0x0f {
-                self.fail(DecodeFault::InvalidVarint);
+                self.fail(DecodeErrorKind::InvalidVarint);
                 return 0;
             }
             value |= u32::from(byte & 0x7f) << (7 * index);
@@ -233,11 +233,11 @@ impl Decoder {
         match usize::try_from(length) {
             Ok(length) if length <= self.remaining() => Some(length),
             Ok(claimed) if length <= i64::from(i32::MAX) => {
-                self.fail(DecodeFault::LengthBeyondEnd { field, claimed, left: self.remaining() });
+                self.fail(DecodeErrorKind::LengthBeyondEnd { field, claimed, left: self.remaining() });
                 None
             }
             _ => {
-                self.fail(DecodeFault::InvalidLength { field, length });
+                self.fail(DecodeErrorKind::InvalidLength { field, length });
                 None
             }
         }
@@ -246,7 +246,7 @@ impl Decoder {
     /// Returns null, and records an error unless `nullable`.
     fn null<T>(&mut self, nullable: bool, field: &'static str) -> Option<T> {
         if !nullable && !self.failed() {
-            self.fail(DecodeFault::Null { field });
+            self.fail(DecodeErrorKind::Null { field });
         }
         None
     }
@@ -258,13 +258,13 @@ impl Decoder {
     pub fn string_opt(&mut self, flexible: bool, nullable: bool, field: &'static str) -> Option<Str> {
         let Some(length) = self.length(flexible, true, field) else { return self.null(nullable, field) };
         if length > STRING_LENGTH_MAX {
-            self.fail(DecodeFault::InvalidLength { field, length: length as i64 });
+            self.fail(DecodeErrorKind::InvalidLength { field, length: length as i64 });
             return None;
         }
         let text = Str::from_utf8(self.slice(length));
         if text.is_none() {
             self.position -= length;
-            self.fail(DecodeFault::NotUtf8 { field });
+            self.fail(DecodeErrorKind::NotUtf8 { field });
         }
         text
     }
@@ -309,13 +309,13 @@ impl Decoder {
     ) -> Option<usize> {
         let count = self.length(flexible, false, field)?;
         if count.saturating_mul(wire_size) > self.remaining() {
-            self.fail(DecodeFault::LengthBeyondEnd { field, claimed: count, left: self.remaining() });
+            self.fail(DecodeErrorKind::LengthBeyondEnd { field, claimed: count, left: self.remaining() });
             return None;
         }
         match self.allowance.checked_sub(count.saturating_mul(memory_size)) {
             Some(rest) if count <= ELEMENTS_MAX => self.allowance = rest,
             _ => {
-                self.fail(DecodeFault::TooManyElements { field, count });
+                self.fail(DecodeErrorKind::TooManyElements { field, count });
                 return None;
             }
         }
@@ -346,7 +346,7 @@ impl Decoder {
         let mut items = Vec::with_capacity(count);
         for _ in 0..count {
             items.push(read(self, version));
-            if self.fault.is_some() {
+            if self.kind.is_some() {
                 break;
             }
         }
@@ -394,7 +394,7 @@ impl Decoder {
         let mut items = Vec::with_capacity(count);
         for _ in 0..count {
             items.push(self.string(flexible, field));
-            if self.fault.is_some() {
+            if self.kind.is_some() {
                 break;
             }
         }
@@ -405,32 +405,32 @@ impl Decoder {
     pub fn tags(&mut self, flexible: bool) -> Tags {
         let count = if flexible { self.unsigned_varint() } else { 0 };
         if count > TAGGED_FIELDS_MAX {
-            self.fail(DecodeFault::TooManyElements { field: "tagged fields", count: count as usize });
+            self.fail(DecodeErrorKind::TooManyElements { field: "tagged fields", count: count as usize });
         }
         Tags::new(count, self.end)
     }
 
     /// Returns the next tag, and limits reading to its value. The previous value must have been read completely.
     pub fn next_tag(&mut self, tags: &mut Tags) -> Option<u32> {
-        if let Some(tag) = tags.current.filter(|_| self.fault.is_none() && self.remaining() > 0) {
-            self.fail(DecodeFault::TagSize { tag, left: self.remaining() });
+        if let Some(tag) = tags.current.filter(|_| self.kind.is_none() && self.remaining() > 0) {
+            self.fail(DecodeErrorKind::TagSize { tag, left: self.remaining() });
         }
-        if self.fault.is_some() {
+        if self.kind.is_some() {
             return None;
         }
         self.end = tags.outer_end;
         tags.left = tags.left.checked_sub(1)?;
         let tag = self.unsigned_varint();
         let size = self.unsigned_varint() as usize;
-        if self.fault.is_some() {
+        if self.kind.is_some() {
             return None;
         }
         if let Some(previous) = tags.current.filter(|&previous| previous >= tag) {
-            self.fail(DecodeFault::TagOrder { tag, previous });
+            self.fail(DecodeErrorKind::TagOrder { tag, previous });
             return None;
         }
         if size > self.remaining() {
-            self.fail(DecodeFault::LengthBeyondEnd {
+            self.fail(DecodeErrorKind::LengthBeyondEnd {
                 field: "tagged field",
                 claimed: size,
                 left: self.remaining(),
@@ -447,8 +447,10 @@ impl Decoder {
         match self.allowance.checked_sub(UnknownTags::ENTRY_SIZE) {
             Some(rest) => self.allowance = rest,
             None => {
-                return self
-                    .fail(DecodeFault::TooManyElements { field: "tagged fields", count: unknown.len() + 1 });
+                return self.fail(DecodeErrorKind::TooManyElements {
+                    field: "tagged fields",
+                    count: unknown.len() + 1,
+                });
             }
         }
         let value = self.take_remaining();

@@ -14,7 +14,7 @@ use crate::text::Str;
 
 /// Why a message cannot be written in a version.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum EncodeFault {
+pub enum EncodeErrorKind {
     #[error("the message does not exist in this version")]
     UnsupportedVersion,
     /// A non-ignorable field is set that this version does not have.
@@ -62,7 +62,7 @@ const FIRST_CAPACITY: usize = 256;
 
 /// A piece that is not in the buffer, and its position in it.
 #[derive(Debug)]
-struct Cut {
+struct Insertion {
     at: usize,
     piece: EncodedPiece,
 }
@@ -70,14 +70,14 @@ struct Cut {
 #[derive(Debug, Default)]
 pub struct Encoder {
     buffer: Vec<u8>,
-    cuts: Vec<Cut>,
+    insertions: Vec<Insertion>,
     /// The number of open tagged fields. Their bytes move when they are closed, so no piece is split off inside one.
     open_tags: u32,
     /// The position of `throttle_time_ms`.
     throttle_at: Option<usize>,
     /// Omit what the version cannot carry, instead of failing.
     lenient: bool,
-    fault: Option<EncodeFault>,
+    kind: Option<EncodeErrorKind>,
 }
 
 fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
@@ -104,23 +104,23 @@ impl Encoder {
 
     /// The size so far, including gaps.
     pub fn len(&self) -> usize {
-        self.buffer.len() + self.cuts.iter().map(|cut| cut.piece.len()).sum::<usize>()
+        self.buffer.len() + self.insertions.iter().map(|insertion| insertion.piece.len()).sum::<usize>()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.buffer.is_empty() && self.cuts.is_empty()
+        self.buffer.is_empty() && self.insertions.is_empty()
     }
 
     pub fn finish(self) -> Vec<EncodedPiece> {
         let bytes = Bytes::from(self.buffer);
-        let mut pieces = Vec::with_capacity(2 * self.cuts.len() + 1);
+        let mut pieces = Vec::with_capacity(2 * self.insertions.len() + 1);
         let mut from = 0;
-        for cut in self.cuts {
-            if cut.at > from {
-                pieces.push(EncodedPiece::Bytes(bytes.slice(from..cut.at)));
+        for insertion in self.insertions {
+            if insertion.at > from {
+                pieces.push(EncodedPiece::Bytes(bytes.slice(from..insertion.at)));
             }
-            from = cut.at;
-            pieces.push(cut.piece);
+            from = insertion.at;
+            pieces.push(insertion.piece);
         }
         if from < bytes.len() {
             pieces.push(EncodedPiece::Bytes(bytes.slice(from..)));
@@ -129,16 +129,16 @@ impl Encoder {
     }
 
     /// Concatenates the pieces. Fails if there is a gap.
-    pub fn into_bytes(self) -> Result<Bytes, EncodeFault> {
-        if self.cuts.iter().any(|cut| matches!(cut.piece, EncodedPiece::Gap { .. })) {
-            return Err(EncodeFault::RecordsOutside);
+    pub fn into_bytes(self) -> Result<Bytes, EncodeErrorKind> {
+        if self.insertions.iter().any(|insertion| matches!(insertion.piece, EncodedPiece::Gap { .. })) {
+            return Err(EncodeErrorKind::RecordsOutside);
         }
         Ok(self.into_bytes_with_empty_gaps())
     }
 
     /// Concatenates the pieces and omits the gaps, so the result is shorter than its length fields declare.
     pub(super) fn into_bytes_with_empty_gaps(self) -> Bytes {
-        if self.cuts.is_empty() {
+        if self.insertions.is_empty() {
             return Bytes::from(self.buffer);
         }
         let mut whole = Vec::with_capacity(self.len());
@@ -150,28 +150,28 @@ impl Encoder {
         Bytes::from(whole)
     }
 
-    pub fn take_fault(&mut self) -> Option<EncodeFault> {
-        self.fault.take()
+    pub fn take_error(&mut self) -> Option<EncodeErrorKind> {
+        self.kind.take()
     }
 
     /// Records an error, unless one is pending.
     #[cold]
     #[inline(never)]
-    pub fn fail(&mut self, fault: EncodeFault) {
-        self.fault.get_or_insert(fault);
+    pub fn fail(&mut self, kind: EncodeErrorKind) {
+        self.kind.get_or_insert(kind);
     }
 
     /// Checks that a field missing from this version has its default value.
     pub fn absent(&mut self, is_default: bool, field: &'static str) {
         if !is_default && !self.lenient {
-            self.fail(EncodeFault::FieldNotInVersion { field });
+            self.fail(EncodeErrorKind::FieldNotInVersion { field });
         }
     }
 
     /// Overwrites four bytes that were written before.
     pub(crate) fn patch_int32(&mut self, at: usize, value: i32) {
-        if let Some(place) = self.buffer.get_mut(at..at + 4) {
-            place.copy_from_slice(&value.to_be_bytes());
+        if let Some(slot) = self.buffer.get_mut(at..at + 4) {
+            slot.copy_from_slice(&value.to_be_bytes());
         }
     }
 
@@ -236,7 +236,7 @@ impl Encoder {
     fn length(&mut self, flexible: bool, short: bool, length: Option<usize>) {
         let max = if short { STRING_LENGTH_MAX } else { i32::MAX as usize };
         let length = match length {
-            Some(length) if length > max => return self.fail(EncodeFault::TooLong { length }),
+            Some(length) if length > max => return self.fail(EncodeErrorKind::TooLong { length }),
             Some(length) => length as i32,
             None => -1,
         };
@@ -255,7 +255,7 @@ impl Encoder {
             None
         } else {
             if !self.lenient {
-                self.fail(EncodeFault::Null { field });
+                self.fail(EncodeErrorKind::Null { field });
             }
             Some(0)
         };
@@ -276,7 +276,8 @@ impl Encoder {
 
     fn raw(&mut self, bytes: &Bytes) {
         if bytes.len() >= SHARED_BYTES_MIN && self.open_tags == 0 {
-            self.cuts.push(Cut { at: self.buffer.len(), piece: EncodedPiece::Bytes(bytes.clone()) });
+            self.insertions
+                .push(Insertion { at: self.buffer.len(), piece: EncodedPiece::Bytes(bytes.clone()) });
         } else {
             self.buffer.extend_from_slice(bytes);
         }
@@ -309,7 +310,8 @@ impl Encoder {
                 let len = if self.lenient { 0 } else { *len };
                 self.length(flexible, false, Some(len));
                 if len > 0 {
-                    self.cuts.push(Cut { at: self.buffer.len(), piece: EncodedPiece::Gap { len } });
+                    self.insertions
+                        .push(Insertion { at: self.buffer.len(), piece: EncodedPiece::Gap { len } });
                 }
             }
             None => self.null(flexible, false, nullable, field),
@@ -319,7 +321,7 @@ impl Encoder {
     /// Writes the byte that precedes a nullable struct.
     pub fn present(&mut self, present: bool, nullable: bool, field: &'static str) {
         if !present && !nullable && !self.lenient {
-            self.fail(EncodeFault::Null { field });
+            self.fail(EncodeErrorKind::Null { field });
         }
         self.int8(if present { 1 } else { -1 });
     }

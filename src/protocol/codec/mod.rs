@@ -12,32 +12,32 @@ mod tags;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-pub use decoder::{DecodeFault, Decoder};
-pub use encoder::{EncodeFault, EncodedPiece, Encoder};
+pub use decoder::{DecodeErrorKind, Decoder};
+pub use encoder::{EncodeErrorKind, EncodedPiece, Encoder};
 use schema::Schema;
 pub use tags::{Tags, UnknownTags};
 use thiserror::Error;
 
 /// A malformed message.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{message} version {version}, byte {position}: {fault}")]
+#[error("{message} version {version}, byte {position}: {kind}")]
 pub struct DecodeError {
     /// Kafka's name of the message.
     pub message: &'static str,
     pub version: i16,
     /// The byte position in the decoder's input.
     pub position: usize,
-    pub fault: DecodeFault,
+    pub kind: DecodeErrorKind,
 }
 
 /// A message that cannot be written in this version, which is a bug in the caller.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{message} version {version}: {fault}")]
+#[error("{message} version {version}: {kind}")]
 pub struct EncodeError {
     /// Kafka's name of the message.
     pub message: &'static str,
     pub version: i16,
-    pub fault: EncodeFault,
+    pub kind: EncodeErrorKind,
 }
 
 /// Record batches in a message.
@@ -112,14 +112,14 @@ pub trait Message: Default {
 
 fn check_version(schema: &Schema, decoder: &mut Decoder, version: i16) {
     if !schema.versions().contains(&version) {
-        decoder.fail(DecodeFault::UnsupportedVersion);
+        decoder.fail(DecodeErrorKind::UnsupportedVersion);
     }
 }
 
 fn check_decoded(schema: &Schema, decoder: &mut Decoder, version: i16) -> Result<(), DecodeError> {
-    match decoder.take_fault() {
+    match decoder.take_error() {
         None => Ok(()),
-        Some((position, fault)) => Err(DecodeError { message: schema.name, version, position, fault }),
+        Some((position, kind)) => Err(DecodeError { message: schema.name, version, position, kind }),
     }
 }
 
@@ -147,9 +147,9 @@ impl dyn AnyMessage + '_ {
         if schema.versions().contains(&version) {
             self.write_fields(encoder, version);
         } else {
-            encoder.fail(EncodeFault::UnsupportedVersion);
+            encoder.fail(EncodeErrorKind::UnsupportedVersion);
         }
-        encoder.take_fault().map_or(Ok(()), |fault| Err(EncodeError { message: schema.name, version, fault }))
+        encoder.take_error().map_or(Ok(()), |kind| Err(EncodeError { message: schema.name, version, kind }))
     }
 }
 
@@ -157,7 +157,7 @@ impl dyn AnyMessage + '_ {
 pub fn encode_to_bytes(message: &dyn AnyMessage, version: i16) -> Result<Bytes, EncodeError> {
     let mut encoder = Encoder::new();
     message.encode_into(&mut encoder, version)?;
-    encoder.into_bytes().map_err(|fault| EncodeError { message: message.schema().name, version, fault })
+    encoder.into_bytes().map_err(|kind| EncodeError { message: message.schema().name, version, kind })
 }
 
 /// Decodes a message that must consume all remaining bytes.
@@ -166,8 +166,8 @@ pub fn decode_whole<M: Message>(decoder: &mut Decoder, version: i16) -> Result<M
     match decoder.remaining() {
         0 => Ok(message),
         left => {
-            let fault = DecodeFault::TrailingBytes { left };
-            Err(DecodeError { message: M::NAME, version, position: decoder.position(), fault })
+            let kind = DecodeErrorKind::TrailingBytes { left };
+            Err(DecodeError { message: M::NAME, version, position: decoder.position(), kind })
         }
     }
 }
@@ -209,8 +209,8 @@ mod tests {
     #[test]
     fn a_field_missing_from_the_version_is_an_error_unless_ignorable() {
         let mut request = ListOffsetsRequest { isolation_level: 1, timeout_ms: 500, ..Default::default() };
-        let fault = encode_to_bytes(&request, 1).unwrap_err().fault;
-        assert_eq!(fault, EncodeFault::FieldNotInVersion { field: "isolationLevel" });
+        let kind = encode_to_bytes(&request, 1).unwrap_err().kind;
+        assert_eq!(kind, EncodeErrorKind::FieldNotInVersion { field: "isolationLevel" });
         // `timeoutMs` is ignorable.
         request.isolation_level = 0;
         let bytes = encode_to_bytes(&request, 1).unwrap();
@@ -222,8 +222,8 @@ mod tests {
     fn a_tagged_field_missing_from_the_version_is_an_error() {
         let mut request = FetchRequest::default();
         request.replica_state.replica_id = 7;
-        let fault = encode_to_bytes(&request, 14).unwrap_err().fault;
-        assert_eq!(fault, EncodeFault::FieldNotInVersion { field: "replicaState" });
+        let kind = encode_to_bytes(&request, 14).unwrap_err().kind;
+        assert_eq!(kind, EncodeErrorKind::FieldNotInVersion { field: "replicaState" });
         assert!(encode_to_bytes(&request, 15).is_ok());
     }
 
@@ -231,7 +231,7 @@ mod tests {
     fn versions_that_do_not_exist_are_not_written() {
         for version in [-1, 1, 4] {
             let error = encode_to_bytes(&AlterPartitionRequest::default(), version).unwrap_err();
-            assert_eq!(error.fault, EncodeFault::UnsupportedVersion);
+            assert_eq!(error.kind, EncodeErrorKind::UnsupportedVersion);
             assert_eq!(error.message, "AlterPartitionRequest");
         }
     }
@@ -239,7 +239,7 @@ mod tests {
     #[test]
     fn null_where_none_is_allowed_is_not_written() {
         let request = MetadataRequest { topics: None, ..Default::default() };
-        assert_eq!(encode_to_bytes(&request, 0).unwrap_err().fault, EncodeFault::Null { field: "topics" });
+        assert_eq!(encode_to_bytes(&request, 0).unwrap_err().kind, EncodeErrorKind::Null { field: "topics" });
         assert!(encode_to_bytes(&request, 1).is_ok());
     }
 
@@ -247,8 +247,8 @@ mod tests {
     fn text_that_could_not_be_read_back_is_not_written() {
         let request =
             ApiVersionsRequest { client_software_name: "x".repeat(32768).into(), ..Default::default() };
-        let fault = encode_to_bytes(&request, 3).unwrap_err().fault;
-        assert_eq!(fault, EncodeFault::TooLong { length: 32768 });
+        let kind = encode_to_bytes(&request, 3).unwrap_err().kind;
+        assert_eq!(kind, EncodeErrorKind::TooLong { length: 32768 });
     }
 
     #[test]
@@ -280,7 +280,7 @@ mod tests {
     #[test]
     fn external_records_cannot_be_encoded_as_contiguous_bytes() {
         let error = encode_to_bytes(&produce(Records::Outside { len: 9 }), 9).unwrap_err();
-        assert_eq!(error.fault, EncodeFault::RecordsOutside);
+        assert_eq!(error.kind, EncodeErrorKind::RecordsOutside);
     }
 
     #[test]
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn json_leaves_out_what_the_version_cannot_carry_and_shows_no_records() {
+    fn json_omits_records_and_fields_of_other_versions() {
         let mut request = produce(Records::Outside { len: 9 });
         request.topic_data[0].topic_id = Uuid::ONE;
         let json = request.to_json(12);

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde_json::{Map, Value};
 
-use super::{DecodeError, DecodeFault, Decoder};
+use super::{DecodeError, DecodeErrorKind, Decoder};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -54,12 +54,12 @@ impl Schema {
     /// Decodes a message into Kafka's JSON form. Any bytes after it remain in the decoder.
     pub fn json(&self, decoder: &mut Decoder, version: i16) -> Result<Value, DecodeError> {
         if !self.versions().contains(&version) {
-            decoder.fail(DecodeFault::UnsupportedVersion);
+            decoder.fail(DecodeErrorKind::UnsupportedVersion);
         }
         let value = self.walk(decoder, version);
-        match decoder.take_fault() {
+        match decoder.take_error() {
             None => Ok(value),
-            Some((position, fault)) => Err(DecodeError { message: self.name, version, position, fault }),
+            Some((position, kind)) => Err(DecodeError { message: self.name, version, position, kind }),
         }
     }
 
@@ -225,7 +225,7 @@ impl Walk<'_> {
         let Some(count) = self.decoder.count(flexible, element.wire_size_min(), JSON_ELEMENT_SIZE, name)
         else {
             if !nullable && !self.decoder.failed() {
-                self.decoder.fail(DecodeFault::Null { field: name });
+                self.decoder.fail(DecodeErrorKind::Null { field: name });
             }
             return Value::Null;
         };

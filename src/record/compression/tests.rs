@@ -72,7 +72,7 @@ fn a_bare_snappy_block_is_read() {
 }
 
 #[test]
-fn cve_2023_34455_a_snappy_block_that_claims_gigabytes_is_refused_before_allocating() {
+fn cve_2023_34455_a_snappy_block_that_claims_gigabytes_is_rejected_before_allocating() {
     for claim in [1u64 << 30, 4_294_967_295, 1 << 20] {
         let mut block = Vec::new();
         let mut rest = claim;
@@ -101,7 +101,7 @@ fn cve_2023_34455_a_snappy_block_that_claims_gigabytes_is_refused_before_allocat
 }
 
 #[test]
-fn limits_decompression_bombs_stop_at_the_cap() {
+fn decompression_bombs_stop_at_the_cap() {
     let limits = DecompressionLimits { floor_bytes: 1 << 20, ratio: 10 };
     let zeros = vec![0; 8 << 20];
     let mut scratch = Scratch::new();
@@ -118,32 +118,32 @@ fn limits_decompression_bombs_stop_at_the_cap() {
 }
 
 #[test]
-fn limits_a_zstd_frame_may_not_ask_for_a_window_beyond_the_limits() {
+fn a_zstd_window_beyond_the_limits_is_rejected() {
     // Magic, a descriptor without content size, a window of 2^31 bytes, and of 2^27.
     let frame = |exponent: u8| [0x28, 0xb5, 0x2f, 0xfd, 0x00, (exponent - 10) << 3, 1, 0, 0];
-    let refused = |exponent, floor_bytes| {
+    let rejected = |exponent, floor_bytes| {
         let limits = DecompressionLimits { floor_bytes, ratio: 0 };
         decompress_to_vec(Codec::Zstd, &frame(exponent), &limits, &mut Scratch::new()).is_err()
     };
-    assert!(refused(31, 64 << 20) && refused(28, 64 << 20) && !refused(27, 64 << 20));
-    assert!(refused(22, 1 << 20) && !refused(21, 1 << 20));
+    assert!(rejected(31, 64 << 20) && rejected(28, 64 << 20) && !rejected(27, 64 << 20));
+    assert!(rejected(22, 1 << 20) && !rejected(21, 1 << 20));
 }
 
 #[test]
-fn limits_pieces_that_end_early_or_go_on_are_broken() {
+fn pieces_that_end_early_or_go_on_are_broken() {
     let mut scratch = Scratch::new();
-    let mut refused = |codec, piece: &[u8]| {
+    let mut rejected = |codec, piece: &[u8]| {
         decompress_to_vec(codec, piece, &DecompressionLimits::default(), &mut scratch).is_err()
     };
     for codec in all() {
         let whole = compress(codec.into(), &sample(400)).unwrap();
         // Snappy's framing has no end mark: a stream truncated between two blocks is still valid.
         for len in (0..whole.len()).filter(|&len| codec != Codec::Snappy || len != 16) {
-            assert!(refused(codec, &whole[..len]), "{codec} cut at {len}");
+            assert!(rejected(codec, &whole[..len]), "{codec} cut at {len}");
         }
         let mut longer = whole.to_vec();
         longer.extend([1, 2, 3, 4, 5, 6, 7, 8]);
-        assert!(refused(codec, &longer), "{codec} with a tail");
+        assert!(rejected(codec, &longer), "{codec} with a tail");
     }
 }
 
@@ -177,12 +177,12 @@ proptest! {
     }
 
     #[test]
-    fn limits_no_bytes_make_a_codec_panic(input: Vec<u8>, which in 1usize..5) {
+    fn no_bytes_make_a_codec_panic(input: Vec<u8>, which in 1usize..5) {
         let _ = inflate(Codec::ALL[which], &input);
     }
 
     #[test]
-    fn limits_no_flipped_byte_makes_a_codec_panic(at: prop::sample::Index, flip in 1u8.., which in 1usize..5) {
+    fn no_flipped_byte_makes_a_codec_panic(at: prop::sample::Index, flip in 1u8.., which in 1usize..5) {
         let codec = Codec::ALL[which];
         let mut piece = compress(codec.into(), &sample(500)).unwrap().to_vec();
         let at = at.index(piece.len());

@@ -1,7 +1,7 @@
 //! A sliding window over a decompression stream. It keeps its initial size while records are skipped, and grows only
 //! with actual output when a whole record is needed.
 
-use super::super::error::{BatchError, RecordFault};
+use super::super::error::{BatchError, RecordErrorKind};
 use super::super::varint::{VARLONG_SIZE_MAX, take_varint, take_varlong};
 use super::Decompressor;
 
@@ -100,20 +100,20 @@ impl<'s> Window<'s> {
     }
 
     #[inline]
-    pub(crate) fn varint(&mut self) -> Result<Result<i32, RecordFault>, BatchError> {
+    pub(crate) fn varint(&mut self) -> Result<Result<i32, RecordErrorKind>, BatchError> {
         self.take(take_varint)
     }
 
     #[inline]
-    pub(crate) fn varlong(&mut self) -> Result<Result<i64, RecordFault>, BatchError> {
+    pub(crate) fn varlong(&mut self) -> Result<Result<i64, RecordErrorKind>, BatchError> {
         self.take(take_varlong)
     }
 
     #[inline]
     fn take<T>(
         &mut self,
-        parse: impl Fn(&mut &[u8]) -> Result<T, RecordFault>,
-    ) -> Result<Result<T, RecordFault>, BatchError> {
+        parse: impl Fn(&mut &[u8]) -> Result<T, RecordErrorKind>,
+    ) -> Result<Result<T, RecordErrorKind>, BatchError> {
         if self.end - self.start < VARLONG_SIZE_MAX {
             self.hold(VARLONG_SIZE_MAX)?;
         }

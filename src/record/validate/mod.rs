@@ -11,7 +11,7 @@ use klamm_types::{Offset, plural};
 use super::batch::BatchRef;
 use super::codec::Codec;
 use super::compression::{Compression, DecompressionLimits, Scratch, Window};
-use super::error::{BatchError, RecordFault};
+use super::error::{BatchError, RecordErrorKind};
 use super::fast_path::step_fast_path;
 use super::header::{BatchFrame, BatchHeader, FRAME_SIZE, NO_TIMESTAMP, TimestampType};
 use super::skipping::{are_headers, skip, step_headers};
@@ -148,8 +148,8 @@ impl From<BatchError> for ValidationError {
             _ => ValidationErrorKind::InvalidRecord,
         };
         let record_errors = match &error {
-            BatchError::Record { index, fault } => {
-                vec![RecordError { index: *index, message: fault.to_string() }]
+            BatchError::Record { index, kind: cause } => {
+                vec![RecordError { index: *index, message: cause.to_string() }]
             }
             _ => Vec::new(),
         };
@@ -382,7 +382,7 @@ fn validate_plain(mut rest: &[u8], tally: &mut Tally<'_>) -> Result<u64, Validat
     let count = tally.header.record_count;
     rest = &rest[tally.fast_path(rest)..];
     for index in tally.next_index..count {
-        let record = step(&mut rest).map_err(|fault| BatchError::Record { index, fault })?;
+        let record = step(&mut rest).map_err(|kind| BatchError::Record { index, kind })?;
         tally.record(&record);
     }
     if rest.is_empty() { Ok(size) } else { Err(BatchError::TrailingBytes { count }.into()) }
@@ -390,7 +390,7 @@ fn validate_plain(mut rest: &[u8], tally: &mut Tally<'_>) -> Result<u64, Validat
 
 /// Steps over one record at the front of `rest`.
 #[inline(always)]
-pub(super) fn step(rest: &mut &[u8]) -> Result<Stepped, RecordFault> {
+pub(super) fn step(rest: &mut &[u8]) -> Result<Stepped, RecordErrorKind> {
     if let Some((size, stepped)) = step_short(rest) {
         *rest = &rest[size..];
         return Ok(stepped);
@@ -425,10 +425,10 @@ fn short_field(record: &[u8], at: usize) -> Option<(u32, usize)> {
 }
 
 #[inline(never)]
-fn step_any(rest: &mut &[u8]) -> Result<Stepped, RecordFault> {
+fn step_any(rest: &mut &[u8]) -> Result<Stepped, RecordErrorKind> {
     let length = take_varint(rest)?;
-    let size = usize::try_from(length).map_err(|_| RecordFault::InvalidLength(length))?;
-    let (mut body, after) = rest.split_at_checked(size).ok_or(RecordFault::OutOfBytes)?;
+    let size = usize::try_from(length).map_err(|_| RecordErrorKind::InvalidLength(length))?;
+    let (mut body, after) = rest.split_at_checked(size).ok_or(RecordErrorKind::OutOfBytes)?;
     *rest = after;
     // Record attributes are unused, and Kafka ignores them.
     skip(&mut body, 1)?;
@@ -443,7 +443,7 @@ fn step_any(rest: &mut &[u8]) -> Result<Stepped, RecordFault> {
         step_headers(&mut body, header_count)?;
     }
     if !body.is_empty() {
-        return Err(RecordFault::SizeMismatch { declared: length, actual: (size - body.len()) as u64 });
+        return Err(RecordErrorKind::SizeMismatch { declared: length, actual: (size - body.len()) as u64 });
     }
     Ok(Stepped { timestamp_delta, offset_delta, has_key: key_length >= 0 })
 }
@@ -453,7 +453,7 @@ fn validate_window(mut window: Window<'_>, tally: &mut Tally<'_>) -> Result<u64,
     let count = tally.header.record_count;
     for index in 0..count {
         let begin = window.position();
-        let record = step_window(&mut window)?.map_err(|fault| BatchError::Record { index, fault })?;
+        let record = step_window(&mut window)?.map_err(|kind| BatchError::Record { index, kind })?;
         let size = window.position() - begin;
         let most = tally.rules.record_bytes_max;
         if size > most {
@@ -470,7 +470,7 @@ fn validate_window(mut window: Window<'_>, tally: &mut Tally<'_>) -> Result<u64,
 
 /// Skips the next record: in one step if it is in the window, otherwise field by field.
 #[inline]
-pub(super) fn step_window(window: &mut Window<'_>) -> Result<Result<Stepped, RecordFault>, BatchError> {
+pub(super) fn step_window(window: &mut Window<'_>) -> Result<Result<Stepped, RecordErrorKind>, BatchError> {
     let available = window.available();
     let mut rest = available;
     if let Ok(stepped) = step(&mut rest) {
@@ -483,11 +483,11 @@ pub(super) fn step_window(window: &mut Window<'_>) -> Result<Result<Stepped, Rec
 }
 
 /// Like `?`, for both levels of a `Result<Result<_, RecordFault>, BatchError>`.
-macro_rules! fault {
+macro_rules! kind {
     ($result:expr) => {
         match $result? {
             Ok(value) => value,
-            Err(fault) => return Ok(Err(fault)),
+            Err(kind) => return Ok(Err(kind)),
         }
     };
 }
@@ -500,49 +500,49 @@ struct StreamStep<'w, 's> {
 }
 
 impl StreamStep<'_, '_> {
-    fn run(&mut self) -> Result<Result<Stepped, RecordFault>, BatchError> {
-        let length = fault!(self.window.varint());
-        let Ok(size) = u64::try_from(length) else { return Ok(Err(RecordFault::InvalidLength(length))) };
+    fn run(&mut self) -> Result<Result<Stepped, RecordErrorKind>, BatchError> {
+        let length = kind!(self.window.varint());
+        let Ok(size) = u64::try_from(length) else { return Ok(Err(RecordErrorKind::InvalidLength(length))) };
         let start = self.window.position();
         self.record_end = start + size;
-        fault!(self.skip(1));
-        let timestamp_delta = fault!(self.window.varlong());
-        let offset_delta = fault!(self.window.varint());
-        let key_length = fault!(self.window.varint());
-        fault!(self.skip(key_length));
-        let value_length = fault!(self.window.varint());
-        fault!(self.skip(value_length));
-        fault!(self.headers());
+        kind!(self.skip(1));
+        let timestamp_delta = kind!(self.window.varlong());
+        let offset_delta = kind!(self.window.varint());
+        let key_length = kind!(self.window.varint());
+        kind!(self.skip(key_length));
+        let value_length = kind!(self.window.varint());
+        kind!(self.skip(value_length));
+        kind!(self.headers());
         let actual = self.window.position() - start;
         if actual != size {
-            return Ok(Err(RecordFault::SizeMismatch { declared: length, actual }));
+            return Ok(Err(RecordErrorKind::SizeMismatch { declared: length, actual }));
         }
         Ok(Ok(Stepped { timestamp_delta, offset_delta, has_key: key_length >= 0 }))
     }
 
-    fn headers(&mut self) -> Result<Result<(), RecordFault>, BatchError> {
-        let count = fault!(self.window.varint());
+    fn headers(&mut self) -> Result<Result<(), RecordErrorKind>, BatchError> {
+        let count = kind!(self.window.varint());
         let left = self.record_end.saturating_sub(self.window.position());
         if count < 0 || count as u64 > left / 2 {
-            return Ok(Err(RecordFault::InvalidHeaderCount(count)));
+            return Ok(Err(RecordErrorKind::InvalidHeaderCount(count)));
         }
         for _ in 0..count {
-            let key_length = fault!(self.window.varint());
+            let key_length = kind!(self.window.varint());
             if key_length < 0 {
-                return Ok(Err(RecordFault::InvalidHeaderKeyLength(key_length)));
+                return Ok(Err(RecordErrorKind::InvalidHeaderKeyLength(key_length)));
             }
-            fault!(self.skip(key_length));
-            let value_length = fault!(self.window.varint());
-            fault!(self.skip(value_length));
+            kind!(self.skip(key_length));
+            let value_length = kind!(self.window.varint());
+            kind!(self.skip(value_length));
         }
         Ok(Ok(()))
     }
 
     /// Steps over `length` bytes, never beyond the record.
-    fn skip(&mut self, length: i32) -> Result<Result<(), RecordFault>, BatchError> {
+    fn skip(&mut self, length: i32) -> Result<Result<(), RecordErrorKind>, BatchError> {
         let length = length.max(0) as u64;
         if length > self.record_end.saturating_sub(self.window.position()) || !self.window.skip(length)? {
-            return Ok(Err(RecordFault::OutOfBytes));
+            return Ok(Err(RecordErrorKind::OutOfBytes));
         }
         Ok(Ok(()))
     }

@@ -42,12 +42,12 @@ fn raw_batch(records: &[u8], count: i32) -> Vec<u8> {
     patched(out, 57, &count.to_be_bytes())
 }
 
-fn refused(bytes: &[u8], rules: &ValidationRules) -> ValidationError {
+fn rejected(bytes: &[u8], rules: &ValidationRules) -> ValidationError {
     validate(bytes, rules, &mut Scratch::new()).unwrap_err()
 }
 
 fn kind(bytes: &[u8]) -> ValidationErrorKind {
-    refused(bytes, &rules()).kind
+    rejected(bytes, &rules()).kind
 }
 
 #[test]
@@ -88,11 +88,11 @@ fn records_larger_than_the_window_stream_past_it() {
 }
 
 #[test]
-fn limits_no_batch_and_two_batches_are_invalid() {
+fn no_batch_and_two_batches_are_invalid() {
     assert_eq!(kind(&[]), ValidationErrorKind::InvalidRecord);
     let mut two = batch(Codec::None, 2);
     two.extend(batch(Codec::None, 1));
-    let error = refused(&two, &rules());
+    let error = rejected(&two, &rules());
     assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
     assert!(error.message.contains("more than one"), "{error}");
     let mut tailed = batch(Codec::None, 2);
@@ -122,8 +122,8 @@ fn a_batch_that_exceeds_max_message_bytes_in_the_topics_codec_is_rejected() {
         assert!(bytes.len() < batch_bytes_max);
         let rules = ValidationRules { compression: Some(Compression::NONE), batch_bytes_max, ..rules() };
         let validated = validate(&bytes, &rules, &mut scratch).unwrap();
-        let refused = rewrite(&bytes, &validated, &rules, &mut scratch).err().map(|error| error.kind);
-        assert_eq!(refused, (!is_taken).then_some(ValidationErrorKind::RecordTooLarge));
+        let rejected = rewrite(&bytes, &validated, &rules, &mut scratch).err().map(|error| error.kind);
+        assert_eq!(rejected, (!is_taken).then_some(ValidationErrorKind::RecordTooLarge));
     }
 }
 
@@ -136,7 +136,7 @@ fn a_batch_stamped_with_log_append_time_becomes_one_of_create_time() {
 }
 
 #[test]
-fn limits_half_a_batch_is_invalid_at_every_length() {
+fn half_a_batch_is_invalid_at_every_length() {
     let whole = batch(Codec::Lz4, 3);
     for len in 0..whole.len() {
         assert_eq!(kind(&whole[..len]), ValidationErrorKind::InvalidRecord, "{len}");
@@ -144,7 +144,7 @@ fn limits_half_a_batch_is_invalid_at_every_length() {
 }
 
 #[test]
-fn limits_negative_and_giant_lengths_are_refused() {
+fn negative_and_giant_lengths_are_rejected() {
     for length in [i32::MIN, -1, 0, 48] {
         let bytes = patched(batch(Codec::None, 1), 8, &length.to_be_bytes());
         assert_eq!(kind(&bytes), ValidationErrorKind::CorruptMessage, "{length}");
@@ -154,9 +154,9 @@ fn limits_negative_and_giant_lengths_are_refused() {
 }
 
 #[test]
-fn limits_old_magics_are_named_and_refused() {
+fn old_magics_are_named_and_rejected() {
     for magic in [0u8, 1] {
-        let error = refused(&patched(batch(Codec::None, 1), 16, &[magic]), &rules());
+        let error = rejected(&patched(batch(Codec::None, 1), 16, &[magic]), &rules());
         assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
         assert!(error.message.contains(&format!("magic {magic}")), "{error}");
     }
@@ -164,7 +164,7 @@ fn limits_old_magics_are_named_and_refused() {
 }
 
 #[test]
-fn limits_a_wrong_crc_is_corrupt() {
+fn a_wrong_crc_is_corrupt() {
     for codec in Codec::ALL {
         let whole = batch(codec, 2);
         for at in BATCH_HEADER_SIZE..whole.len() {
@@ -176,7 +176,7 @@ fn limits_a_wrong_crc_is_corrupt() {
 }
 
 #[test]
-fn limits_counts_and_deltas_that_disagree_are_invalid() {
+fn counts_and_deltas_that_disagree_are_invalid() {
     for codec in Codec::ALL {
         for (at, value) in [(57, 0), (57, -1), (57, 2), (57, 4), (57, i32::MAX), (23, 1), (23, 3), (23, -1)] {
             let bytes = patched(batch(codec, 3), at, &i32::to_be_bytes(value));
@@ -192,19 +192,19 @@ fn limits_counts_and_deltas_that_disagree_are_invalid() {
 }
 
 #[test]
-fn limits_offset_deltas_out_of_step_name_the_record() {
+fn offset_deltas_out_of_step_name_the_record() {
     let mut builder = BatchBuilder::new(Compression::NONE);
     builder.append(NOW_MS, None, None, []);
     builder.append_at(5, NOW_MS, None, None, []);
     let bytes = patched(builder.build().unwrap().to_vec(), 23, &1i32.to_be_bytes());
-    let error = refused(&bytes, &rules());
+    let error = rejected(&bytes, &rules());
     assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
     assert_eq!(error.record_errors.len(), 1);
     assert_eq!(error.record_errors[0].index, 1);
 }
 
 #[test]
-fn limits_a_base_offset_other_than_zero_is_invalid() {
+fn a_base_offset_other_than_zero_is_invalid() {
     assert_eq!(
         kind(&patched(batch(Codec::None, 1), 0, &1i64.to_be_bytes())),
         ValidationErrorKind::InvalidRecord
@@ -212,18 +212,18 @@ fn limits_a_base_offset_other_than_zero_is_invalid() {
 }
 
 #[test]
-fn limits_a_clients_control_bit_is_invalid() {
+fn a_clients_control_bit_is_invalid() {
     let marker = BatchBuilder::end_marker(ProducerId(1), ProducerEpoch(0), NOW_MS, true, 0).unwrap();
-    let error = refused(&marker, &rules());
+    let error = rejected(&marker, &rules());
     assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
     assert!(error.message.contains("control"), "{error}");
 }
 
 #[test]
-fn limits_codecs_that_do_not_exist_and_garbage_are_invalid() {
+fn codecs_that_do_not_exist_and_garbage_are_invalid() {
     for id in [5u8, 6, 7] {
         let bytes = patched(batch(Codec::None, 1), ATTRIBUTES_AT + 1, &[id]);
-        let error = refused(&bytes, &rules());
+        let error = rejected(&bytes, &rules());
         assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
         assert!(error.message.contains(&id.to_string()), "{error}");
     }
@@ -234,7 +234,7 @@ fn limits_codecs_that_do_not_exist_and_garbage_are_invalid() {
 }
 
 #[test]
-fn limits_nested_compression_is_only_bytes() {
+fn nested_compression_is_only_bytes() {
     let inner = batch(Codec::Gzip, 3);
     let mut builder = BatchBuilder::new(Codec::Gzip.into());
     builder.append(NOW_MS, None, Some(&inner), []);
@@ -243,7 +243,7 @@ fn limits_nested_compression_is_only_bytes() {
 }
 
 #[test]
-fn limits_timestamps_beyond_the_limit_name_their_records() {
+fn timestamps_beyond_the_limit_name_their_records() {
     for codec in Codec::ALL {
         let mut builder = BatchBuilder::new(codec.into());
         let rules = ValidationRules { timestamp_before_max_ms: 1_000, ..rules() };
@@ -251,7 +251,7 @@ fn limits_timestamps_beyond_the_limit_name_their_records() {
         {
             builder.append(timestamp, None, Some(b"v"), []);
         }
-        let error = refused(&builder.build().unwrap(), &rules);
+        let error = rejected(&builder.build().unwrap(), &rules);
         assert_eq!(error.kind, ValidationErrorKind::InvalidTimestamp);
         let blamed: Vec<_> = error.record_errors.iter().map(|record| record.index).collect();
         assert_eq!(blamed, [1, 3], "{codec}");
@@ -265,14 +265,14 @@ fn record_errors_are_limited_when_every_record_is_invalid() {
     for _ in 0..5_000 {
         builder.append(NOW_MS, None, None, []);
     }
-    let error = refused(&builder.build().unwrap(), &rules);
+    let error = rejected(&builder.build().unwrap(), &rules);
     assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
     assert_eq!(error.record_errors.len(), RECORD_ERRORS_MAX);
     assert!(error.message.contains("5000 of 5000"), "{error}");
 }
 
 #[test]
-fn limits_a_max_timestamp_that_lies_is_stamped_right() {
+fn a_wrong_max_timestamp_is_corrected() {
     for codec in Codec::ALL {
         let lying = patched(batch(codec, 9), MAX_TIMESTAMP_AT, &(NOW_MS + 900).to_be_bytes());
         let mut scratch = Scratch::new();
@@ -284,7 +284,7 @@ fn limits_a_max_timestamp_that_lies_is_stamped_right() {
 }
 
 #[test]
-fn limits_log_append_time_is_stamped_in_place() {
+fn log_append_time_is_stamped_in_place() {
     let rules = ValidationRules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
     let mut bytes = batch(Codec::Gzip, 9);
     let validated = validate(&bytes, &rules, &mut Scratch::new()).unwrap();
@@ -299,11 +299,11 @@ fn limits_log_append_time_is_stamped_in_place() {
         assert_eq!(record.unwrap().timestamp_ms, NOW_MS);
     }
     // The bit is rejected from a producer.
-    assert_eq!(refused(&bytes, &rules).kind, ValidationErrorKind::InvalidTimestamp);
+    assert_eq!(rejected(&bytes, &rules).kind, ValidationErrorKind::InvalidTimestamp);
 }
 
 #[test]
-fn limits_another_codec_than_the_topics_is_recompressed() {
+fn another_codec_than_the_topics_is_recompressed() {
     let mut scratch = Scratch::new();
     for from in Codec::ALL {
         for to in Codec::ALL {
@@ -339,15 +339,15 @@ fn a_producer_id_requires_a_sequence_number() {
 fn zstd_in_old_versions_and_oversized_batches_are_rejected() {
     let bytes = batch(Codec::Zstd, 2);
     let no_zstd = ValidationRules { zstd_allowed: false, ..rules() };
-    assert_eq!(refused(&bytes, &no_zstd).kind, ValidationErrorKind::UnsupportedCompressionType);
+    assert_eq!(rejected(&bytes, &no_zstd).kind, ValidationErrorKind::UnsupportedCompressionType);
     let small = ValidationRules { batch_bytes_max: bytes.len() - 1, ..rules() };
-    assert_eq!(refused(&bytes, &small).kind, ValidationErrorKind::RecordTooLarge);
+    assert_eq!(rejected(&bytes, &small).kind, ValidationErrorKind::RecordTooLarge);
     let exact = ValidationRules { batch_bytes_max: bytes.len(), ..rules() };
     assert!(validate(&bytes, &exact, &mut Scratch::new()).is_ok());
 }
 
 #[test]
-fn limits_records_that_break_the_grammar_are_invalid() {
+fn records_that_break_the_grammar_are_invalid() {
     // length 6, attributes, deltas, null key, null value, no headers: the valid baseline.
     let good = [0x0c, 0, 0, 0, 1, 1, 0];
     assert!(validate(&raw_batch(&good, 1), &rules(), &mut Scratch::new()).is_ok());

@@ -17,12 +17,12 @@ use super::Partition;
 pub(crate) struct FlushState(AtomicU8);
 
 impl FlushState {
-    const WANTED: u8 = 1;
+    const REQUESTED: u8 = 1;
     const RUNNING: u8 = 2;
 
     /// Returns `true` if the caller must queue the partition.
     pub(crate) fn request(&self) -> bool {
-        self.0.fetch_or(Self::WANTED, Ordering::AcqRel) == 0
+        self.0.fetch_or(Self::REQUESTED, Ordering::AcqRel) == 0
     }
 
     /// Starts a flush, which covers all requests so far.
@@ -32,7 +32,7 @@ impl FlushState {
 
     /// Returns `true` if another flush was requested in the meantime.
     pub(crate) fn end(&self) -> bool {
-        self.0.fetch_and(!Self::RUNNING, Ordering::AcqRel) & Self::WANTED != 0
+        self.0.fetch_and(!Self::RUNNING, Ordering::AcqRel) & Self::REQUESTED != 0
     }
 }
 

@@ -457,12 +457,12 @@ impl Partition {
     }
 
     /// Wakes `waiter` when the result of [`Partition::is_durable`] may have changed.
-    pub fn wait_until_durable(&self, waiter: &Waiter, wanted: &Durability) {
-        if wanted.must_flush {
-            self.waiters.wait_for_offset(waiter, wanted.end_offset);
+    pub fn wait_until_durable(&self, waiter: &Waiter, requested: &Durability) {
+        if requested.must_flush {
+            self.waiters.wait_for_offset(waiter, requested.end_offset);
         }
-        if wanted.must_commit {
-            self.replication.wait_for_offset(waiter, wanted.end_offset);
+        if requested.must_commit {
+            self.replication.wait_for_offset(waiter, requested.end_offset);
         }
     }
 

@@ -42,7 +42,7 @@ const ORDER: &str = r#"{"type":"record","name":"Order","fields":[
     {"name":"weight","type":"double","default":1.5}]}"#;
 
 #[test]
-fn what_is_written_is_read_again() {
+fn written_values_read_back_unchanged() {
     let full = r#"{"id":-3,"note":"a","price":"-12.30","tags":["x","y"],"counts":{"a":1},"state":"PAID","weight":2.25}"#;
     assert_eq!(returned(ORDER, full, Form::Plain), full);
     assert_eq!(

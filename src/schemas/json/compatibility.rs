@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schema_that_takes_more_takes_what_was_there() {
+    fn a_more_permissive_schema_accepts_earlier_records() {
         for (original, update, expected) in [
             (r#"{"type":"integer"}"#, r#"{"type":"number"}"#, &[][..]),
             (r#"{"type":"number"}"#, r#"{"type":"integer"}"#, &["TYPE_NARROWED"]),

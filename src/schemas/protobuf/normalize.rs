@@ -236,7 +236,7 @@ pub(super) fn number(literal: &str) -> Option<String> {
     let float = digits.parse::<f32>().ok().filter(|float| float.to_string() == double.to_string());
     let number = float.map_or(double, f64::from);
     let shortest = number.to_string();
-    if shortest.split_once('.').is_none_or(|(_, places)| places.len() <= 3) {
+    if shortest.split_once('.').is_none_or(|(_, decimals)| decimals.len() <= 3) {
         return Some(shortest);
     }
     Some(format!("{number:.3}").trim_end_matches('0').trim_end_matches('.').to_owned())

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_acl_wildcard_a_host_is_an_address_a_range_or_any() {
+    fn a_host_is_an_address_a_range_or_any() {
         assert!(has("*", "10.1.2.3") && has("*", "::1"));
         assert!(has("10.1.2.3", "10.1.2.3") && !has("10.1.2.3", "10.1.2.4"));
         assert!(has("10.1.2.3/8", "10.255.0.1") && !has("10.0.0.0/8", "11.0.0.1"));

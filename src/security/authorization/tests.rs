@@ -134,7 +134,7 @@ fn decisions_match_kafkas_standard_authorizer() {
                 });
                 index = AclIndex::new(acls.iter().copied());
             }
-            ["ask", principal, host, done, kind, name, answer] => {
+            ["ask", principal, host, done, kind, name, response] => {
                 let requester = requester(principal, host);
                 let rule = authorizer(by_default).authorize(
                     &index,
@@ -142,14 +142,14 @@ fn decisions_match_kafkas_standard_authorizer() {
                     operation(done),
                     (resource(kind), name),
                 );
-                assert_eq!(rule.allows(), answer == "ALLOWED", "{line}: {rule}\n{acls:#?}");
+                assert_eq!(rule.allows(), response == "ALLOWED", "{line}: {rule}\n{acls:#?}");
                 requested += 1;
             }
-            ["some", principal, host, done, kind, answer] => {
+            ["some", principal, host, done, kind, response] => {
                 let requester = requester(principal, host);
                 let may =
                     authorizer(by_default).allows_any(&index, &requester, operation(done), resource(kind));
-                assert_eq!(may, answer == "ALLOWED", "{line}\n{acls:#?}");
+                assert_eq!(may, response == "ALLOWED", "{line}\n{acls:#?}");
                 requested += 1;
             }
             _ => panic!("{line}"),

@@ -145,7 +145,7 @@ impl<'a> Token<'a> {
         // A scope string may contain several space-separated scopes.
         let scopes = self.texts(&rules.scope_claim)?;
         let scopes: Vec<&str> = scopes.into_iter().flat_map(str::split_whitespace).collect();
-        let missing = rules.required_scopes.iter().find(|wanted| !scopes.contains(&wanted.as_str()));
+        let missing = rules.required_scopes.iter().find(|scope| !scopes.contains(&scope.as_str()));
         if let Some(missing) = missing {
             return Err(AuthenticationError::new(format!("token lacks the required scope {missing:?}")));
         }

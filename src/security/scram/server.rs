@@ -36,10 +36,10 @@ impl ClientFirst {
             return Err(malformed());
         }
         if !authzid.is_empty() {
-            let wanted = unescape(authzid.strip_prefix("a=").ok_or_else(malformed)?)?;
-            if wanted != user {
+            let requested = unescape(authzid.strip_prefix("a=").ok_or_else(malformed)?)?;
+            if requested != user {
                 return Err(AuthenticationError::new(format!(
-                    "authorization id {wanted:?} differs from user name {user:?}"
+                    "authorization id {requested:?} differs from user name {user:?}"
                 )));
             }
         }

@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_denied_is_one_line_and_what_is_allowed_another_where_somebody_wants_it() {
+    async fn denials_are_logged_and_grants_only_if_enabled() {
         let log = listening(false);
         record(&log, true, "orders");
         record(&log, false, "orders");
@@ -341,20 +341,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_comes_too_fast_is_lost_and_counted() {
+    async fn lines_that_come_too_fast_are_dropped_and_counted() {
         let log = listening(false);
         let long = "x".repeat(100_000);
         (0..5_000).for_each(|_| record(&log, false, &long));
         let kept = next(&log.lines).await;
         assert!(kept.iter().all(|it| it["resource"].as_str().unwrap().len() == NAME_CHARACTERS_MAX));
-        let said = next(&log.lines).await;
-        assert_eq!(said[0]["lost"].as_u64().unwrap() + kept.len() as u64, 5_000);
+        let message = next(&log.lines).await;
+        assert_eq!(message[0]["lost"].as_u64().unwrap() + kept.len() as u64, 5_000);
         log.lines.end();
         assert_eq!(log.lines.next(1).await, None);
     }
 
     #[test]
-    fn lines_are_cut_where_they_end() {
+    fn text_is_split_at_line_ends() {
         let mut text = b"one\ntwo\nthree\n".to_vec();
         assert_eq!(cut(&mut text, 9), b"one\ntwo\n");
         assert_eq!(cut(&mut text, 2), b"three\n");
@@ -362,11 +362,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_was_renamed_is_made_anew() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("audit.json");
+    async fn a_renamed_file_is_created_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("audit.json");
         append(&path, b"one\n").unwrap();
-        fs::rename(&path, folder.path().join("old")).unwrap();
+        fs::rename(&path, dir.path().join("old")).unwrap();
         append(&path, b"two\n").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"two\n");
     }

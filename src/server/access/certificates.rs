@@ -164,7 +164,7 @@ impl Certificates {
     }
 
     /// Why the TLS settings in `config` would not take effect, if so.
-    pub fn refuse(&self, config: &BrokerConfig) -> Option<String> {
+    pub fn reject(&self, config: &BrokerConfig) -> Option<String> {
         if let Some(name) =
             config.overrides_without_listener().find(|name| !self.astray.lock().contains(name))
         {

@@ -174,13 +174,13 @@ pub struct Charge {
 
 impl Charge {
     /// Charges the request and its response, and returns the throttle time in milliseconds.
-    pub fn settle(&self, key: ApiKey, answer_bytes: usize) -> i32 {
+    pub fn settle(&self, key: ApiKey, response_bytes: usize) -> i32 {
         let limits = self.quotas.limits.load();
         let Some(limits) = &*limits else { return 0 };
         let charge = |quota, amount| self.quotas.charge(limits, &self.client, quota, amount);
         let bytes_ms = match key {
             ApiKey::Produce => charge(Quota::ProducerByteRate, self.request_bytes as f64),
-            ApiKey::Fetch | ApiKey::ShareFetch => charge(Quota::ConsumerByteRate, answer_bytes as f64),
+            ApiKey::Fetch | ApiKey::ShareFetch => charge(Quota::ConsumerByteRate, response_bytes as f64),
             _ => 0,
         };
         // As in Kafka, throttling for CPU time is capped at one sample.
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_and_answers_count_by_their_bytes() {
+    fn requests_and_responses_count_by_their_bytes() {
         let clock = ManualClock::new(0);
         let rates = settings(&[("producer_byte_rate", 100.0), ("consumer_byte_rate", 200.0)]);
         let quotas = ClientQuotas::new(clock, WINDOW, &rates);
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn processor_time_holds_nobody_back_for_longer_than_a_sample() {
+    fn processor_time_throttles_for_at_most_one_sample() {
         let quotas =
             ClientQuotas::new(ManualClock::new(0), WINDOW, &settings(&[("request_percentage", 1.0)]));
         assert!(quotas.limits_time());

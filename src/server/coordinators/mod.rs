@@ -172,7 +172,7 @@ impl<S: Shard> Coordinators<S> {
     }
 
     /// Passes a request to the shard that owns `id`, unless authorization has failed.
-    pub fn ask(
+    pub fn submit(
         &self,
         id: Result<Authorized<'_, S::Named>, AuthorizationError>,
         client: Client,
@@ -180,22 +180,22 @@ impl<S: Shard> Coordinators<S> {
         request: S::Request,
     ) -> PendingOutcome<S::Response> {
         match id {
-            Ok(id) => self.submit(id.name(), client, version, request),
+            Ok(id) => self.enqueue(id.name(), client, version, request),
             Err(denied) => PendingOutcome::Now(Err(denied.into())),
         }
     }
 
-    /// [`Coordinators::ask`] for a broker's own request.
-    pub(crate) fn ask_as_broker(
+    /// [`Coordinators::submit`] for a broker's own request.
+    pub(crate) fn submit_as_broker(
         &self,
         id: &str,
         version: i16,
         request: S::Request,
     ) -> PendingOutcome<S::Response> {
-        self.submit(id, Client::default(), version, request)
+        self.enqueue(id, Client::default(), version, request)
     }
 
-    fn submit(
+    fn enqueue(
         &self,
         id: &str,
         client: Client,
@@ -203,7 +203,7 @@ impl<S: Shard> Coordinators<S> {
         request: S::Request,
     ) -> PendingOutcome<S::Response> {
         match self.slot_of(id) {
-            Ok(slot) => slot.ask(ShardRequest { token: self.next_token(), client, version, request }),
+            Ok(slot) => slot.submit(ShardRequest { token: self.next_token(), client, version, request }),
             Err(code) => PendingOutcome::Now(Err(code)),
         }
     }
@@ -214,12 +214,12 @@ impl<S: Shard> Coordinators<S> {
         version: i16,
         request: impl Fn() -> S::Request,
     ) -> Vec<PendingOutcome<S::Response>> {
-        let ask = |slot: Arc<Slot<S>>| {
+        let submit = |slot: Arc<Slot<S>>| {
             let token = self.next_token();
             let client = Client::default();
-            slot.ask(ShardRequest { token, client, version, request: request() })
+            slot.submit(ShardRequest { token, client, version, request: request() })
         };
-        self.all().into_iter().map(ask).collect()
+        self.all().into_iter().map(submit).collect()
     }
 
     /// Calls `look` on each loaded shard, locking one at a time.

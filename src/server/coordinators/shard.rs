@@ -55,7 +55,7 @@ pub trait Shard: Default + Send + Sized + 'static {
     fn commit_timeout_ms(config: &BrokerConfig) -> i64;
 
     /// Starts side effects. Their results are reported to `slot`.
-    fn run(slot: &Arc<Slot<Self>>, errands: Vec<Self::SideEffect>);
+    fn run(slot: &Arc<Slot<Self>>, side_effects: Vec<Self::SideEffect>);
 }
 
 /// The read-only inputs of a step.
@@ -97,7 +97,7 @@ pub struct Effects<S: Shard> {
     /// To append, in order.
     pub batches: Vec<Bytes>,
     /// Sent once the batches are committed.
-    pub answers: Vec<(Token, S::Response)>,
+    pub responses: Vec<(Token, S::Response)>,
     /// Started once the batches are committed.
-    pub errands: Vec<S::SideEffect>,
+    pub side_effects: Vec<S::SideEffect>,
 }

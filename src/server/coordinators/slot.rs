@@ -60,7 +60,7 @@ type Ready<S> = Result<(<S as Shard>::Response, Offset), ErrorCode>;
 struct StepResult<S: Shard> {
     /// The response to the step's own request.
     own: Option<S::Response>,
-    errands: Vec<S::SideEffect>,
+    side_effects: Vec<S::SideEffect>,
     /// The log must be committed up to here first.
     end: Offset,
 }
@@ -120,22 +120,22 @@ impl<S: Shard> Slot<S> {
         self.next_deadline_ms.store(NEVER_MS, Ordering::Release);
         let before = std::mem::replace(&mut *self.state.lock(), State::Gone(code));
         if let State::Active(active) = before {
-            active.refuse_waiting(code);
+            active.reject_waiting(code);
         }
     }
 
     /// Handles a request. Its records are in the log when this returns; the response may come later.
-    pub(super) fn ask(self: &Arc<Self>, asked: ShardRequest<S::Request>) -> PendingOutcome<S::Response> {
-        self.submit_if(asked, |_| Ok(()))
+    pub(super) fn submit(self: &Arc<Self>, request: ShardRequest<S::Request>) -> PendingOutcome<S::Response> {
+        self.submit_if(request, |_| Ok(()))
     }
 
-    /// Like [`Slot::ask`], but first calls `admits` under the shard's lock, so that no write comes in between.
+    /// Like [`Slot::call`], but first calls `admits` under the shard's lock, so that no write comes in between.
     pub fn submit_if(
         self: &Arc<Self>,
-        asked: ShardRequest<S::Request>,
+        request: ShardRequest<S::Request>,
         admits: impl FnOnce(&Partition) -> Result<(), PartitionError>,
     ) -> PendingOutcome<S::Response> {
-        let token = asked.token;
+        let token = request.token;
         let mut state = self.state.lock();
         match &*state {
             State::Active(_) => {}
@@ -145,7 +145,7 @@ impl<S: Shard> Slot<S> {
         if let Err(error) = admits(&self.partition) {
             return PendingOutcome::Now(Err(code_of(&error)));
         }
-        let mut taken = match self.take(&mut state, Some(token), Step::Handle(asked)) {
+        let mut taken = match self.take(&mut state, Some(token), Step::Handle(request)) {
             Ok(taken) => taken,
             Err(code) => return PendingOutcome::Now(Err(code)),
         };
@@ -160,17 +160,17 @@ impl<S: Shard> Slot<S> {
         let end = taken.end;
         self.run_side_effects(Ok(taken));
         match own {
-            Ok(answer) => self.when_committed(answer, end),
+            Ok(response) => self.when_committed(response, end),
             Err(receiver) => self.parked(token, receiver),
         }
     }
 
-    /// Appends a batch that the shard did not produce, such as a transaction marker, then calls `tell` under the same
+    /// Appends a batch that the shard did not produce, such as a transaction marker, then calls `notify` under the same
     /// lock. If the append fails, the shard is unchanged.
     pub fn append_external(
         &self,
         (writer, batch): (Writer, &[u8]),
-        tell: impl FnOnce(&mut S),
+        notify: impl FnOnce(&mut S),
     ) -> Result<Accepted, ErrorCode> {
         let mut state = self.state.lock();
         let active = match &mut *state {
@@ -184,20 +184,20 @@ impl<S: Shard> Slot<S> {
             self.core.note_failure(&self.partition, &error);
             error.code()
         })?;
-        tell(&mut active.shard);
+        notify(&mut active.shard);
         active.end = accepted.durability.end_offset;
         Ok(accepted)
     }
 
-    /// Returns `answer` once the log is committed up to `end`.
-    fn when_committed(self: &Arc<Self>, answer: S::Response, end: Offset) -> PendingOutcome<S::Response> {
+    /// Returns `response` once the log is committed up to `end`.
+    fn when_committed(self: &Arc<Self>, response: S::Response, end: Offset) -> PendingOutcome<S::Response> {
         match self.partition.is_durable(&self.commit_at(end)) {
-            Ok(true) => PendingOutcome::Now(Ok(answer)),
+            Ok(true) => PendingOutcome::Now(Ok(response)),
             Ok(false) => {
                 let slot = Arc::clone(self);
                 PendingOutcome::Later(Box::pin(async move {
                     slot.committed(end).await?;
-                    Ok(answer)
+                    Ok(response)
                 }))
             }
             Err(error) => PendingOutcome::Now(Err(code_of(&error))),
@@ -220,7 +220,7 @@ impl<S: Shard> Slot<S> {
         PendingOutcome::Later(Box::pin(async move {
             let outcome: Outcome<S::Response> = tokio::select! {
                 ready = receiver => match ready {
-                    Ok(Ok((answer, end))) => parked.slot.committed(end).await.map(|()| answer),
+                    Ok(Ok((response, end))) => parked.slot.committed(end).await.map(|()| response),
                     Ok(Err(code)) => Err(code),
                     Err(_) => Err(ErrorCode::NotCoordinator),
                 },
@@ -314,7 +314,7 @@ impl<S: Shard> Slot<S> {
                     Ok((effects, end))
                 },
             );
-        let (Effects { answers, errands, .. }, end) = match appended {
+        let (Effects { responses, side_effects, .. }, end) = match appended {
             Ok(appended) => appended,
             Err(failure) => return Err(self.reload(state, &failure, trigger)),
         };
@@ -323,35 +323,35 @@ impl<S: Shard> Slot<S> {
         }
         active.end = end.unwrap_or(active.end);
         let mut own = None;
-        for (of, answer) in answers {
+        for (of, response) in responses {
             if token == Some(of) {
-                own = Some(answer);
+                own = Some(response);
             } else if let Some(sender) = active.waiting.remove(&of) {
-                let _ = sender.send(Ok((answer, active.end)));
+                let _ = sender.send(Ok((response, active.end)));
             }
         }
         let next_ms = active.next_deadline_ms();
         if next_ms < self.next_deadline_ms.swap(next_ms, Ordering::AcqRel) {
             self.wake.notify_one();
         }
-        Ok(StepResult { own, errands, end: active.end })
+        Ok(StepResult { own, side_effects, end: active.end })
     }
 
     /// Starts side effects once the records of their step are committed. If that fails, the next leader finds the
     /// pending work in the log.
     fn run_side_effects(self: &Arc<Self>, taken: Result<StepResult<S>, ErrorCode>) {
         // The failure has been logged, and waiting requests have been failed.
-        let Ok(StepResult { errands, end, .. }) = taken else { return };
-        if errands.is_empty() {
+        let Ok(StepResult { side_effects, end, .. }) = taken else { return };
+        if side_effects.is_empty() {
             return;
         }
         if matches!(self.partition.is_durable(&self.commit_at(end)), Ok(true)) {
-            return S::run(self, errands);
+            return S::run(self, side_effects);
         }
         let slot = Arc::clone(self);
         task::spawn(async move {
             if slot.committed(end).await.is_ok() {
-                S::run(&slot, errands);
+                S::run(&slot, side_effects);
             }
         });
     }
@@ -378,7 +378,7 @@ impl<S: Shard> Slot<S> {
         error!(partition = %self.partition.id(), "the coordinator for {} cannot append to its log: {failure}", S::WHAT);
         let code = failure.code();
         if let State::Active(active) = std::mem::replace(state, State::Loading) {
-            active.refuse_waiting(code);
+            active.reject_waiting(code);
         }
         self.next_deadline_ms.store(NEVER_MS, Ordering::Release);
         let pause_ms = self.backoff.lock().failed(trigger, now_of(&self.core).timer_ms);
@@ -393,7 +393,7 @@ impl<S: Shard> Active<S> {
         self.timers_resume_ms.map_or(due_ms, |resume_ms| due_ms.max(resume_ms))
     }
 
-    fn refuse_waiting(self, code: ErrorCode) {
+    fn reject_waiting(self, code: ErrorCode) {
         for sender in self.waiting.into_values() {
             let _ = sender.send(Err(code));
         }

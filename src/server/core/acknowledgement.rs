@@ -7,19 +7,19 @@ use klamm_replication::{Durability, Partition, PartitionError, Waiter};
 
 use crate::core::Core;
 
-/// Waits until the log is flushed and replicated as far as `wanted` requires. Returns `false` if `deadline` passes
+/// Waits until the log is flushed and replicated as far as `requested` requires. Returns `false` if `deadline` passes
 /// first.
 pub async fn until_durable(
     core: &Core,
     partition: &Partition,
-    wanted: &Durability,
+    requested: &Durability,
     deadline: Duration,
 ) -> Result<bool, PartitionError> {
     loop {
         // Register before checking, so that no change is missed in between.
         let waiter = Waiter::new(i64::MAX);
-        partition.wait_until_durable(&waiter, wanted);
-        if partition.is_durable(wanted)? {
+        partition.wait_until_durable(&waiter, requested);
+        if partition.is_durable(requested)? {
             return Ok(true);
         }
         tokio::select! {
@@ -35,13 +35,13 @@ pub async fn until_durable(
 pub async fn until_safe(
     core: &Core,
     partition: &Partition,
-    wanted: &Durability,
+    requested: &Durability,
     deadline: Duration,
 ) -> Result<(), ApiError> {
-    if !until_durable(core, partition, wanted, deadline).await? {
+    if !until_durable(core, partition, requested, deadline).await? {
         return Err(ErrorCode::RequestTimedOut.into());
     }
-    if wanted.must_commit {
+    if requested.must_commit {
         partition.check_in_sync()?;
     }
     Ok(())

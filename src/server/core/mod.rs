@@ -109,10 +109,10 @@ impl Core {
 
     /// Resolves when the current image has been applied to the local partitions, or when the broker begins to stop.
     pub async fn metadata_applied(&self) {
-        let wanted = self.image().end_offset();
+        let requested = self.image().end_offset();
         let mut applied = self.partitions.applied();
         tokio::select! {
-            _ = applied.wait_for(|applied| *applied >= wanted) => {}
+            _ = applied.wait_for(|applied| *applied >= requested) => {}
             () = self.stopping() => {}
         }
     }

@@ -67,7 +67,7 @@ impl Shard for klamm_coordinator::Shard {
         };
         let compression = codec_of(around.config.groups.offsets_topic_codec);
         let batches = effects.batches(around.now.wall_ms, compression, around.record_bytes_max)?;
-        Ok(Effects { batches, answers: effects.responses, errands: effects.state_tasks })
+        Ok(Effects { batches, responses: effects.responses, side_effects: effects.state_tasks })
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
@@ -86,9 +86,9 @@ impl Shard for klamm_coordinator::Shard {
         config.groups.offsets_commit_timeout_ms
     }
 
-    fn run(slot: &Arc<Slot<Self>>, errands: Vec<StateTask>) {
-        for errand in errands {
-            task::spawn(share_state_changes::run(Arc::clone(slot), errand));
+    fn run(slot: &Arc<Slot<Self>>, side_effects: Vec<StateTask>) {
+        for side_effect in side_effects {
+            task::spawn(share_state_changes::run(Arc::clone(slot), side_effect));
         }
     }
 }

@@ -13,24 +13,25 @@ use crate::coordinators::Slot;
 use crate::share::Persister;
 
 /// Requests all changes concurrently, and reports to the shard when all have completed or the deadline has passed.
-pub(super) async fn run(slot: Arc<Slot<Shard>>, errand: StateTask) {
-    let group: Arc<str> = errand.group_id.as_str().into();
-    let mut report = errand.report();
-    let mut asked = JoinSet::new();
-    for (&(topic_id, partition), &change) in &errand.changes {
+pub(super) async fn run(slot: Arc<Slot<Shard>>, side_effect: StateTask) {
+    let group: Arc<str> = side_effect.group_id.as_str().into();
+    let mut report = side_effect.report();
+    let mut pending = JoinSet::new();
+    for (&(topic_id, partition), &change) in &side_effect.changes {
         let persister = Arc::clone(&slot.services);
         let key = ShareKey { group: Arc::clone(&group), topic_id, partition };
-        asked.spawn(async move {
-            ((topic_id, partition), make(&persister, &key, errand.state_epoch, change).await)
+        pending.spawn(async move {
+            ((topic_id, partition), make(&persister, &key, side_effect.state_epoch, change).await)
         });
     }
-    let mut deadline = slot.core.clock.wait_until(Duration::from_millis(errand.deadline_ms.unsigned_abs()));
+    let mut deadline =
+        slot.core.clock.wait_until(Duration::from_millis(side_effect.deadline_ms.unsigned_abs()));
     loop {
-        let answered = tokio::select! {
-            answered = asked.join_next() => answered,
+        let completed = tokio::select! {
+            completed = pending.join_next() => completed,
             () = &mut deadline => None,
         };
-        match answered {
+        match completed {
             Some(Ok((partition, Ok(())))) => {
                 report.failures.remove(&partition);
             }
@@ -41,7 +42,7 @@ pub(super) async fn run(slot: Arc<Slot<Shard>>, errand: StateTask) {
             Some(Err(_)) | None => break,
         }
     }
-    asked.shutdown().await;
+    pending.shutdown().await;
     slot.hear(report);
 }
 

@@ -50,8 +50,8 @@ impl GroupCoordinator {
         };
         let producer = (commit.producer_id, commit.producer_epoch);
         let request = Request::TxnOffsetCommit(commit);
-        let asked = ShardRequest { token: self.next_token(), client, version, request };
-        slot.submit_if(asked, |partition| match guard {
+        let requested = ShardRequest { token: self.next_token(), client, version, request };
+        slot.submit_if(requested, |partition| match guard {
             Some(guard) => partition.check_verified(producer, guard),
             None => Ok(()),
         })

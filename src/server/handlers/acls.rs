@@ -16,7 +16,7 @@ use crate::request::call::{Call, text};
 pub(crate) fn describe<S: ControllerAccess>(service: &S, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeAclsRequest = call.decode()?;
     if service.authorizer().is_none() {
-        return Ok(refused(call, ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker."));
+        return Ok(rejected(call, ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker."));
     }
     let filter = AclFilter::from_wire(
         (request.resource_type_filter, request.resource_name_filter.as_deref(), request.pattern_type_filter),
@@ -25,7 +25,7 @@ pub(crate) fn describe<S: ControllerAccess>(service: &S, call: &Call) -> Result<
     );
     let filter = match filter {
         Ok(filter) => filter,
-        Err(error) => return Ok(refused(call, ErrorCode::InvalidRequest, error.to_string())),
+        Err(error) => return Ok(rejected(call, ErrorCode::InvalidRequest, error.to_string())),
     };
     let image = service.controller().image();
     let mut found: BTreeMap<_, Vec<Acl<'_>>> = BTreeMap::new();
@@ -56,7 +56,7 @@ fn description(acl: &Acl<'_>) -> AclDescription {
     }
 }
 
-fn refused(call: &Call, error: ErrorCode, why: impl Into<String>) -> Reply {
+fn rejected(call: &Call, error: ErrorCode, why: impl Into<String>) -> Reply {
     let error_code = error.code();
     let error_message = text(why);
     call.reply(&DescribeAclsResponse { error_code, error_message, ..DescribeAclsResponse::default() })

@@ -2,7 +2,7 @@
 
 use klamm_controller::{Controller, supported_features};
 use klamm_metadata::{Image, KLAMM_FEATURE, VersionRange};
-use klamm_net::{Answer, Reply};
+use klamm_net::{Reply, RequestOutcome};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::api_versions_response::{
     ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
@@ -35,16 +35,16 @@ pub fn handle(
     let software = &request.client_software_name;
     let version = &request.client_software_version;
     if call.version >= SOFTWARE_FROM && !(is_valid(software) && is_valid(version)) {
-        return Ok(refused(call, ErrorCode::InvalidRequest));
+        return Ok(rejected(call, ErrorCode::InvalidRequest));
     }
     session.set_software(software, version);
     Ok(match goal_of(&request) {
-        Err(code) => refused(call, code),
+        Err(code) => rejected(call, code),
         Ok(Some(goal)) if goal != (core.cluster_id.as_str(), core.id.0) => {
-            refused(call, ErrorCode::RebootstrapRequired)
+            rejected(call, ErrorCode::RebootstrapRequired)
         }
         Ok(_) => {
-            let served = apis.filter(|api| is_told(api.key, core));
+            let served = apis.filter(|api| is_advertised(api.key, core));
             call.reply(&response(served, &core.controller, supported(core), &request, call.version))
         }
     })
@@ -61,7 +61,7 @@ pub fn of_controller(
     // Quorum nodes send no software name, so it is not validated.
     session.set_software(&request.client_software_name, &request.client_software_version);
     if let Err(code) = goal_of(&request) {
-        return Ok(refused(call, code));
+        return Ok(rejected(call, code));
     }
     let features = supported_features().map(|(name, min_version, max_version)| SupportedFeatureKey {
         name: name.into(),
@@ -72,7 +72,7 @@ pub fn of_controller(
     Ok(call.reply(&response(apis, controller, features.collect(), &request, call.version)))
 }
 
-fn is_told(key: ApiKey, core: &Core) -> bool {
+fn is_advertised(key: ApiKey, core: &Core) -> bool {
     let is_telemetry = matches!(key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry);
     !is_telemetry || telemetry::is_served(core)
 }
@@ -86,13 +86,13 @@ fn goal_of(request: &ApiVersionsRequest) -> Result<Option<(&str, i32)>, ErrorCod
     }
 }
 
-fn refused(call: &Call, error: ErrorCode) -> Reply {
+fn rejected(call: &Call, error: ErrorCode) -> Reply {
     call.reply(&ApiVersionsResponse { error_code: code(error), ..ApiVersionsResponse::default() })
 }
 
 /// The response to an unknown version: version 0, listing the versions of ApiVersions so that the client can retry
 /// (KIP-511).
-pub fn unsupported_version(call: &Call) -> Answer {
+pub fn unsupported_version(call: &Call) -> RequestOutcome {
     let row = ApiKey::ApiVersions.api();
     let response = ApiVersionsResponse {
         error_code: code(ErrorCode::UnsupportedVersion),
@@ -104,7 +104,7 @@ pub fn unsupported_version(call: &Call) -> Answer {
         }],
         ..ApiVersionsResponse::default()
     };
-    call.answer_in_version(0, &response, Vec::new())
+    call.response_in_version(0, &response, Vec::new())
 }
 
 fn response(

@@ -23,7 +23,7 @@ enum Name<'a> {
 
 pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeClientQuotasRequest = call.decode()?;
-    let answer = match filter(&request.components) {
+    let response = match filter(&request.components) {
         Ok(filter) => matching(&core.image(), &filter, request.strict),
         Err(failure) => DescribeClientQuotasResponse {
             error_code: failure.code.code(),
@@ -32,7 +32,7 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
             ..Default::default()
         },
     };
-    Ok(call.reply(&answer))
+    Ok(call.reply(&response))
 }
 
 fn filter(components: &[ComponentData]) -> Result<Vec<(&str, Name<'_>)>, ApiError> {
@@ -74,16 +74,16 @@ fn filter(components: &[ComponentData]) -> Result<Vec<(&str, Name<'_>)>, ApiErro
 
 /// The entities that match every component of the filter; with `strict`, only those without further components.
 fn matching(image: &Image, filter: &[(&str, Name<'_>)], strict: bool) -> DescribeClientQuotasResponse {
-    let has = |entity: &QuotaEntity, kind: &str, wanted: &Name<'_>| {
+    let has = |entity: &QuotaEntity, kind: &str, requested: &Name<'_>| {
         let part = entity.iter().find(|(found, _)| found == kind);
-        part.is_some_and(|(_, name)| match wanted {
-            Name::Exactly(wanted) => name.as_deref() == Some(wanted),
+        part.is_some_and(|(_, name)| match requested {
+            Name::Exactly(requested) => name.as_deref() == Some(requested),
             Name::Default => name.is_none(),
             Name::Any => true,
         })
     };
     let fits = |entity: &QuotaEntity| {
-        filter.iter().all(|(kind, wanted)| has(entity, kind, wanted))
+        filter.iter().all(|(kind, requested)| has(entity, kind, requested))
             && (!strict || entity.len() == filter.len())
     };
     let quotas = image.client_quotas().iter().filter(|(entity, _)| fits(entity));

@@ -52,7 +52,7 @@ pub(crate) fn describe_served(
         ..DescribeClusterResponse::default()
     };
     match EndpointType::of(request.endpoint_type) {
-        Some(asked) if asked == served => {
+        Some(requested) if requested == served => {
             fill(&mut response, &request);
             if request.include_cluster_authorized_operations {
                 response.cluster_authorized_operations = cluster_operations(&call.authorization);
@@ -82,8 +82,9 @@ fn fill(response: &mut DescribeClusterResponse, core: &Core, call: &Call, reques
     let image = core.image();
     response.cluster_id = Str::from(core.cluster_id.as_str());
     response.controller_id = controller_id(core, &image);
-    let asked = image.brokers().values().filter(|broker| request.include_fenced_brokers || !broker.fenced);
-    let described = asked.filter_map(|broker| {
+    let requested =
+        image.brokers().values().filter(|broker| request.include_fenced_brokers || !broker.fenced);
+    let described = requested.filter_map(|broker| {
         let endpoint = call.endpoint_of(broker)?;
         Some(DescribeClusterBroker {
             broker_id: broker.id,

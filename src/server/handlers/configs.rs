@@ -65,12 +65,12 @@ fn describe_resource(
         authorization.configs(Operation::DescribeConfigs, resource.resource_type, &resource.resource_name);
     match allowed.map_err(ApiError::from).and_then(|()| settings_of(node, resource)) {
         Ok(described) => {
-            let is_asked = |config: &DescribedConfig| match &resource.configuration_keys {
+            let is_requested = |config: &DescribedConfig| match &resource.configuration_keys {
                 Some(keys) if !keys.is_empty() => keys.iter().any(|key| *key == config.name),
                 _ => true,
             };
-            let asked = described.into_iter().filter(is_asked);
-            result.configs = asked.map(|config| entry(config, request)).collect();
+            let requested = described.into_iter().filter(is_requested);
+            result.configs = requested.map(|config| entry(config, request)).collect();
         }
         Err(failure) => {
             result.error_code = failure.code.code();
@@ -141,7 +141,7 @@ fn entry(config: DescribedConfig, request: &DescribeConfigsRequest) -> DescribeC
 /// AlterConfigs, versions 0 to 2, forwarded to the controller.
 pub fn alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: AlterConfigsRequest = call.decode()?;
-    let refused = take_out(&mut request.resources, |resource| {
+    let rejected = take_out(&mut request.resources, |resource| {
         let keys = resource.configs.iter().map(|config| config.name.as_str());
         let trial = || broker.core.controller.try_alter_configs(resource);
         let failure =
@@ -154,14 +154,14 @@ pub fn alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeEr
             ..Default::default()
         })
     });
-    let rest = (refused.is_empty() || !request.resources.is_empty()).then_some(request);
-    Ok(decided::answer(broker, call, rest, |response| put_back(&mut response.responses, refused)))
+    let rest = (rejected.is_empty() || !request.resources.is_empty()).then_some(request);
+    Ok(decided::respond(broker, call, rest, |response| put_back(&mut response.responses, rejected)))
 }
 
 /// IncrementalAlterConfigs, versions 0 and 1, forwarded to the controller.
 pub fn incremental_alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: IncrementalAlterConfigsRequest = call.decode()?;
-    let refused = take_out(&mut request.resources, |resource| {
+    let rejected = take_out(&mut request.resources, |resource| {
         let keys = resource.configs.iter().map(|config| config.name.as_str());
         let trial = || broker.core.controller.try_incremental_alter_configs(resource);
         let failure =
@@ -174,8 +174,8 @@ pub fn incremental_alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Rep
             ..Default::default()
         })
     });
-    let rest = (refused.is_empty() || !request.resources.is_empty()).then_some(request);
-    Ok(decided::answer(broker, call, rest, |response| put_back(&mut response.responses, refused)))
+    let rest = (rejected.is_empty() || !request.resources.is_empty()).then_some(request);
+    Ok(decided::respond(broker, call, rest, |response| put_back(&mut response.responses, rejected)))
 }
 
 /// Validates a change of broker configs before it goes to the controller. Only the broker knows its static
@@ -204,46 +204,46 @@ fn check<'a>(
         next.check_cordoned_log_dirs().map_err(|error| invalid(error.to_string()))?;
     }
     let changes_tls = keys.any(|key| key.starts_with("listener.name.") && key.contains(".ssl."));
-    match changes_tls.then(|| broker.certificates.refuse(&next)).flatten() {
+    match changes_tls.then(|| broker.certificates.reject(&next)).flatten() {
         Some(why) => Err(invalid(why)),
         None => Ok(()),
     }
 }
 
 /// Removes the resources that are rejected locally. Returns their results with their original positions.
-fn take_out<T, A>(resources: &mut Vec<T>, refuse: impl Fn(&T) -> Option<A>) -> Vec<(usize, A)> {
-    let mut refused = Vec::new();
-    let mut place = 0;
+fn take_out<T, A>(resources: &mut Vec<T>, reject: impl Fn(&T) -> Option<A>) -> Vec<(usize, A)> {
+    let mut rejected = Vec::new();
+    let mut position = 0;
     resources.retain(|resource| {
-        let refusal = refuse(resource).map(|answer| refused.push((place, answer)));
-        place += 1;
-        refusal.is_none()
+        let rejection = reject(resource).map(|response| rejected.push((position, response)));
+        position += 1;
+        rejection.is_none()
     });
-    refused
+    rejected
 }
 
 /// Inserts the local results, so that all are in request order.
-fn put_back<A>(answers: &mut Vec<A>, refused: Vec<(usize, A)>) {
-    for (place, answer) in refused {
-        answers.insert(place.min(answers.len()), answer);
+fn put_back<A>(responses: &mut Vec<A>, rejected: Vec<(usize, A)>) {
+    for (position, response) in rejected {
+        responses.insert(position.min(responses.len()), response);
     }
 }
 
 /// ListConfigResources, versions 0 (client metrics subscriptions only) and 1.
 pub fn list_config_resources(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: ListConfigResourcesRequest = call.decode()?;
-    let asked = match (call.version, request.resource_types.as_slice()) {
+    let requested = match (call.version, request.resource_types.as_slice()) {
         (0, _) => vec![ConfigResourceType::ClientMetrics.id()],
         (_, []) => KINDS.iter().map(|kind| kind.id()).collect(),
         (_, types) => types.to_vec(),
     };
     let mut response = ListConfigResourcesResponse::default();
-    if asked.iter().any(|id| ConfigResourceType::from_id(*id).is_none()) {
+    if requested.iter().any(|id| ConfigResourceType::from_id(*id).is_none()) {
         response.error_code = ErrorCode::UnsupportedVersion.code();
         return Ok(call.reply(&response));
     }
     let image = core.image();
-    for kind in KINDS.iter().filter(|kind| asked.contains(&kind.id())) {
+    for kind in KINDS.iter().filter(|kind| requested.contains(&kind.id())) {
         response.config_resources.extend(names_of(&image, *kind).into_iter().map(|name| ConfigResource {
             resource_name: Str::from(name),
             resource_type: kind.id(),

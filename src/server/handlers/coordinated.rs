@@ -14,43 +14,43 @@ pub fn client_of(call: &Call) -> Client {
 }
 
 /// Responds once the coordinator has.
-pub fn answer<A: Send + 'static, M: Message + Send + 'static>(
+pub fn reply_with<A: Send + 'static, M: Message + Send + 'static>(
     mut call: Call,
-    asking: PendingOutcome<A>,
+    pending: PendingOutcome<A>,
     finish: impl FnOnce(Outcome<A>) -> M + Send + 'static,
 ) -> Reply {
-    match asking {
+    match pending {
         PendingOutcome::Now(outcome) => call.reply(&finish(outcome)),
         PendingOutcome::Later(future) => {
             call.forget_frame();
             Reply::Later(Box::pin(async move {
                 let outcome = future.await;
-                call.answer(&finish(outcome))
+                call.respond(&finish(outcome))
             }))
         }
     }
 }
 
 /// Responds once every coordinator involved has.
-pub fn answer_all<T: Send + 'static, A: Send + 'static, M: Message + Send + 'static>(
+pub fn reply_with_all<T: Send + 'static, A: Send + 'static, M: Message + Send + 'static>(
     mut call: Call,
-    asked: Vec<(T, PendingOutcome<A>)>,
+    pending: Vec<(T, PendingOutcome<A>)>,
     finish: impl FnOnce(Vec<(T, Outcome<A>)>) -> M + Send + 'static,
 ) -> Reply {
     call.forget_frame();
-    if asked.iter().all(|(_, asking)| matches!(asking, PendingOutcome::Now(_))) {
-        let outcomes = asked.into_iter().filter_map(|(of, asking)| match asking {
+    if pending.iter().all(|(_, submitted)| matches!(submitted, PendingOutcome::Now(_))) {
+        let outcomes = pending.into_iter().filter_map(|(of, submitted)| match submitted {
             PendingOutcome::Now(outcome) => Some((of, outcome)),
             PendingOutcome::Later(_) => None,
         });
         return call.reply(&finish(outcomes.collect()));
     }
     Reply::Later(Box::pin(async move {
-        let mut outcomes = Vec::with_capacity(asked.len());
-        for (of, asking) in asked {
-            outcomes.push((of, asking.outcome().await));
+        let mut outcomes = Vec::with_capacity(pending.len());
+        for (of, submitted) in pending {
+            outcomes.push((of, submitted.outcome().await));
         }
-        call.answer(&finish(outcomes))
+        call.respond(&finish(outcomes))
     }))
 }
 

@@ -49,13 +49,13 @@ pub(crate) trait ControllerAccess: Send + Sync + 'static {
 /// A request that the active controller handles.
 pub(crate) trait ControllerRequest: Request<Response: Send> + Send + 'static {
     /// Sends it to the controller. `version` is that of the client's request.
-    fn ask(self, controller: &Controller, version: i16) -> impl Future<Output = Self::Response> + Send;
+    fn submit(self, controller: &Controller, version: i16) -> impl Future<Output = Self::Response> + Send;
 }
 
 macro_rules! decided {
     ($($request:ty => $method:ident,)*) => {$(
         impl ControllerRequest for $request {
-            async fn ask(self, controller: &Controller, _: i16) -> Self::Response {
+            async fn submit(self, controller: &Controller, _: i16) -> Self::Response {
                 controller.$method(self).await
             }
         }
@@ -95,12 +95,12 @@ pub(crate) fn decide<R: ControllerRequest, S: ControllerAccess>(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: R = call.decode()?;
-    Ok(answer(service, call, Some(request), |_| {}))
+    Ok(respond(service, call, Some(request), |_| {}))
 }
 
 /// Sends `request` to the controller, lets `finish` amend the response, and responds. Without a request, `finish`
 /// starts from an empty response.
-pub(crate) fn answer<R: ControllerRequest, S: ControllerAccess>(
+pub(crate) fn respond<R: ControllerRequest, S: ControllerAccess>(
     service: &Arc<S>,
     mut call: Call,
     request: Option<R>,
@@ -111,11 +111,11 @@ pub(crate) fn answer<R: ControllerRequest, S: ControllerAccess>(
     let service = Arc::clone(service);
     Reply::Later(Box::pin(async move {
         let mut response = match request {
-            Some(request) => request.ask(&controller, call.version).await,
+            Some(request) => request.submit(&controller, call.version).await,
             None => R::Response::default(),
         };
         finish(&mut response);
         service.metadata_applied().await;
-        call.answer(&response)
+        call.respond(&response)
     }))
 }

@@ -26,8 +26,8 @@ pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: DeleteRecordsRequest = call.decode()?;
     let topics = request.topics.iter().map(|topic| {
         let allowed = call.authorization.topic(Operation::Delete, &topic.name).map_err(ErrorCode::from);
-        let trim = |asked| allowed.and_then(|topic| trim(core, topic, asked));
-        let trimmed = topic.partitions.iter().map(|asked| (asked.partition_index, trim(asked)));
+        let trim = |requested| allowed.and_then(|topic| trim(core, topic, requested));
+        let trimmed = topic.partitions.iter().map(|requested| (requested.partition_index, trim(requested)));
         (topic.name.detached(), trimmed.collect::<Vec<_>>())
     });
     let topics: Vec<_> = topics.collect();
@@ -54,7 +54,7 @@ pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
                 ..DeleteRecordsTopicResult::default()
             });
         }
-        call.answer(&response)
+        call.respond(&response)
     })))
 }
 
@@ -87,16 +87,16 @@ impl Trimmed {
 fn trim(
     core: &Core,
     topic: AuthorizedTopic<'_>,
-    asked: &DeleteRecordsPartition,
+    requested: &DeleteRecordsPartition,
 ) -> Result<Trimmed, ErrorCode> {
     if TopicName::new(&topic).is_ok_and(|name| name.is_internal()) {
         return Err(ErrorCode::InvalidTopicException);
     }
-    let partition = core.partition(topic, asked.partition_index)?;
+    let partition = core.partition(topic, requested.partition_index)?;
     if !partition.config().cleanup_policy.delete {
         return Err(ErrorCode::PolicyViolation);
     }
-    let offset = (asked.offset != HIGH_WATERMARK).then_some(Offset(asked.offset));
+    let offset = (requested.offset != HIGH_WATERMARK).then_some(Offset(requested.offset));
     match partition.delete_records_before(offset) {
         Ok(start) => Ok(Trimmed { partition, offset: offset.unwrap_or(start) }),
         Err(error) => {

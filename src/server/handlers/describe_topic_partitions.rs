@@ -34,7 +34,7 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     }
     let from = cursor.map_or("", |(name, _)| name);
     let hidden = hidden.into_iter().filter(|(name, _)| *name >= from);
-    response.topics.extend(hidden.map(|(name, error)| refused(name, error)));
+    response.topics.extend(hidden.map(|(name, error)| rejected(name, error)));
     Ok(call.reply(&response))
 }
 
@@ -119,10 +119,10 @@ fn unknown(name: &str) -> DescribeTopicPartitionsResponseTopic {
         Ok(_) => ErrorCode::UnknownTopicOrPartition,
         Err(_) => ErrorCode::InvalidTopicException,
     };
-    refused(name, error)
+    rejected(name, error)
 }
 
-fn refused(name: &str, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
+fn rejected(name: &str, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic {
         error_code: error.code(),
         name: text(name),
@@ -131,20 +131,20 @@ fn refused(name: &str, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic
 }
 
 fn describe(
-    standing: PartitionState,
+    state: PartitionState,
     partition_index: i32,
     partition: &PartitionRegistration,
 ) -> DescribeTopicPartitionsResponsePartition {
     DescribeTopicPartitionsResponsePartition {
-        error_code: standing.error.code(),
+        error_code: state.error.code(),
         partition_index,
-        leader_id: standing.leader,
+        leader_id: state.leader,
         leader_epoch: partition.leader_epoch,
         replica_nodes: partition.replicas.clone(),
         isr_nodes: partition.isr.clone(),
         eligible_leader_replicas: Some(partition.eligible_leader_replicas.clone()),
         last_known_elr: Some(partition.last_known_elr.clone()),
-        offline_replicas: standing.offline_replicas,
+        offline_replicas: state.offline_replicas,
         ..DescribeTopicPartitionsResponsePartition::default()
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_metadata::Authorization;
 use klamm_metadata::authorization::AuthorizedTopic;
-use klamm_net::{Answer, Reply};
+use klamm_net::{Reply, RequestOutcome};
 use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
@@ -56,18 +56,18 @@ pub fn handle(broker: &Arc<Broker>, _: &mut Session, mut call: Call) -> Result<R
     let context =
         match broker.sessions.begin(call.version, session, items, &forgotten, broker.core.clock.now_ms()) {
             Ok(context) => context,
-            Err(error) => return Ok(call.reply(&refused(error))),
+            Err(error) => return Ok(call.reply(&rejected(error))),
         };
     call.forget_frame();
     let fetch = Fetch::new(broker, call, &request, context);
     let attempt = fetch.read(broker, true);
     if fetch.is_enough(&attempt) {
-        return Ok(Reply::Now(fetch.answer(broker, attempt)));
+        return Ok(Reply::Now(fetch.respond(broker, attempt)));
     }
     let broker = Arc::clone(broker);
     Ok(Reply::Later(Box::pin(async move {
         let attempt = fetch.wait(&broker, attempt.bytes).await;
-        fetch.answer(&broker, attempt)
+        fetch.respond(&broker, attempt)
     })))
 }
 
@@ -274,22 +274,22 @@ impl Fetch {
         }
     }
 
-    fn answer(self, broker: &Broker, attempt: Attempt) -> Answer {
+    fn respond(self, broker: &Broker, attempt: Attempt) -> RequestOutcome {
         self.count(&attempt);
         let Self { call, context, replica, .. } = self;
         let items = context.items.clone();
         let outcomes: Vec<Outcome> = attempt.reads.iter().map(outcome_of).collect();
         let by = if replica.is_some() { Reader::Follower } else { Reader::Consumer };
-        let (session_id, told) =
+        let (session_id, reported) =
             match broker.sessions.finish(context, &outcomes, by, broker.core.clock.now_ms()) {
                 Ok(finished) => finished,
-                Err(error) => return call.answer(&refused(error)),
+                Err(error) => return call.respond(&rejected(error)),
             };
         let mut response = FetchResponse { session_id, ..FetchResponse::default() };
         let mut regions = Vec::new();
         let mut hints = LeaderHints::default();
-        for ((item, read), told) in items.into_iter().zip(attempt.reads).zip(told) {
-            if told {
+        for ((item, read), reported) in items.into_iter().zip(attempt.reads).zip(reported) {
+            if reported {
                 let mut data = partition_data(item.partition, read, &mut regions);
                 if call.version >= HINTS_FROM && data.error_code != 0 {
                     data.current_leader = hints
@@ -306,7 +306,7 @@ impl Fetch {
             rack,
             ..NodeEndpoint::default()
         });
-        call.answer_in_version(call.version, &response, regions)
+        call.response_in_version(call.version, &response, regions)
     }
 }
 
@@ -493,6 +493,6 @@ fn push(responses: &mut Vec<FetchableTopicResponse>, topic: TopicKey, data: Part
     }
 }
 
-fn refused(error: ErrorCode) -> FetchResponse {
+fn rejected(error: ErrorCode) -> FetchResponse {
     FetchResponse { error_code: error.code(), ..FetchResponse::default() }
 }

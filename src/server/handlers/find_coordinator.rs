@@ -43,7 +43,7 @@ pub fn handle(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError
             SHARE => broker.share_states.ensure_topic().await,
             _ => broker.groups.ensure_topic().await,
         }
-        call.answer(&respond(&broker, &call, request))
+        call.respond(&respond(&broker, &call, request))
     })))
 }
 

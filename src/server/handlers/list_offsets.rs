@@ -60,13 +60,13 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     for topic in &request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         let allowed = call.authorization.topic(Operation::Describe, &topic.name).map_err(ErrorCode::from);
-        for asked in &topic.partitions {
-            let answer = if seen.insert((topic.name.clone(), asked.partition_index)) {
-                look_up(core, allowed, asked, reader)
+        for requested in &topic.partitions {
+            let outcome = if seen.insert((topic.name.clone(), requested.partition_index)) {
+                look_up(core, allowed, requested, reader)
             } else {
                 Err(ErrorCode::InvalidRequest)
             };
-            partitions.push(response_of(asked.partition_index, answer, call.version));
+            partitions.push(response_of(requested.partition_index, outcome, call.version));
         }
         response.topics.push(ListOffsetsTopicResponse {
             name: topic.name.clone(),
@@ -80,25 +80,26 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
 fn look_up(
     core: &Core,
     topic: Result<AuthorizedTopic<'_>, ErrorCode>,
-    asked: &ListOffsetsPartition,
+    requested: &ListOffsetsPartition,
     reader: Reader,
 ) -> Result<OffsetLookup, ErrorCode> {
     let topic = topic?;
-    check_special(asked.timestamp, reader.version)?;
-    let partition = core.partition(topic, asked.partition_index)?;
+    check_special(requested.timestamp, reader.version)?;
+    let partition = core.partition(topic, requested.partition_index)?;
     let epoch_start = partition.epoch_start();
     let look = |log: &mut Log| {
         let is_behind = !reader.is_replica && epoch_start.is_some_and(|start| start > log.high_watermark());
-        Ok((offset_for(&partition, log, asked.timestamp, reader)?, is_behind))
+        Ok((offset_for(&partition, log, requested.timestamp, reader)?, is_behind))
     };
     let found = if reader.is_debugger {
-        partition.with_log(asked.current_leader_epoch, look)
+        partition.with_log(requested.current_leader_epoch, look)
     } else {
-        partition.with_leader_log(asked.current_leader_epoch, look)
+        partition.with_leader_log(requested.current_leader_epoch, look)
     };
     let (found, is_behind) = found.map_err(|error| error.code())?;
     // A newly elected leader's high watermark may still be behind.
-    let depends_on_end = asked.timestamp == LATEST || (asked.timestamp != EARLIEST && found.is_none());
+    let depends_on_end =
+        requested.timestamp == LATEST || (requested.timestamp != EARLIEST && found.is_none());
     if !(is_behind && depends_on_end) {
         Ok(found)
     } else if reader.version < OFFSET_NOT_AVAILABLE_FROM {
@@ -151,7 +152,7 @@ fn below(end: Offset, found: Option<TimestampOffset>) -> OffsetLookup {
 
 fn response_of(
     partition_index: i32,
-    answer: Result<OffsetLookup, ErrorCode>,
+    outcome: Result<OffsetLookup, ErrorCode>,
     version: i16,
 ) -> ListOffsetsPartitionResponse {
     let mut response = ListOffsetsPartitionResponse {
@@ -161,7 +162,7 @@ fn response_of(
         leader_epoch: -1,
         ..ListOffsetsPartitionResponse::default()
     };
-    match answer {
+    match outcome {
         Err(code) => response.error_code = code.code(),
         Ok(None) => {}
         Ok(Some((timestamp_ms, offset, epoch))) => {

@@ -36,13 +36,13 @@ type Partitions = BTreeMap<TopicName, Vec<DescribeLogDirsPartition>>;
 /// Describes every log directory, including failed ones.
 pub fn describe_log_dirs(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeLogDirsRequest = call.decode()?;
-    let asked = core.partitions.all().into_iter().filter(|partition| {
+    let requested = core.partitions.all().into_iter().filter(|partition| {
         let id = partition.id();
-        is_asked(&request, id.topic.as_str(), id.partition)
+        is_requested(&request, id.topic.as_str(), id.partition)
     });
     // Read each partition's location once, or a replica that moves meanwhile could be missing from both directories.
     let logs: Vec<(TopicPartition, ReplicaLogDirs)> =
-        asked.map(|partition| (partition.id().clone(), partition.log_dirs())).collect();
+        requested.map(|partition| (partition.id().clone(), partition.log_dirs())).collect();
     let has_cordons = core.image().feature(METADATA_VERSION) >= LEVEL_CORDONED_DIRECTORIES;
     let working = core.directories.log_dirs().map(|directory| {
         describe_one(directory, has_cordons && core.directories.is_cordoned(directory), &logs)
@@ -74,7 +74,7 @@ fn describe_one(
 
 fn partitions_of(directory: &Path, logs: &[(TopicPartition, ReplicaLogDirs)]) -> Partitions {
     let mut found = Partitions::new();
-    for (id, places) in logs {
+    for (id, positions) in logs {
         let mut add = |size: u64, offset_lag: i64, is_future_key: bool| {
             found.entry(id.topic.clone()).or_default().push(DescribeLogDirsPartition {
                 partition_index: id.partition,
@@ -84,10 +84,10 @@ fn partitions_of(directory: &Path, logs: &[(TopicPartition, ReplicaLogDirs)]) ->
                 ..DescribeLogDirsPartition::default()
             });
         };
-        if *places.directory == *directory {
-            add(places.size_bytes, 0, false);
+        if *positions.directory == *directory {
+            add(positions.size_bytes, 0, false);
         }
-        if let Some(future) = places.future.as_ref().filter(|future| *future.directory == *directory) {
+        if let Some(future) = positions.future.as_ref().filter(|future| *future.directory == *directory) {
             add(future.size_bytes, future.lag, true);
         }
     }
@@ -107,7 +107,7 @@ pub fn alter_replica_log_dirs(
     Ok(Reply::Later(Box::pin(async move {
         // Creating a log blocks on the disk.
         let begun = spawn_blocking(move || begin_moves(&core, &mover, &authorization, &request)).await;
-        call.answer(&begun.unwrap_or_default())
+        call.respond(&begun.unwrap_or_default())
     })))
 }
 
@@ -201,9 +201,9 @@ fn begin_move(
     Ok(())
 }
 
-fn is_asked(request: &DescribeLogDirsRequest, topic: &str, partition: i32) -> bool {
+fn is_requested(request: &DescribeLogDirsRequest, topic: &str, partition: i32) -> bool {
     let Some(topics) = &request.topics else { return true };
-    topics.iter().any(|asked| asked.topic == topic && asked.partitions.contains(&partition))
+    topics.iter().any(|requested| requested.topic == topic && requested.partitions.contains(&partition))
 }
 
 /// The absolute path, as Kafka reports it.

@@ -25,22 +25,22 @@ const TOPIC_IDS_FROM: i16 = 12;
 pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: MetadataRequest = call.decode()?;
     call.forget_frame();
-    if let Some(error) = refuse(&request, call.version) {
-        return Ok(call.reply(&refusal(&request, error)));
+    if let Some(error) = reject(&request, call.version) {
+        return Ok(call.reply(&rejection(&request, error)));
     }
-    let (missing, refused) = to_create(core, &call.authorization, &request);
+    let (missing, rejected) = to_create(core, &call.authorization, &request);
     if missing.is_empty() {
-        return Ok(call.reply(&respond(core, &call, &request, &refused)));
+        return Ok(call.reply(&respond(core, &call, &request, &rejected)));
     }
     let core = Arc::clone(core);
     Ok(Reply::Later(Box::pin(async move {
         topics::create_automatically(&core, &call, missing).await;
-        call.answer(&respond(&core, &call, &request, &refused))
+        call.respond(&respond(&core, &call, &request, &rejected))
     })))
 }
 
 /// Each topic needs a name or, from version 12 on, an id.
-fn refuse(request: &MetadataRequest, version: i16) -> Option<ErrorCode> {
+fn reject(request: &MetadataRequest, version: i16) -> Option<ErrorCode> {
     let is_wrong = |topic: &MetadataRequestTopic| match version {
         ..TOPIC_IDS_FROM => topic.name.is_none() || !topic.topic_id.is_zero(),
         _ => topic.name.is_none() && topic.topic_id.is_zero(),
@@ -50,11 +50,11 @@ fn refuse(request: &MetadataRequest, version: i16) -> Option<ErrorCode> {
 }
 
 /// Sets the error at the top level and on each topic, because versions before 13 have no top-level code.
-fn refusal(request: &MetadataRequest, error: ErrorCode) -> MetadataResponse {
-    let topic = |asked: &MetadataRequestTopic| MetadataResponseTopic {
+fn rejection(request: &MetadataRequest, error: ErrorCode) -> MetadataResponse {
+    let topic = |requested: &MetadataRequestTopic| MetadataResponseTopic {
         error_code: error.code(),
-        name: Some(asked.name.clone().unwrap_or_default()),
-        topic_id: asked.topic_id,
+        name: Some(requested.name.clone().unwrap_or_default()),
+        topic_id: requested.topic_id,
         ..MetadataResponseTopic::default()
     };
     MetadataResponse {
@@ -74,8 +74,9 @@ fn to_create(
         return Default::default();
     }
     let image = core.image();
-    let asked = request.topics.as_deref().unwrap_or_default();
-    let names = asked.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|topic| topic.name.as_ref());
+    let requested = request.topics.as_deref().unwrap_or_default();
+    let names =
+        requested.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|topic| topic.name.as_ref());
     let mut missing: Vec<TopicName> = names
         .filter(|name| image.topic(name).is_none())
         .filter(|name| authorization.allows(Operation::Describe, (ResourceType::Topic, name)))
@@ -89,13 +90,13 @@ fn to_create(
     missing.into_iter().partition(|name| authorization.topic(Operation::Create, name.as_str()).is_ok())
 }
 
-/// `refused` lists the missing topics that the client is not authorized to create.
-fn respond(core: &Core, call: &Call, request: &MetadataRequest, refused: &[TopicName]) -> MetadataResponse {
+/// `rejected` lists the missing topics that the client is not authorized to create.
+fn respond(core: &Core, call: &Call, request: &MetadataRequest, rejected: &[TopicName]) -> MetadataResponse {
     let image = core.image();
     let authorization = &call.authorization;
     let mut topics: Vec<MetadataResponseTopic> = match &request.topics {
-        Some(asked) if !(asked.is_empty() && call.version == 0) => {
-            asked.iter().map(|topic| describe_asked(core, &image, authorization, topic)).collect()
+        Some(requested) if !(requested.is_empty() && call.version == 0) => {
+            requested.iter().map(|topic| describe_requested(core, &image, authorization, topic)).collect()
         }
         _ => {
             let is_seen = |name| authorization.allows(Operation::Describe, (ResourceType::Topic, name));
@@ -103,12 +104,12 @@ fn respond(core: &Core, call: &Call, request: &MetadataRequest, refused: &[Topic
             seen.map(|topic| describe(core, &image, topic)).collect()
         }
     };
-    let is_refused = |name: &str| refused.iter().any(|refused| refused.as_str() == name);
+    let is_rejected = |name: &str| rejected.iter().any(|rejected| rejected.as_str() == name);
     for topic in &mut topics {
         let name = topic.name.as_deref().unwrap_or_default();
         if topic.error_code == 0 && request.include_topic_authorized_operations {
             topic.topic_authorized_operations = authorization.operations(ResourceType::Topic, name);
-        } else if topic.error_code != 0 && is_refused(name) {
+        } else if topic.error_code != 0 && is_rejected(name) {
             topic.error_code = ErrorCode::TopicAuthorizationFailed.code();
         }
     }
@@ -148,16 +149,16 @@ fn brokers(image: &Image, call: &Call) -> Vec<MetadataResponseBroker> {
         .collect()
 }
 
-fn describe_asked(
+fn describe_requested(
     core: &Core,
     image: &Image,
     authorization: &Authorization,
-    asked: &MetadataRequestTopic,
+    requested: &MetadataRequestTopic,
 ) -> MetadataResponseTopic {
-    let (found, name) = match &asked.name {
-        Some(name) if asked.topic_id.is_zero() => (image.topic(name), Some(name.as_str())),
+    let (found, name) = match &requested.name {
+        Some(name) if requested.topic_id.is_zero() => (image.topic(name), Some(name.as_str())),
         _ => {
-            let found = image.topic_by_id(asked.topic_id);
+            let found = image.topic_by_id(requested.topic_id);
             (found, found.map(|topic| topic.name.as_str()))
         }
     };
@@ -165,16 +166,16 @@ fn describe_asked(
     if let (Some(topic), None) = (found, &denied) {
         return describe(core, image, topic);
     }
-    let error = match &asked.name {
+    let error = match &requested.name {
         _ if denied.is_some() => ErrorCode::TopicAuthorizationFailed,
-        _ if !asked.topic_id.is_zero() => ErrorCode::UnknownTopicId,
+        _ if !requested.topic_id.is_zero() => ErrorCode::UnknownTopicId,
         Some(name) if TopicName::new(name).is_ok() => ErrorCode::UnknownTopicOrPartition,
         _ => ErrorCode::InvalidTopicException,
     };
     MetadataResponseTopic {
         error_code: error.code(),
-        name: asked.name.clone(),
-        topic_id: asked.topic_id,
+        name: requested.name.clone(),
+        topic_id: requested.topic_id,
         ..MetadataResponseTopic::default()
     }
 }
@@ -182,15 +183,15 @@ fn describe_asked(
 fn describe(core: &Core, image: &Image, topic: &Topic) -> MetadataResponseTopic {
     let standings = PartitionStates::of(core, image, topic);
     let partitions = topic.partitions.iter().map(|(&index, partition)| {
-        let standing = standings.partition(index, partition);
+        let state = standings.partition(index, partition);
         MetadataResponsePartition {
-            error_code: standing.error.code(),
+            error_code: state.error.code(),
             partition_index: index,
-            leader_id: standing.leader,
+            leader_id: state.leader,
             leader_epoch: partition.leader_epoch,
             replica_nodes: partition.replicas.clone(),
             isr_nodes: partition.isr.clone(),
-            offline_replicas: standing.offline_replicas,
+            offline_replicas: state.offline_replicas,
             ..MetadataResponsePartition::default()
         }
     });

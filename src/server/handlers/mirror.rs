@@ -46,22 +46,22 @@ struct Write {
 }
 
 /// An error, with the log end offset if that is what the client must learn.
-struct Refusal(ApiError, Offset);
+struct Rejection(ApiError, Offset);
 
-impl<T: Into<ApiError>> From<T> for Refusal {
+impl<T: Into<ApiError>> From<T> for Rejection {
     fn from(failure: T) -> Self {
         Self(failure.into(), Offset::UNKNOWN)
     }
 }
 
-type Parts = Vec<Result<Write, Refusal>>;
+type Parts = Vec<Result<Write, Rejection>>;
 
 /// Responds when every log is committed to its end, or at the timeout.
 pub fn write(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: WriteMirrorRecordsRequest = call.decode()?;
     let allowed = call.authorization.cluster(Operation::ClusterAction);
     let find =
-        |data| allowed.clone().map_err(Refusal::from).and_then(|()| find(core, &call.authorization, data));
+        |data| allowed.clone().map_err(Rejection::from).and_then(|()| find(core, &call.authorization, data));
     let parts: Parts = request.partitions.iter().map(find).collect();
     call.forget_frame();
     let deadline = core.clock.elapsed() + duration_of_ms(request.timeout_ms);
@@ -69,11 +69,11 @@ pub fn write(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     let aborts = request.abort_transactions;
     Ok(Reply::Later(Box::pin(async move {
         let partitions = run(&core, parts, aborts, deadline).await.into_iter().map(result_of).collect();
-        call.answer(&WriteMirrorRecordsResponse { partitions, ..Default::default() })
+        call.respond(&WriteMirrorRecordsResponse { partitions, ..Default::default() })
     })))
 }
 
-fn find(core: &Core, authorization: &Authorization, data: &MirrorPartitionData) -> Result<Write, Refusal> {
+fn find(core: &Core, authorization: &Authorization, data: &MirrorPartitionData) -> Result<Write, Rejection> {
     let image = core.image();
     let topic = image.topic_by_id(data.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
     let partition =
@@ -127,7 +127,7 @@ async fn run(core: &Arc<Core>, mut parts: Parts, aborts: bool, deadline: Duratio
 /// Runs `step` for the writes that have not failed, off the runtime's threads: a request may hold many megabytes.
 async fn each_blocking(
     mut parts: Parts,
-    mut step: impl FnMut(&mut Write) -> Result<(), Refusal> + Send + 'static,
+    mut step: impl FnMut(&mut Write) -> Result<(), Rejection> + Send + 'static,
 ) -> Parts {
     let count = parts.len();
     let stepped = spawn_blocking(move || {
@@ -137,19 +137,19 @@ async fn each_blocking(
     stepped.await.unwrap_or_else(|_| (0..count).map(|_| Err(ErrorCode::UnknownServerError.into())).collect())
 }
 
-fn each(parts: &mut Parts, mut step: impl FnMut(&mut Write) -> Result<(), Refusal>) {
+fn each(parts: &mut Parts, mut step: impl FnMut(&mut Write) -> Result<(), Rejection>) {
     for part in parts {
         if let Ok(write) = part
-            && let Err(refusal) = step(write)
+            && let Err(rejection) = step(write)
         {
-            *part = Err(refusal);
+            *part = Err(rejection);
         }
     }
 }
 
 impl Write {
     /// Checks what a stored batch must satisfy. Sizes and timestamps were the source's to judge.
-    fn check(&mut self, scratch: &mut Scratch) -> Result<(), Refusal> {
+    fn check(&mut self, scratch: &mut Scratch) -> Result<(), Rejection> {
         self.partition.check_copying()?;
         let mut next = Offset::ZERO;
         for batch in batches(&self.bytes) {
@@ -164,10 +164,13 @@ impl Write {
                 )
                 .into());
             }
-            check_stored(&batch, &DecompressionLimits::default(), scratch).map_err(|fault| {
-                let code =
-                    if fault.is_of_records() { ErrorCode::InvalidRecord } else { ErrorCode::CorruptMessage };
-                rejected(code, fault.to_string())
+            check_stored(&batch, &DecompressionLimits::default(), scratch).map_err(|problem| {
+                let code = if problem.is_of_records() {
+                    ErrorCode::InvalidRecord
+                } else {
+                    ErrorCode::CorruptMessage
+                };
+                rejected(code, problem.to_string())
             })?;
             next = batch.header.next_offset();
             self.highest_epoch = self.highest_epoch.max(leader_epoch);
@@ -183,7 +186,7 @@ impl Write {
             || self.highest_producer_id >= core.image().next_producer_id()
     }
 
-    fn append(&mut self, core: &Core, aborts: bool) -> Result<(), Refusal> {
+    fn append(&mut self, core: &Core, aborts: bool) -> Result<(), Rejection> {
         let bytes = std::mem::take(&mut self.bytes);
         let highest_epoch = self.highest_epoch;
         let source_start = self.source_start;
@@ -197,7 +200,7 @@ impl Write {
         self.log = Some(appended.map_err(|error| {
             core.note_failure(&self.partition, &error);
             match error {
-                PartitionError::NotAtLogEnd { end, .. } => Refusal(error.into(), end),
+                PartitionError::NotAtLogEnd { end, .. } => Rejection(error.into(), end),
                 PartitionError::Append(AppendError::UnexpectedOffset { .. }) => {
                     ApiError::new(ErrorCode::InvalidRecord, error.to_string()).into()
                 }
@@ -281,10 +284,10 @@ async fn follow_starts(core: &Arc<Core>, parts: &mut Parts, deadline: Duration) 
     }
 }
 
-fn result_of(part: Result<Write, Refusal>) -> MirrorPartitionResult {
+fn result_of(part: Result<Write, Rejection>) -> MirrorPartitionResult {
     let log = match part.and_then(|write| write.log.ok_or(ErrorCode::UnknownServerError.into())) {
         Ok(log) => log,
-        Err(Refusal(failure, end)) => {
+        Err(Rejection(failure, end)) => {
             let error_code = failure.code.code();
             let error_message = failure.message;
             return MirrorPartitionResult {

@@ -23,7 +23,7 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let authorization = call.authorization.widened_by(Operation::ClusterAction);
     for topic in &request.topics {
         let allowed = authorization.topic(Operation::Describe, &topic.topic).map_err(ErrorCode::from);
-        let partitions = topic.partitions.iter().map(|asked| look_up(core, allowed, asked));
+        let partitions = topic.partitions.iter().map(|requested| look_up(core, allowed, requested));
         response.topics.push(OffsetForLeaderTopicResult {
             topic: topic.topic.clone(),
             partitions: partitions.collect(),
@@ -36,27 +36,27 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
 fn look_up(
     core: &Core,
     topic: Result<AuthorizedTopic<'_>, ErrorCode>,
-    asked: &OffsetForLeaderPartition,
+    requested: &OffsetForLeaderPartition,
 ) -> EpochEndOffset {
-    let mut answer = EpochEndOffset { partition: asked.partition, ..EpochEndOffset::default() };
-    match topic.and_then(|topic| find(core, topic, asked)) {
+    let mut response = EpochEndOffset { partition: requested.partition, ..EpochEndOffset::default() };
+    match topic.and_then(|topic| find(core, topic, requested)) {
         Ok(known) => {
-            answer.leader_epoch = known.epoch.0;
-            answer.end_offset = known.end_offset.0;
+            response.leader_epoch = known.epoch.0;
+            response.end_offset = known.end_offset.0;
         }
-        Err(code) => answer.error_code = code.code(),
+        Err(code) => response.error_code = code.code(),
     }
-    answer
+    response
 }
 
 fn find(
     core: &Core,
     topic: AuthorizedTopic<'_>,
-    asked: &OffsetForLeaderPartition,
+    request: &OffsetForLeaderPartition,
 ) -> Result<EpochEnd, ErrorCode> {
-    let partition = core.partition(topic, asked.partition)?;
-    let requested = LeaderEpoch(asked.leader_epoch);
+    let partition = core.partition(topic, request.partition)?;
+    let requested = LeaderEpoch(request.leader_epoch);
     partition
-        .with_leader_log(asked.current_leader_epoch, |log| Ok(log.epoch_end_offset(requested)))
+        .with_leader_log(request.current_leader_epoch, |log| Ok(log.epoch_end_offset(requested)))
         .map_err(|error| error.code())
 }

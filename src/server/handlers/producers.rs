@@ -40,7 +40,7 @@ pub fn init(
     let services = Arc::clone(&coordinator.services);
     Reply::Later(Box::pin(async move {
         let id = services.producer_ids.next_or_refill(&core).await;
-        call.answer(&init_response(id))
+        call.respond(&init_response(id))
     }))
 }
 

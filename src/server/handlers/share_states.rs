@@ -10,7 +10,7 @@ use klamm_coordinator::share::state::{Request, StateApi, StateError};
 use klamm_net::Reply;
 use klamm_protocol::DecodeError;
 
-use super::coordinated::answer_all;
+use super::coordinated::reply_with_all;
 use crate::coordinators::PendingOutcome;
 use crate::request::call::Call;
 use crate::share::ShareCoordinator;
@@ -23,19 +23,19 @@ pub fn handle<A: StateApi>(coordinator: &ShareCoordinator, call: Call) -> Result
         return Ok(call.reply(&A::build_response(Vec::new())));
     }
     let group: Arc<str> = request.group().into();
-    let asked = request.request_entries().into_iter().map(|((topic_id, partition), state)| {
+    let pending = request.request_entries().into_iter().map(|((topic_id, partition), state)| {
         let key = ShareKey { group: Arc::clone(&group), topic_id, partition };
-        let asking = match state {
+        let submitted = match state {
             Ok(state) => coordinator
-                .submit_as_broker(&key.to_string(), Request { operation: A::OPERATION, key, state }),
-            Err(refusal) => PendingOutcome::Now(Ok(Err(refusal))),
+                .submit_operation(&key.to_string(), Request { operation: A::OPERATION, key, state }),
+            Err(rejection) => PendingOutcome::Now(Ok(Err(rejection))),
         };
-        ((topic_id, partition), asking)
+        ((topic_id, partition), submitted)
     });
-    Ok(answer_all(call, asked.collect(), |outcomes| {
-        let answers = outcomes
-            .into_iter()
-            .map(|(place, outcome)| (place, outcome.unwrap_or_else(|code| Err(StateError::Code(code)))));
-        A::build_response(answers.collect())
+    Ok(reply_with_all(call, pending.collect(), |outcomes| {
+        let responses = outcomes.into_iter().map(|(partition, outcome)| {
+            (partition, outcome.unwrap_or_else(|code| Err(StateError::Code(code))))
+        });
+        A::build_response(responses.collect())
     }))
 }

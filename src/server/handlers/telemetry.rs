@@ -30,16 +30,17 @@ pub fn subscriptions(
         return Ok(call.reply(&GetTelemetrySubscriptionsResponse { error_code, ..Default::default() }));
     }
     let facts = facts(session, call);
-    let granted = telemetry.ask(&core.image(), request.client_instance_id, &facts, core.clock.elapsed_ms());
+    let granted =
+        telemetry.subscribe(&core.image(), request.client_instance_id, &facts, core.clock.elapsed_ms());
     let mut response = GetTelemetrySubscriptionsResponse::default();
     match granted {
         Ok(granted) => {
             response.client_instance_id = granted.instance_id;
             response.subscription_id = granted.subscription_id;
             response.accepted_compression_types = CODECS.map(|codec| codec.id().cast_signed()).into();
-            response.push_interval_ms = granted.wanted.interval_ms;
+            response.push_interval_ms = granted.requested.interval_ms;
             response.telemetry_max_bytes = core.config().telemetry_max_bytes;
-            response.requested_metrics = granted.wanted.metrics.into_iter().map(Str::from).collect();
+            response.requested_metrics = granted.requested.metrics.into_iter().map(Str::from).collect();
         }
         Err(error) => response.error_code = code(error),
     }

@@ -24,27 +24,27 @@ use crate::request::call::{Call, code};
 const REQUESTERS_FROM: i16 = 3;
 
 impl ControllerRequest for CreateDelegationTokenRequest {
-    async fn ask(self, controller: &Controller, version: i16) -> CreateDelegationTokenResponse {
-        let mut answer = controller.create_delegation_token(self).await;
+    async fn submit(self, controller: &Controller, version: i16) -> CreateDelegationTokenResponse {
+        let mut response = controller.create_delegation_token(self).await;
         if version < REQUESTERS_FROM {
-            answer.token_requester_principal_type = Str::default();
-            answer.token_requester_principal_name = Str::default();
+            response.token_requester_principal_type = Str::default();
+            response.token_requester_principal_name = Str::default();
         }
-        answer
+        response
     }
 }
 
 pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeDelegationTokenRequest = call.decode()?;
-    let refused = |error| {
+    let rejected = |error| {
         let error_code = code(error);
         Ok(call.reply(&DescribeDelegationTokenResponse { error_code, ..Default::default() }))
     };
     if !call.peer.principal.allows_token_requests() {
-        return refused(ErrorCode::DelegationTokenRequestNotAllowed);
+        return rejected(ErrorCode::DelegationTokenRequestNotAllowed);
     }
     let Some(key) = core.controller.token_key() else {
-        return refused(ErrorCode::DelegationTokenAuthDisabled);
+        return rejected(ErrorCode::DelegationTokenAuthDisabled);
     };
     let owners = request.owners.map(|owners| {
         let written =

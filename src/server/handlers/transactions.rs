@@ -27,7 +27,7 @@ use klamm_security::authorization::{Operation, ResourceType};
 use crate::broker::Broker;
 use crate::coordinators::{Outcome, PendingOutcome, partition_of};
 use crate::groups::OFFSETS_TOPIC;
-use crate::handlers::coordinated::{answer, answer_all, client_of};
+use crate::handlers::coordinated::{client_of, reply_with, reply_with_all};
 use crate::request::call::Call;
 
 /// The first AddPartitionsToTxn version that brokers send instead of clients.
@@ -42,7 +42,7 @@ pub fn init_producer_id(broker: &Arc<Broker>, call: Call) -> Result<Reply, Decod
         let allowed = if may_write { Ok(()) } else { call.authorization.cluster(Operation::IdempotentWrite) };
         return Ok(super::producers::init(&broker.transactions, call, &request, allowed));
     };
-    Ok(with_producer_ids(broker, call, id, Request::InitProducerId(request), |answer| match answer {
+    Ok(with_producer_ids(broker, call, id, Request::InitProducerId(request), |outcome| match outcome {
         Response::InitProducerId(response) => Some(response),
         _ => None,
     }))
@@ -53,7 +53,7 @@ pub fn init_producer_id(broker: &Arc<Broker>, call: Call) -> Result<Reply, Decod
 pub fn end_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: EndTxnRequest = call.decode()?;
     let id = request.transactional_id.clone();
-    Ok(with_producer_ids(broker, call, id, Request::EndTxn(request), |answer| match answer {
+    Ok(with_producer_ids(broker, call, id, Request::EndTxn(request), |outcome| match outcome {
         Response::EndTxn(response) => Some(response),
         _ => None,
     }))
@@ -69,22 +69,22 @@ pub fn add_offsets_to_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, Dec
         let error_code = ErrorCode::from(denied).code();
         return Ok(call.reply(&AddOffsetsToTxnResponse { error_code, ..AddOffsetsToTxnResponse::default() }));
     }
-    let ask = |broker: &Arc<Broker>, call: Call| {
+    let submit = |broker: &Arc<Broker>, call: Call| {
         let partition =
             partition_of(&broker.core.image(), OFFSETS_TOPIC, &request.group_id).unwrap_or_default();
         let id = request.transactional_id.clone();
-        ask_one(broker, call, &id, Request::AddOffsets { request, partition }, |answer| match answer {
+        submit_one(broker, call, &id, Request::AddOffsets { request, partition }, |outcome| match outcome {
             Response::AddOffsets(response) => Some(response),
             _ => None,
         })
     };
     if broker.core.image().topic(OFFSETS_TOPIC).is_some() {
-        return Ok(ask(broker, call));
+        return Ok(submit(broker, call));
     }
     let broker = Arc::clone(broker);
     Ok(later(async move {
         broker.groups.ensure_topic().await;
-        ask(&broker, call)
+        submit(&broker, call)
     }))
 }
 
@@ -104,7 +104,7 @@ pub fn add_partitions_to_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, 
             return Ok(call.reply(&AddPartitionsToTxnResponse { error_code, ..Default::default() }));
         }
     };
-    let ask = |transaction: AddPartitionsToTxnTransaction| {
+    let submit = |transaction: AddPartitionsToTxnTransaction| {
         let id = transaction.transactional_id.clone();
         let allowed = authorization.transactional_id(Operation::Write, &id);
         let names = transaction.topics.iter().map(|topic| &topic.name);
@@ -112,11 +112,11 @@ pub fn add_partitions_to_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, 
             names.filter(|name| allowed.is_ok() && authorization.topic(Operation::Write, name).is_err());
         let unauthorized = denied.map(Str::detached).collect();
         let request = Request::AddPartitions { transaction, unauthorized };
-        let asking = broker.transactions.ask(allowed, client.clone(), version, request.clone());
-        (request, asking)
+        let pending = broker.transactions.submit(allowed, client.clone(), version, request.clone());
+        (request, pending)
     };
-    let asked = split_request(request, version).into_iter().map(ask).collect();
-    Ok(answer_all(call, asked, move |outcomes: Vec<(Request, Outcome<Response>)>| {
+    let submitted = split_request(request, version).into_iter().map(submit).collect();
+    Ok(reply_with_all(call, submitted, move |outcomes: Vec<(Request, Outcome<Response>)>| {
         let results = outcomes.into_iter().filter_map(|(request, outcome)| {
             match outcome.unwrap_or_else(|code| request.error_response(version, code)) {
                 Response::AddPartitions(result) => Some(result),
@@ -134,14 +134,14 @@ pub fn describe_transactions(broker: &Arc<Broker>, call: Call) -> Result<Reply, 
     let version = call.version;
     let ids: BTreeSet<Str> = request.transactional_ids.iter().map(Str::detached).collect();
     let authorization = call.authorization.clone();
-    let ask = |id: Str| {
+    let submit = |id: Str| {
         let request = Request::DescribeTransactions(vec![id.clone()]);
         let allowed = authorization.transactional_id(Operation::Describe, &id);
-        let asking = broker.transactions.ask(allowed, client.clone(), version, request.clone());
-        (request, asking)
+        let pending = broker.transactions.submit(allowed, client.clone(), version, request.clone());
+        (request, pending)
     };
-    let asked = ids.into_iter().map(ask).collect();
-    Ok(answer_all(call, asked, move |outcomes: Vec<(Request, Outcome<Response>)>| {
+    let submitted = ids.into_iter().map(submit).collect();
+    Ok(reply_with_all(call, submitted, move |outcomes: Vec<(Request, Outcome<Response>)>| {
         let states = outcomes.into_iter().flat_map(|(request, outcome)| {
             match outcome.unwrap_or_else(|code| request.error_response(version, code)) {
                 Response::DescribeTransactions(states) => states,
@@ -161,11 +161,11 @@ pub fn describe_transactions(broker: &Arc<Broker>, call: Call) -> Result<Reply, 
 /// ListTransactions, versions 0 to 2, over all shards on this broker.
 pub fn list_transactions(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: ListTransactionsRequest = call.decode()?;
-    let asked =
+    let submitted =
         broker.transactions.submit_to_all(call.version, || Request::ListTransactions(request.clone()));
-    let asked = asked.into_iter().map(|asking| ((), asking)).collect();
+    let submitted = submitted.into_iter().map(|pending| ((), pending)).collect();
     let authorization = call.authorization.clone();
-    Ok(answer_all(call, asked, move |outcomes: Vec<((), Outcome<Response>)>| {
+    Ok(reply_with_all(call, submitted, move |outcomes: Vec<((), Outcome<Response>)>| {
         let mut all = ListTransactionsResponse::default();
         for (_, outcome) in outcomes {
             match outcome {
@@ -200,17 +200,17 @@ fn with_producer_ids<M: Message + Default + Send + 'static>(
     pick: fn(Response) -> Option<M>,
 ) -> Reply {
     if !broker.transactions.services.producer_ids.is_empty(&broker.core.image()) {
-        return ask_one(broker, call, &id, request, pick);
+        return submit_one(broker, call, &id, request, pick);
     }
     let broker = Arc::clone(broker);
     later(async move {
         // If this fails, the coordinator returns an error only if it needs an id.
         let _ = broker.transactions.services.producer_ids.refill(&broker.core).await;
-        ask_one(&broker, call, &id, request, pick)
+        submit_one(&broker, call, &id, request, pick)
     })
 }
 
-fn ask_one<M: Message + Default + Send + 'static>(
+fn submit_one<M: Message + Default + Send + 'static>(
     broker: &Arc<Broker>,
     call: Call,
     id: &str,
@@ -219,11 +219,11 @@ fn ask_one<M: Message + Default + Send + 'static>(
 ) -> Reply {
     let version = call.version;
     let allowed = call.authorization.transactional_id(Operation::Write, id);
-    let asking: PendingOutcome<Response> =
-        broker.transactions.ask(allowed, client_of(&call), version, request.clone());
-    answer(call, asking, move |outcome| {
-        let answer = outcome.unwrap_or_else(|code| request.error_response(version, code));
-        pick(answer).unwrap_or_default()
+    let pending: PendingOutcome<Response> =
+        broker.transactions.submit(allowed, client_of(&call), version, request.clone());
+    reply_with(call, pending, move |outcome| {
+        let response = outcome.unwrap_or_else(|code| request.error_response(version, code));
+        pick(response).unwrap_or_default()
     })
 }
 
@@ -231,8 +231,8 @@ fn ask_one<M: Message + Default + Send + 'static>(
 fn later(reply: impl Future<Output = Reply> + Send + 'static) -> Reply {
     Reply::Later(Box::pin(async move {
         match reply.await {
-            Reply::Now(answer) => answer,
-            Reply::Later(answer) => answer.await,
+            Reply::Now(response) => response,
+            Reply::Later(response) => response.await,
         }
     }))
 }

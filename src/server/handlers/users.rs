@@ -30,7 +30,7 @@ pub fn describe(image: &Image, call: &Call) -> Result<Reply, DecodeError> {
             repeated.insert(user.name.as_str());
         }
     }
-    let asked = if named.is_empty() { known.keys().copied().collect() } else { named };
+    let requested = if named.is_empty() { known.keys().copied().collect() } else { named };
     let result = |user: &str| {
         let (error, message) = match known.get(user) {
             _ if repeated.contains(user) => (
@@ -55,6 +55,6 @@ pub fn describe(image: &Image, call: &Call) -> Result<Reply, DecodeError> {
             ..DescribeUserScramCredentialsResult::default()
         }
     };
-    let results = asked.into_iter().map(result).collect();
+    let results = requested.into_iter().map(result).collect();
     Ok(call.reply(&DescribeUserScramCredentialsResponse { results, ..Default::default() }))
 }

@@ -25,7 +25,7 @@ pub fn write(core: &Arc<Core>, groups: &GroupCoordinator, mut call: Call) -> Res
     if !call.authorization.allows_on_cluster(Operation::Alter)
         && let Err(denied) = call.authorization.as_broker()
     {
-        return Ok(call.reply(&refused(&request, denied.into())));
+        return Ok(call.reply(&rejected(&request, denied.into())));
     }
     let mut written: Vec<Written> =
         request.markers.iter().flat_map(|marker| marker_writer::write(core, groups, marker)).collect();
@@ -37,11 +37,11 @@ pub fn write(core: &Arc<Core>, groups: &GroupCoordinator, mut call: Call) -> Res
     let core = Arc::clone(core);
     Ok(Reply::Later(Box::pin(async move {
         marker_writer::until_committed(&core, &mut written).await;
-        call.answer(&respond(written))
+        call.respond(&respond(written))
     })))
 }
 
-fn refused(request: &WriteTxnMarkersRequest, error: ErrorCode) -> WriteTxnMarkersResponse {
+fn rejected(request: &WriteTxnMarkersRequest, error: ErrorCode) -> WriteTxnMarkersResponse {
     let partition = |&partition_index: &i32| WritableTxnMarkerPartitionResult {
         partition_index,
         error_code: error.code(),

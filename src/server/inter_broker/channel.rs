@@ -38,7 +38,7 @@ pub trait Batched: Send + Sized + 'static {
     fn request(items: Vec<Self>) -> Self::Request;
 
     /// The results by key, or the top-level error.
-    fn answers(
+    fn split(
         response: <Self::Request as Request>::Response,
     ) -> Result<HashMap<Self::Key, Self::Response>, ErrorCode>;
 }
@@ -57,7 +57,7 @@ impl<G: Batched> Default for BrokerChannels<G> {
 impl<G: Batched> BrokerChannels<G> {
     /// Sends `question` and waits for its result. Fails with NETWORK_EXCEPTION if no response came or none can be
     /// expected, and otherwise with the broker's top-level error.
-    pub async fn ask(
+    pub async fn call(
         &self,
         core: &Core,
         broker: &BrokerRegistration,
@@ -71,7 +71,7 @@ impl<G: Batched> BrokerChannels<G> {
             ..core.inter_broker_options.clone()
         };
         let end = Destination { broker: broker.id, epoch: broker.epoch, address };
-        self.channel(end).ask(&options, core.controller.changes(), question).await
+        self.channel(end).call(&options, core.controller.changes(), question).await
     }
 
     fn channel(&self, end: Destination) -> Arc<Channel<G>> {
@@ -125,14 +125,14 @@ impl<G: Batched> Channel<G> {
         Arc::new(Self { end, queue: Mutex::new(queue) })
     }
 
-    pub(crate) async fn ask(
+    pub(crate) async fn call(
         self: &Arc<Self>,
         options: &ConnectionOptions,
         changes: watch::Receiver<Arc<Image>>,
         question: G,
     ) -> Result<G::Response, ErrorCode> {
-        let (answer, receiver) = oneshot::channel();
-        if self.enqueue(question, answer) {
+        let (response, receiver) = oneshot::channel();
+        if self.enqueue(question, response) {
             // A separate task, because the first caller may be cancelled before the others have their results.
             task::spawn(Arc::clone(self).serve(options.clone(), changes));
         }
@@ -145,9 +145,9 @@ impl<G: Batched> Channel<G> {
     }
 
     /// Returns `true` if the caller has to start the sending task.
-    fn enqueue(&self, question: G, answer: oneshot::Sender<Result<G::Response, ErrorCode>>) -> bool {
+    fn enqueue(&self, question: G, response: oneshot::Sender<Result<G::Response, ErrorCode>>) -> bool {
         let mut queue = self.queue.lock();
-        queue.waiting.push((question, answer));
+        queue.waiting.push((question, response));
         !std::mem::replace(&mut queue.is_served, true)
     }
 
@@ -157,16 +157,16 @@ impl<G: Batched> Channel<G> {
             let mut requests = Vec::new();
             let mut askers = Vec::new();
             for waiting in round {
-                let (questions, answers): (Vec<G>, Vec<_>) = waiting.into_iter().unzip();
-                askers.push(questions.iter().map(G::key).zip(answers).collect::<Vec<_>>());
+                let (questions, outcomes): (Vec<G>, Vec<_>) = waiting.into_iter().unzip();
+                askers.push(questions.iter().map(G::key).zip(outcomes).collect::<Vec<_>>());
                 requests.push(G::request(questions));
             }
-            let answered = tokio::select! {
+            let completed = tokio::select! {
                 biased;
                 Ok(_) = changes.wait_for(|image| self.end.is_gone(image)) => None,
-                answered = self.send(&mut connection, &options, requests) => Some(answered),
+                completed = self.send(&mut connection, &options, requests) => Some(completed),
             };
-            let responses = match answered {
+            let responses = match completed {
                 Some(Ok(responses)) => responses,
                 Some(Err(error)) => {
                     warn!(broker = %self.end.address, "{} request failed: {error}", <G::Request as Request>::KEY.name());
@@ -180,13 +180,13 @@ impl<G: Batched> Channel<G> {
             };
             // Callers without a response see their channel closed.
             for (askers, response) in askers.into_iter().zip(responses) {
-                let mut results = G::answers(response);
-                for (key, answer) in askers {
+                let mut results = G::split(response);
+                for (key, outcome) in askers {
                     let result = match &mut results {
                         Ok(results) => results.remove(&key).ok_or(ErrorCode::NetworkException),
                         Err(code) => Err(*code),
                     };
-                    let _ = answer.send(result);
+                    let _ = outcome.send(result);
                 }
             }
         }
@@ -196,7 +196,7 @@ impl<G: Batched> Channel<G> {
     fn next_round(&self, connection: &mut Option<Connection>) -> Option<Vec<Vec<Waiting<G>>>> {
         let mut queue = self.queue.lock();
         // An item whose caller has gone is either no longer needed or was sent to another broker.
-        queue.waiting.retain(|(_, answer)| !answer.is_closed());
+        queue.waiting.retain(|(_, response)| !response.is_closed());
         if queue.waiting.is_empty() {
             queue.is_served = false;
             queue.connection = connection.take();
@@ -236,7 +236,7 @@ impl<G: Batched> Channel<G> {
         let started = started.collect::<Result<Vec<_>, _>>()?;
         let mut responses = Vec::with_capacity(started.len());
         for pending in started {
-            responses.push(pending.answer().await?);
+            responses.push(pending.response().await?);
         }
         *connection = Some(open);
         Ok(responses)
@@ -245,8 +245,8 @@ impl<G: Batched> Channel<G> {
 
 /// The address of `broker` on `inter.broker.listener.name`, or else on its first PLAINTEXT listener.
 pub fn inter_broker_address(config: &BrokerConfig, broker: &BrokerRegistration) -> Option<Address> {
-    let wanted = config.replication.inter_broker_listener.as_deref();
-    let endpoint = match wanted {
+    let requested = config.replication.inter_broker_listener.as_deref();
+    let endpoint = match requested {
         Some(name) => broker.endpoints.iter().find(|endpoint| endpoint.name == name),
         None => broker.endpoints.iter().find(|endpoint| endpoint.security_protocol == 0),
     }?;

@@ -53,7 +53,7 @@ impl Batched for EndOffsetQuery {
         ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..ListOffsetsRequest::default() }
     }
 
-    fn answers(response: ListOffsetsResponse) -> Result<HashMap<(), Ends>, ErrorCode> {
+    fn split(response: ListOffsetsResponse) -> Result<HashMap<(), Ends>, ErrorCode> {
         let mut ends = Ends::new();
         for topic in response.topics {
             for partition in topic.partitions.iter().filter(|it| it.error_code == 0 && it.offset >= 0) {
@@ -65,7 +65,7 @@ impl Batched for EndOffsetQuery {
 }
 
 /// Partitions whose leader is unavailable or too slow are missing from the result.
-pub async fn ask(core: &Arc<Core>, leaders: &Arc<Leaders>, partitions: Vec<(Str, i32)>) -> Ends {
+pub async fn fetch(core: &Arc<Core>, leaders: &Arc<Leaders>, partitions: Vec<(Str, i32)>) -> Ends {
     let image = core.image();
     let mut questions: BTreeMap<i32, BTreeMap<Str, Vec<i32>>> = BTreeMap::new();
     let mut ends = Ends::new();
@@ -78,17 +78,17 @@ pub async fn ask(core: &Arc<Core>, leaders: &Arc<Leaders>, partitions: Vec<(Str,
             questions.entry(partition.leader).or_default().entry(topic).or_default().push(index);
         }
     }
-    let mut asked = JoinSet::new();
+    let mut submitted = JoinSet::new();
     for (leader, question) in questions {
         let Some(broker) = image.broker(leader).filter(|broker| !broker.fenced).cloned() else { continue };
         let core = Arc::clone(core);
         let leaders = Arc::clone(leaders);
-        asked.spawn(async move { leaders.ask(&core, &broker, EndOffsetQuery(question)).await });
+        submitted.spawn(async move { leaders.call(&core, &broker, EndOffsetQuery(question)).await });
     }
     let mut deadline = core.clock.wait(TIMEOUT);
     loop {
         tokio::select! {
-            answered = asked.join_next() => match answered {
+            completed = submitted.join_next() => match completed {
                 Some(Ok(Ok(some))) => ends.extend(some),
                 Some(_) => {}
                 None => return ends,

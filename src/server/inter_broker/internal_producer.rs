@@ -34,7 +34,7 @@ impl InternalProducer {
         }
         let broker = image.broker(leader).ok_or(ErrorCode::LeaderNotAvailable)?;
         let batch = Batch { topic: topic.into(), topic_id: found.id, index, records };
-        let code = self.others.ask(core, broker, batch).await?;
+        let code = self.others.call(core, broker, batch).await?;
         if code == ErrorCode::None { Ok(()) } else { Err(code) }
     }
 }
@@ -66,8 +66,8 @@ pub async fn ensure_topic(core: &Core, topic: &str, settings: &[(&str, &str)]) -
         ..CreatableTopic::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    let answer = core.controller.create_topics(request).await;
-    let codes = answer.topics.iter().map(|topic| ErrorCode::from_wire(topic.error_code));
+    let response = core.controller.create_topics(request).await;
+    let codes = response.topics.iter().map(|topic| ErrorCode::from_wire(topic.error_code));
     match codes.into_iter().find(|code| !matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists)) {
         Some(code) => Err(code),
         None => {
@@ -122,7 +122,7 @@ impl Batched for Batch {
         }
     }
 
-    fn answers(response: ProduceResponse) -> Result<HashMap<(), ErrorCode>, ErrorCode> {
+    fn split(response: ProduceResponse) -> Result<HashMap<(), ErrorCode>, ErrorCode> {
         let partitions = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
         Ok(partitions.map(|partition| ((), ErrorCode::from_wire(partition.error_code))).collect())
     }

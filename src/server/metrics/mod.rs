@@ -93,9 +93,9 @@ impl MetricsListener {
         config: BrokerConfig,
         clock: &Arc<dyn Clock>,
     ) -> Result<(BrokerConfig, Option<Self>), BindError> {
-        let Some(wanted) = &config.metrics_listener else { return Ok((config, None)) };
+        let Some(requested) = &config.metrics_listener else { return Ok((config, None)) };
         let listener =
-            Listener::bind("metrics", wanted, BACKLOG).map_err(|error| error.advising("--metrics"))?;
+            Listener::bind("metrics", requested, BACKLOG).map_err(|error| error.advising("--metrics"))?;
         let address = listener.address().clone();
         let Some(listener) = listener.into_tcp() else { return Ok((config, None)) };
         let pages = Arc::new(PageServer {
@@ -196,7 +196,7 @@ impl PageServer {
                 let mut reading = spawn_blocking(move || BrokerReading::take(&reader, &unread)).await.ok()?;
                 let missing = reading.missing_ends();
                 if !missing.is_empty() {
-                    reading.ends.extend(end_offsets::ask(&broker.core, &broker.leaders, missing).await);
+                    reading.ends.extend(end_offsets::fetch(&broker.core, &broker.leaders, missing).await);
                 }
                 let shared = reading.share_keys();
                 if !shared.is_empty() {

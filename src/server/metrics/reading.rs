@@ -22,7 +22,7 @@ use super::unread::{CommittedOffset, NextRecord, Unread};
 use crate::broker::Broker;
 use crate::core::Core;
 use crate::inter_broker::end_offsets::Ends;
-use crate::request::census::Kind;
+use crate::request::connection_counts::Kind;
 use crate::request::request_times::Histogram;
 use crate::share::ShareOffsets;
 
@@ -125,7 +125,7 @@ impl NodeReading {
             quorum,
             rates,
             unclean_elections: tally.unclean_elections(),
-            channel: [tally.channel.requests(), tally.channel.answers()],
+            channel: [tally.channel.requests(), tally.channel.responses()],
             directories: rooms.into_iter().flatten().collect(),
             offline_directories: failed + directories.failed().len(),
             cordons: directories
@@ -172,8 +172,8 @@ impl BrokerReading {
         let mut groups: Vec<GroupSummary> =
             broker.groups.look(|shard| shard.group_summaries()).into_iter().flatten().collect();
         groups.sort_unstable_by(|one, other| one.id.cmp(&other.id));
-        let unread = unread.look(&broker.core, places(&groups, &ends));
-        let connections = broker.census.kinds();
+        let unread = unread.look(&broker.core, offsets(&groups, &ends));
+        let connections = broker.connection_counts.kinds();
         let config = broker.core.config();
         let mut listeners: BTreeMap<String, usize> =
             config.client_listeners().map(|listener| (listener.name.clone(), 0)).collect();
@@ -266,19 +266,19 @@ impl BrokerReading {
 }
 
 /// The committed offsets that are below the high watermarks in `ends`.
-fn places(groups: &[GroupSummary], ends: &Ends) -> HashSet<CommittedOffset> {
-    let mut places = HashSet::new();
+fn offsets(groups: &[GroupSummary], ends: &Ends) -> HashSet<CommittedOffset> {
+    let mut offsets = HashSet::new();
     for (topic, partitions) in groups.iter().flat_map(|group| &group.topics) {
         let lags = |(index, offset): &&(i32, i64)| {
             ends.get(&(topic.clone(), *index)).is_some_and(|end| offset < end)
         };
-        places.extend(partitions.iter().filter(lags).map(|&(partition, offset)| CommittedOffset {
+        offsets.extend(partitions.iter().filter(lags).map(|&(partition, offset)| CommittedOffset {
             topic: topic.clone(),
             partition,
             offset,
         }));
     }
-    places
+    offsets
 }
 
 impl Replica {

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn rates_are_of_the_last_half_minute_however_often_somebody_asks() {
+    fn rates_cover_the_last_half_minute_however_often_they_are_read() {
         let recent = Recent::from(sums(0, 0, 0, 0));
         let rates = recent.rates(sums(10, 15, 5, 25));
         assert_eq!((rates.idle, rates.appended, rates.fetched), (0.25, 0.5, 2.0));

@@ -98,9 +98,9 @@ fn number(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// Calls `tell` per group and topic with (partition, committed offset, lag if known). For a share group the offset is
+/// Calls `report` per group and topic with (partition, committed offset, lag if known). For a share group the offset is
 /// the start offset.
-fn lags<'a>(it: &'a BrokerReading, mut tell: impl FnMut(&'a str, &'a str, &[(i32, i64, Option<i64>)])) {
+fn lags<'a>(it: &'a BrokerReading, mut report: impl FnMut(&'a str, &'a str, &[(i32, i64, Option<i64>)])) {
     for group in &it.groups {
         for (topic, partitions) in &group.topics {
             let lag = |index: i32, offset: i64| {
@@ -109,7 +109,7 @@ fn lags<'a>(it: &'a BrokerReading, mut tell: impl FnMut(&'a str, &'a str, &[(i32
             };
             let partitions: Vec<_> =
                 partitions.iter().map(|(index, offset)| (*index, *offset, lag(*index, *offset))).collect();
-            tell(&group.id, topic, &partitions);
+            report(&group.id, topic, &partitions);
         }
         for (topic_id, partitions) in group.shared.iter() {
             let begun = partitions.iter().filter_map(|&partition| {
@@ -119,7 +119,7 @@ fn lags<'a>(it: &'a BrokerReading, mut tell: impl FnMut(&'a str, &'a str, &[(i32
             });
             let begun: Vec<_> = begun.collect();
             if let Some(topic) = it.image.topic_by_id(topic_id).filter(|_| !begun.is_empty()) {
-                tell(&group.id, topic.name.as_str(), &begun);
+                report(&group.id, topic.name.as_str(), &begun);
             }
         }
     }
@@ -201,8 +201,8 @@ static ROWS: &[Row] = &[
     broker(exporter::GROUP_MEMBERS, |it, out| it.groups.iter().for_each(|group| out.add([&group.id], group.members))),
     broker(metric("kafka_server_group_coordinator_metrics_group_count", Kind::Gauge, &["protocol"],
         "Groups that this broker coordinates, by type."), |it, out| {
-        for wanted in [GroupType::Classic, GroupType::Consumer, GroupType::Share, GroupType::Streams] {
-            out.add([wanted.name()], it.groups.iter().filter(|group| group.group_type == wanted).count());
+        for requested in [GroupType::Classic, GroupType::Consumer, GroupType::Share, GroupType::Streams] {
+            out.add([requested.name()], it.groups.iter().filter(|group| group.group_type == requested).count());
         }
     }),
     broker(metric("kafka_server_group_coordinator_metrics_streams_group_count", Kind::Gauge, &["state"],
@@ -382,7 +382,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_metric_has_one_row_and_a_name_that_says_its_kind() {
+    fn each_metric_has_one_row_and_a_name_that_matches_its_kind() {
         let mut names = BTreeSet::new();
         for Row { metric, .. } in ROWS {
             assert!(names.insert(metric.name), "{} has two rows", metric.name);

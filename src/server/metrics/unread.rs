@@ -47,27 +47,27 @@ pub struct NextRecord {
 pub struct Unread(Mutex<Arc<HashMap<CommittedOffset, NextRecord>>>);
 
 impl Unread {
-    /// Finds the first record at each of `places`. The order is random, so that all get a turn if the time budget is
+    /// Finds the first record at each of `offsets`. The order is random, so that all get a turn if the time budget is
     /// too small.
     pub fn look(
         &self,
         core: &Core,
-        places: HashSet<CommittedOffset>,
+        offsets: HashSet<CommittedOffset>,
     ) -> Arc<HashMap<CommittedOffset, NextRecord>> {
         let known = Arc::clone(&self.0.lock());
         let deadline = core.clock.elapsed() + TIMEOUT;
-        let look = |place: CommittedOffset| {
-            let partition = core.partitions.topic(&place.topic)?.partition(place.partition).cloned()?;
+        let look = |position: CommittedOffset| {
+            let partition = core.partitions.topic(&position.topic)?.partition(position.partition).cloned()?;
             let life = (partition.topic_id(), partition.leader_epoch());
-            let found = match known.get(&place).filter(|found| found.stays_in == Some(life)) {
+            let found = match known.get(&position).filter(|found| found.stays_in == Some(life)) {
                 Some(found) => *found,
                 None if core.clock.elapsed() >= deadline => return None,
-                None => find(&partition, life, Offset(place.offset))?,
+                None => find(&partition, life, Offset(position.offset))?,
             };
-            Some((place, found))
+            Some((position, found))
         };
         let found: Arc<HashMap<CommittedOffset, NextRecord>> =
-            Arc::new(places.into_iter().filter_map(look).collect());
+            Arc::new(offsets.into_iter().filter_map(look).collect());
         *self.0.lock() = Arc::clone(&found);
         found
     }

@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use klamm_controller::envelope::client_of;
-use klamm_net::{Answer, Peer, Piece, Reply};
+use klamm_net::{Peer, Piece, Reply, RequestOutcome};
 use klamm_protocol::messages::envelope_request::EnvelopeRequest;
 use klamm_protocol::messages::envelope_response::EnvelopeResponse;
 use klamm_protocol::{ApiKey, DecodeError, ErrorCode};
 use tracing::warn;
 
 use super::{APIS, ControllerService};
-use crate::request::call::{Call, Refusal};
+use crate::request::call::{Call, Rejection};
 use crate::request::session::Session;
 
 /// The length prefix of a response frame.
@@ -30,7 +30,7 @@ pub(super) fn handle(
     call.forget_frame();
     let (principal, host) = match client_of(&request) {
         Ok(client) => client,
-        Err(code) => return Ok(call.reply(&refused(code))),
+        Err(code) => return Ok(call.reply(&rejected(code))),
     };
     let ip = Some(host);
     let address = format!("{host} by {}", session.peer.address).into();
@@ -40,42 +40,42 @@ pub(super) fn handle(
     let served = match inner {
         Ok(inner) if inner.key != ApiKey::Envelope && inner.key.api().forwarded => {
             if !controller.leader().borrow().is_active {
-                return Ok(call.reply(&refused(ErrorCode::NotController)));
+                return Ok(call.reply(&rejected(ErrorCode::NotController)));
             }
             let service = ControllerService { controller: controller.clone(), ..(**service).clone() };
             APIS.serve(&Arc::new(service), session, inner)
         }
-        Ok(inner) => Err(Refusal::UnknownApi(inner.key as i16)),
-        Err(refusal) => Err(refusal),
+        Ok(inner) => Err(Rejection::UnknownApi(inner.key as i16)),
+        Err(rejection) => Err(rejection),
     };
     Ok(match served {
-        Ok(Reply::Now(answer)) => call.reply(&wrapped(answer)),
-        Ok(Reply::Later(answer)) => Reply::Later(Box::pin(async move {
-            let answer = answer.await;
+        Ok(Reply::Now(response)) => call.reply(&wrapped(response)),
+        Ok(Reply::Later(response)) => Reply::Later(Box::pin(async move {
+            let response = response.await;
             if controller.has_rejected_as_inactive() {
-                call.answer(&refused(ErrorCode::NotController))
+                call.respond(&rejected(ErrorCode::NotController))
             } else {
-                call.answer(&wrapped(answer))
+                call.respond(&wrapped(response))
             }
         })),
-        Err(refusal) => {
-            warn!(peer = &*call.peer.address, %refusal, "rejected a forwarded request (Envelope)");
-            call.reply(&refused(ErrorCode::InvalidRequest))
+        Err(rejection) => {
+            warn!(peer = &*call.peer.address, %rejection, "rejected a forwarded request (Envelope)");
+            call.reply(&rejected(ErrorCode::InvalidRequest))
         }
     })
 }
 
-fn wrapped(answer: Answer) -> EnvelopeResponse {
+fn wrapped(response: RequestOutcome) -> EnvelopeResponse {
     // The forwarding broker throttles its client.
-    let (Answer::Send(pieces) | Answer::Hold { pieces, .. }) = answer else {
-        return refused(ErrorCode::UnknownServerError);
+    let (RequestOutcome::Send(pieces) | RequestOutcome::Hold { pieces, .. }) = response else {
+        return rejected(ErrorCode::UnknownServerError);
     };
     let mut bytes = BytesMut::new();
     for piece in pieces {
         match piece {
             Piece::Bytes(piece) => bytes.extend_from_slice(&piece),
             // Controller responses contain no file ranges.
-            Piece::File { .. } => return refused(ErrorCode::UnknownServerError),
+            Piece::File { .. } => return rejected(ErrorCode::UnknownServerError),
         }
     }
     let bytes: Bytes = bytes.freeze();
@@ -83,10 +83,10 @@ fn wrapped(answer: Answer) -> EnvelopeResponse {
         SIZE_BYTES.. => {
             EnvelopeResponse { response_data: Some(bytes.slice(SIZE_BYTES..)), ..Default::default() }
         }
-        _ => refused(ErrorCode::UnknownServerError),
+        _ => rejected(ErrorCode::UnknownServerError),
     }
 }
 
-fn refused(code: ErrorCode) -> EnvelopeResponse {
+fn rejected(code: ErrorCode) -> EnvelopeResponse {
     EnvelopeResponse { error_code: code.code(), ..Default::default() }
 }

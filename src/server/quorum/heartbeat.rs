@@ -6,7 +6,7 @@ use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use klamm_protocol::{DecodeError, ErrorCode};
 use tracing::info;
 
-use crate::lifeline::Lifeline;
+use crate::crash_detector::CrashDetector;
 use crate::request::call::Call;
 use crate::request::session::Session;
 
@@ -18,13 +18,13 @@ pub(super) fn broker_heartbeat(
     let request: BrokerHeartbeatRequest = call.decode()?;
     call.forget_frame();
     let broker = request.broker_id;
-    Lifeline::track(&mut session.lifeline, controller, broker, request.broker_epoch);
+    CrashDetector::track(&mut session.crash_detector, controller, broker, request.broker_epoch);
     let controller = controller.clone();
     Ok(Reply::Later(Box::pin(async move {
         let response = controller.heartbeat(request).await;
         if response.should_shut_down && response.error_code == ErrorCode::None.code() {
             info!(broker, "controlled shutdown complete: other brokers now lead its partitions");
         }
-        call.answer(&response)
+        call.respond(&response)
     })))
 }

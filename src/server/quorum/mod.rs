@@ -169,7 +169,7 @@ impl Service for ControllerService {
     }
 
     fn call(self: &Arc<Self>, session: &mut Session, frame: Bytes) -> Reply {
-        APIS.answer(self, session, frame)
+        APIS.dispatch(self, session, frame)
     }
 }
 

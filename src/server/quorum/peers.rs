@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use klamm_controller::quorum::wire::{self, begin, end, fetch as fetched, snapshot, update, vote as voted};
 use klamm_controller::quorum::{Request, Response};
-use klamm_net::{Answer, Reply};
+use klamm_net::{Reply, RequestOutcome};
 use klamm_protocol::messages::begin_quorum_epoch_request::BeginQuorumEpochRequest;
 use klamm_protocol::messages::end_quorum_epoch_request::EndQuorumEpochRequest;
 use klamm_protocol::messages::fetch_request::FetchRequest;
@@ -19,27 +19,27 @@ use tracing::warn;
 
 use super::ControllerService;
 use crate::request::call::Call;
-use crate::request::refusals::refuse;
+use crate::request::rejections::reject;
 use crate::request::session::Session;
 
 /// The first Fetch version with LastFetchedEpoch.
 const FETCH_WITH_EPOCHS_FROM: i16 = 12;
 
 /// Passes a valid request to the quorum, and rejects an invalid one.
-fn answer<M: Message + 'static>(
+fn respond<M: Message + 'static>(
     service: &Arc<ControllerService>,
     mut call: Call,
-    asked: Result<Request, ErrorCode>,
-    refused: fn(ErrorCode) -> M,
+    requested: Result<Request, ErrorCode>,
+    rejected: fn(ErrorCode) -> M,
     response: fn(Response) -> Option<M>,
 ) -> Reply {
     call.forget_frame();
-    match asked {
+    match requested {
         Err(code) => {
             let peer = &*call.peer.address;
             let api = call.key.name();
             warn!(peer, api, code = code.name(), "rejected a quorum request");
-            call.reply(&refused(code))
+            call.reply(&rejected(code))
         }
         Ok(request) => {
             let controller = service.controller.clone();
@@ -49,8 +49,10 @@ fn answer<M: Message + 'static>(
                     .await
                     .and_then(response)
                 {
-                    Some(response) => call.answer(&response),
-                    None => Answer::Close { reason: "this node is not part of the quorum".to_owned() },
+                    Some(response) => call.respond(&response),
+                    None => {
+                        RequestOutcome::Close { reason: "this node is not part of the quorum".to_owned() }
+                    }
                 }
             }))
         }
@@ -70,14 +72,14 @@ pub(super) fn vote(
         let is_probe =
             request.topics.is_empty() && request.cluster_id.is_some_and(|id| *id == *service.cluster_id);
         return if is_probe {
-            Ok(call.reply(&voted::refused(ErrorCode::InvalidRequest)))
+            Ok(call.reply(&voted::rejected(ErrorCode::InvalidRequest)))
         } else {
-            refuse::<VoteRequest>(&call, &denied)
+            reject::<VoteRequest>(&call, &denied)
         };
     }
-    let asked = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
-        .and_then(|()| voted::asked(&request).map(Request::Vote));
-    Ok(answer(service, call, asked, voted::refused, |response| match response {
+    let requested = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
+        .and_then(|()| voted::from_request(&request).map(Request::Vote));
+    Ok(respond(service, call, requested, voted::rejected, |response| match response {
         Response::Vote { error, leadership, granted } => Some(voted::response(error, &leadership, granted)),
         _ => None,
     }))
@@ -90,9 +92,9 @@ pub(super) fn begin_epoch(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: BeginQuorumEpochRequest = call.decode()?;
-    let asked = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
-        .and_then(|()| begin::asked(&request).map(Request::BeginEpoch));
-    Ok(answer(service, call, asked, begin::refused, |response| match response {
+    let requested = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
+        .and_then(|()| begin::from_request(&request).map(Request::BeginEpoch));
+    Ok(respond(service, call, requested, begin::rejected, |response| match response {
         Response::BeginEpoch { error, leadership } => Some(begin::response(error, &leadership)),
         _ => None,
     }))
@@ -105,9 +107,9 @@ pub(super) fn end_epoch(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: EndQuorumEpochRequest = call.decode()?;
-    let asked = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
-        .and_then(|()| end::asked(&request).map(Request::EndEpoch));
-    Ok(answer(service, call, asked, end::refused, |response| match response {
+    let requested = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
+        .and_then(|()| end::from_request(&request).map(Request::EndEpoch));
+    Ok(respond(service, call, requested, end::rejected, |response| match response {
         Response::EndEpoch { error, leadership } => Some(end::response(error, &leadership)),
         _ => None,
     }))
@@ -120,12 +122,12 @@ pub(super) fn fetch(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: FetchRequest = call.decode()?;
-    let asked = match call.version {
+    let requested = match call.version {
         FETCH_WITH_EPOCHS_FROM.. => wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
-            .and_then(|()| fetched::asked(&request, call.version).map(Request::Fetch)),
+            .and_then(|()| fetched::from_request(&request, call.version).map(Request::Fetch)),
         _ => Err(ErrorCode::InvalidRequest),
     };
-    Ok(answer(service, call, asked, fetched::refused, |response| match response {
+    Ok(respond(service, call, requested, fetched::rejected, |response| match response {
         Response::Fetch(content) => Some(fetched::response(content)),
         _ => None,
     }))
@@ -138,9 +140,9 @@ pub(super) fn fetch_snapshot(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: FetchSnapshotRequest = call.decode()?;
-    let asked = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
-        .and_then(|()| snapshot::asked(&request).map(Request::FetchSnapshot));
-    Ok(answer(service, call, asked, snapshot::refused, |response| match response {
+    let requested = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
+        .and_then(|()| snapshot::from_request(&request).map(Request::FetchSnapshot));
+    Ok(respond(service, call, requested, snapshot::rejected, |response| match response {
         Response::FetchSnapshot { error, leadership, snapshot: id, size, position, bytes } => {
             Some(snapshot::response(error, &leadership, id, (size, position), bytes))
         }
@@ -155,10 +157,10 @@ pub(super) fn update_voter(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: UpdateRaftVoterRequest = call.decode()?;
-    let asked = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
-        .map(|()| Request::UpdateVoter(update::asked(&request)));
-    let refused = |code| update::response(code, &Default::default());
-    Ok(answer(service, call, asked, refused, |response| match response {
+    let requested = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
+        .map(|()| Request::UpdateVoter(update::from_request(&request)));
+    let rejected = |code| update::response(code, &Default::default());
+    Ok(respond(service, call, requested, rejected, |response| match response {
         Response::UpdateVoter { error, leadership } => Some(update::response(error, &leadership)),
         _ => None,
     }))

@@ -31,7 +31,7 @@ pub fn describe(controller: &Controller, mut call: Call) -> Result<Reply, Decode
         let is_metadata = matches!(&*request.topics, [topic] if &*topic.topic_name == wire::TOPIC
             && matches!(&*topic.partitions, [partition] if partition.partition_index == 0));
         if !is_metadata {
-            return call.answer(&without_quorum(request));
+            return call.respond(&without_quorum(request));
         }
         let known = controller.describe_quorum().await;
         let passed_on = match &known {
@@ -42,7 +42,7 @@ pub fn describe(controller: &Controller, mut call: Call) -> Result<Reply, Decode
         if call.version < DIRECTORIES_FROM {
             forget_directories(&mut response);
         }
-        call.answer(&response)
+        call.respond(&response)
     })))
 }
 
@@ -57,7 +57,7 @@ fn without_quorum(request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     };
     let topics = request.topics.into_iter().map(|topic| TopicData {
         topic_name: topic.topic_name,
-        partitions: topic.partitions.iter().map(|asked| partition(asked.partition_index)).collect(),
+        partitions: topic.partitions.iter().map(|requested| partition(requested.partition_index)).collect(),
         ..Default::default()
     });
     DescribeQuorumResponse { topics: topics.collect(), ..Default::default() }
@@ -136,8 +136,8 @@ fn change<R: Request + Send + Sync + 'static>(
     controller: &Controller,
     mut call: Call,
     request: R,
-    checked: Result<VoterChangeRequest, Refused>,
-    answer: fn(i16, Option<Str>) -> R::Response,
+    checked: Result<VoterChangeRequest, Rejected>,
+    response_of: fn(i16, Option<Str>) -> R::Response,
 ) -> Reply {
     call.forget_frame();
     let controller = controller.clone();
@@ -145,7 +145,7 @@ fn change<R: Request + Send + Sync + 'static>(
         if checked.is_ok()
             && let Some(response) = controller.pass_on(&request).await
         {
-            return call.answer(&response);
+            return call.respond(&response);
         }
         let (code, message) = match checked {
             Ok(change) => match controller.change_voters(change).await {
@@ -156,22 +156,22 @@ fn change<R: Request + Send + Sync + 'static>(
                     text("A standalone node without a controller listener cannot change its voters."),
                 ),
             },
-            Err(refused) => refused,
+            Err(rejected) => rejected,
         };
-        call.answer(&answer(code.code(), message))
+        call.respond(&response_of(code.code(), message))
     }))
 }
 
-type Refused = (ErrorCode, Option<Str>);
+type Rejected = (ErrorCode, Option<Str>);
 
-fn check(cluster_id: Option<&Str>, own: &str) -> Result<(), Refused> {
+fn check(cluster_id: Option<&Str>, own: &str) -> Result<(), Rejected> {
     wire::check_cluster(cluster_id, own).map_err(|code| (code, text(format!("This is cluster {own}."))))
 }
 
 /// AddRaftVoter, versions 0 and 1.
 pub fn add(controller: &Controller, cluster_id: &str, call: Call) -> Result<Reply, DecodeError> {
     let request: AddRaftVoterRequest = call.decode()?;
-    let checked = check(request.cluster_id.as_ref(), cluster_id).map(|()| wire::add::asked(&request));
+    let checked = check(request.cluster_id.as_ref(), cluster_id).map(|()| wire::add::from_request(&request));
     Ok(change(controller, call, request, checked, |error_code, error_message| AddRaftVoterResponse {
         error_code,
         error_message,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use klamm_controller::Controller;
 use klamm_controller::envelope::Client;
 use klamm_metadata::{Authorization, BrokerEndpoint, BrokerRegistration, Image, Origin};
-use klamm_net::{Answer, Peer, Piece, Reply};
+use klamm_net::{Peer, Piece, Reply, RequestOutcome};
 use klamm_protocol::frame::{RequestHeader, encode_throttled};
 use klamm_protocol::{AnyMessage, ApiKey, DecodeError, Decoder, EncodedPiece, ErrorCode, Request, Str};
 use klamm_security::authorization::Authorizer;
@@ -18,7 +18,7 @@ use crate::access::client_quotas::Charge;
 
 /// A protocol violation that closes the connection.
 #[derive(Debug, Error)]
-pub enum Refusal {
+pub enum Rejection {
     #[error("malformed request: {0}")]
     Malformed(#[from] DecodeError),
     #[error("API key {0} is not supported on this listener")]
@@ -54,10 +54,10 @@ pub(crate) fn is_admin_client(header: &RequestHeader) -> bool {
 
 impl Call {
     /// Parses the request header.
-    pub fn parse(frame: Bytes, peer: &Arc<Peer>) -> Result<Self, Refusal> {
+    pub fn parse(frame: Bytes, peer: &Arc<Peer>) -> Result<Self, Rejection> {
         let mut decoder = Decoder::new(frame.clone());
         let header = RequestHeader::decode(&mut decoder)?;
-        let key = ApiKey::from_key(header.api_key).ok_or(Refusal::UnknownApi(header.api_key))?;
+        let key = ApiKey::from_key(header.api_key).ok_or(Rejection::UnknownApi(header.api_key))?;
         Ok(Self {
             body_at: decoder.position(),
             frame,
@@ -131,24 +131,29 @@ impl Call {
     }
 
     /// Encodes a response in the request's version.
-    pub fn answer(&self, response: &dyn AnyMessage) -> Answer {
-        self.answer_in_version(self.version, response, Vec::new())
+    pub fn respond(&self, response: &dyn AnyMessage) -> RequestOutcome {
+        self.response_in_version(self.version, response, Vec::new())
     }
 
     /// Encodes a response in `version`, filling its gaps with `regions` in order.
-    pub fn answer_in_version(&self, version: i16, response: &dyn AnyMessage, regions: Vec<Region>) -> Answer {
+    pub fn response_in_version(
+        &self,
+        version: i16,
+        response: &dyn AnyMessage,
+        regions: Vec<Region>,
+    ) -> RequestOutcome {
         let least_ms = |bytes| self.charge.as_ref().map_or(0, |charge| charge.settle(self.key, bytes));
         match encode_throttled(self.correlation_id, self.key, version, response, least_ms) {
             Ok((pieces, hold_ms)) => hold(fill(pieces, regions), hold_ms),
             // A bug in the broker: log it and close this connection only.
-            Err(error) => Answer::Close { reason: format!("cannot encode the response: {error}") },
+            Err(error) => RequestOutcome::Close { reason: format!("cannot encode the response: {error}") },
         }
     }
 
     /// For a request that expects no response. The client may still be throttled.
-    pub fn silence(&self) -> Answer {
+    pub fn silence(&self) -> RequestOutcome {
         match self.charge.as_ref().map_or(0, |charge| charge.settle(self.key, 0)) {
-            0 => Answer::Silence,
+            0 => RequestOutcome::Silence,
             hold_ms => hold(Vec::new(), hold_ms),
         }
     }
@@ -160,15 +165,15 @@ impl Call {
     }
 
     pub fn reply(&self, response: &dyn AnyMessage) -> Reply {
-        Reply::Now(self.answer(response))
+        Reply::Now(self.respond(response))
     }
 }
 
 /// A response after which the client is throttled for `hold_ms`.
-fn hold(pieces: Vec<Piece>, hold_ms: i32) -> Answer {
+fn hold(pieces: Vec<Piece>, hold_ms: i32) -> RequestOutcome {
     match u64::try_from(hold_ms) {
-        Ok(0) | Err(_) => Answer::Send(pieces),
-        Ok(hold_ms) => Answer::Hold { pieces, pause: Duration::from_millis(hold_ms) },
+        Ok(0) | Err(_) => RequestOutcome::Send(pieces),
+        Ok(hold_ms) => RequestOutcome::Hold { pieces, pause: Duration::from_millis(hold_ms) },
     }
 }
 

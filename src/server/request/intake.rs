@@ -48,8 +48,9 @@ impl AppendOrder {
     #[must_use]
     pub fn enter(&self, partition_keys: Vec<PartitionKey>, wait: Option<Wait>) -> Option<Turn> {
         let mut held = self.held.lock();
-        let is_behind =
-            |ticket: &Ticket| ticket.partition_keys.iter().any(|place| partition_keys.contains(place));
+        let is_behind = |ticket: &Ticket| {
+            ticket.partition_keys.iter().any(|partition| partition_keys.contains(partition))
+        };
         if wait.is_none() && !held.tickets.iter().any(is_behind) {
             return None;
         }
@@ -83,7 +84,7 @@ impl Held {
         let Some(at) = self.tickets.iter().position(|ticket| ticket.number == number) else { return false };
         let older = &self.tickets[..at];
         let own = &self.tickets[at].partition_keys;
-        older.iter().any(|ticket| ticket.partition_keys.iter().any(|place| own.contains(place)))
+        older.iter().any(|ticket| ticket.partition_keys.iter().any(|partition| own.contains(partition)))
     }
 }
 

@@ -2,9 +2,9 @@
 //! that carries the request and encodes its response.
 
 pub(crate) mod call;
-pub(crate) mod census;
+pub(crate) mod connection_counts;
 pub(crate) mod intake;
-pub(crate) mod refusals;
+pub(crate) mod rejections;
 pub(crate) mod request_times;
 pub(crate) mod sasl;
 pub(crate) mod session;

@@ -67,7 +67,7 @@ impl RequestTimes {
     pub fn measure(self: &Arc<Self>, frame: Bytes, serve: impl FnOnce(Bytes) -> Reply) -> Reply {
         let api = frame.first_chunk().map_or(usize::MAX, |key| usize::from(u16::from_be_bytes(*key)));
         let begun = self.clock.elapsed();
-        self.until_answered(api, 1, begun, serve(frame))
+        self.until_completed(api, 1, begun, serve(frame))
     }
 
     /// Times several requests of one API that are handled together.
@@ -79,23 +79,23 @@ impl RequestTimes {
         let begun = self.clock.elapsed();
         let timed = |Served { frames, reply }| Served {
             frames,
-            reply: self.until_answered(api as usize, frames as u64, begun, reply),
+            reply: self.until_completed(api as usize, frames as u64, begun, reply),
         };
         Some(serve()?.into_iter().map(timed).collect())
     }
 
-    fn until_answered(self: &Arc<Self>, api: usize, count: u64, begun: Duration, reply: Reply) -> Reply {
+    fn until_completed(self: &Arc<Self>, api: usize, count: u64, begun: Duration, reply: Reply) -> Reply {
         match reply {
-            Reply::Now(answer) => {
+            Reply::Now(response) => {
                 self.note(api, count, self.clock.elapsed().saturating_sub(begun));
-                Reply::Now(answer)
+                Reply::Now(response)
             }
             Reply::Later(future) => {
                 let times = Arc::clone(self);
                 Reply::Later(Box::pin(async move {
-                    let answer = future.await;
+                    let response = future.await;
                     times.note(api, count, times.clock.elapsed().saturating_sub(begun));
-                    answer
+                    response
                 }))
             }
         }
@@ -131,24 +131,24 @@ impl RequestTimes {
 
 #[cfg(test)]
 mod tests {
-    use klamm_net::Answer;
+    use klamm_net::RequestOutcome;
     use klamm_types::SystemClock;
 
     use super::*;
 
     #[tokio::test]
-    async fn requests_are_told_apart_by_api_answered_at_once_or_later() {
+    async fn requests_are_timed_by_api_whether_they_complete_at_once_or_later() {
         let times = RequestTimes::new(SystemClock::new());
         let frame = |api: i16| Bytes::copy_from_slice(&[&api.to_be_bytes()[..], b"rest"].concat());
         for _ in 0..3 {
-            times.measure(frame(0), |_| Reply::Now(Answer::Silence));
+            times.measure(frame(0), |_| Reply::Now(RequestOutcome::Silence));
         }
-        let later = times.measure(frame(1), |_| Reply::Later(Box::pin(async { Answer::Silence })));
+        let later = times.measure(frame(1), |_| Reply::Later(Box::pin(async { RequestOutcome::Silence })));
         assert_eq!(times.by_api().len(), 1, "nothing counts before its answer");
         let Reply::Later(later) = later else { panic!("{later:?}") };
         later.await;
-        times.measure(frame(-1), |_| Reply::Now(Answer::Silence));
-        times.measure(Bytes::new(), |_| Reply::Now(Answer::Silence));
+        times.measure(frame(-1), |_| Reply::Now(RequestOutcome::Silence));
+        times.measure(Bytes::new(), |_| Reply::Now(RequestOutcome::Silence));
         let counts = times.by_api();
         let counts: Vec<(&str, u64)> =
             counts.iter().map(|(api, sum)| (*api, sum.buckets.iter().sum())).collect();

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_net::frames::REQUEST_BYTES_MIN;
-use klamm_net::{Answer, Peer, Piece, Reply, Unauthenticated};
+use klamm_net::{Peer, Piece, Reply, RequestOutcome, Unauthenticated};
 use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
 use klamm_protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
@@ -22,7 +22,7 @@ use klamm_protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
 use klamm_protocol::{ApiKey, ErrorCode, Request};
 use klamm_security::{Mechanism, Principal};
 
-use super::call::{Call, Refusal, text};
+use super::call::{Call, Rejection, text};
 use crate::access::authentication::exchange::{self, Exchange, ExchangeContext, Step};
 use crate::access::authentication::rules::{ListenerRules, MechanismRules};
 use crate::access::authentication::{Authenticator, shown};
@@ -43,7 +43,7 @@ enum State {
     Authenticating(Authenticating),
     Authenticated(Authenticated),
     /// The final response is pending; the connection closes after it.
-    Refused,
+    Rejected,
 }
 
 struct Authenticating {
@@ -73,7 +73,7 @@ impl fmt::Debug for SaslSession {
 pub(crate) enum SaslOutcome {
     /// Not part of authentication: dispatch it.
     Passed,
-    Answered(Reply),
+    Responded(Reply),
     /// Authentication succeeded; the peer carries the new principal.
     Authenticated(Arc<Peer>, Reply),
 }
@@ -95,7 +95,7 @@ impl SaslSession {
             State::Authenticated(_) => return None,
             State::Authenticating(Authenticating { before: Some(_), .. }) => return None,
             State::Authenticating(proving) => proving.is_bare,
-            State::Unauthenticated | State::Refused => false,
+            State::Unauthenticated | State::Rejected => false,
         };
         let min = if is_bare { 0 } else { REQUEST_BYTES_MIN };
         Some(Unauthenticated { frame_bytes: min..=self.authenticator.rules.receive_bytes_max })
@@ -104,8 +104,8 @@ impl SaslSession {
     /// Handles SASL frames, and closes the connection for requests that require authentication first.
     pub(crate) fn take(&mut self, peer: &Arc<Peer>, frame: &Bytes) -> SaslOutcome {
         let now = self.authenticator.clock.elapsed();
-        match std::mem::replace(&mut self.state, State::Refused) {
-            State::Refused => SaslOutcome::Answered(Reply::Now(Answer::Silence)),
+        match std::mem::replace(&mut self.state, State::Rejected) {
+            State::Rejected => SaslOutcome::Responded(Reply::Now(RequestOutcome::Silence)),
             State::Authenticating(proving) => self.authenticate(proving, peer, frame),
             State::Unauthenticated => match api_key(frame) {
                 Some(ApiKey::ApiVersions) => {
@@ -146,10 +146,10 @@ impl SaslSession {
     fn handshake(&mut self, before: Option<Authenticated>, peer: &Arc<Peer>, frame: &Bytes) -> SaslOutcome {
         let (call, request) = match read::<SaslHandshakeRequest>(peer, frame) {
             Ok(read) => read,
-            Err(refusal) => return closed(refusal.to_string()),
+            Err(rejection) => return closed(rejection.to_string()),
         };
-        let wanted = request.mechanism.as_str();
-        let known = self.listener.mechanism(wanted);
+        let requested = request.mechanism.as_str();
+        let known = self.listener.mechanism(requested);
         // Re-authentication cannot change the mechanism.
         let found =
             known.filter(|found| before.as_ref().is_none_or(|before| before.mechanism == found.mechanism));
@@ -157,13 +157,13 @@ impl SaslSession {
         let Some(mechanism) = found.map(Arc::clone) else {
             let error_code = ErrorCode::UnsupportedSaslMechanism.code();
             let response = SaslHandshakeResponse { error_code, mechanisms };
-            let reason = format!("SASL mechanism {:?} is not enabled on this listener", shown(wanted));
-            return self.refuse(call.answer(&response), reason);
+            let reason = format!("SASL mechanism {:?} is not enabled on this listener", shown(requested));
+            return self.reject(call.respond(&response), reason);
         };
         let is_bare = call.version < TOKENS_IN_REQUESTS_FROM;
         let exchange = Exchange::begin(mechanism.mechanism);
         self.state = State::Authenticating(Authenticating { mechanism, exchange, is_bare, before });
-        SaslOutcome::Answered(call.reply(&SaslHandshakeResponse { mechanisms, ..Default::default() }))
+        SaslOutcome::Responded(call.reply(&SaslHandshakeResponse { mechanisms, ..Default::default() }))
     }
 
     /// SaslAuthenticate, or a bare token.
@@ -174,7 +174,7 @@ impl SaslSession {
         } else {
             match read::<SaslAuthenticateRequest>(peer, frame) {
                 Ok((call, request)) => (Some(call), request.auth_bytes),
-                Err(refusal) => return closed(refusal.to_string()),
+                Err(rejection) => return closed(rejection.to_string()),
             }
         };
         let image = self.authenticator.controller.image();
@@ -190,7 +190,7 @@ impl SaslSession {
         match step {
             Ok(Step::Challenge(question, exchange)) => {
                 self.state = State::Authenticating(Authenticating { mechanism, exchange, is_bare, before });
-                SaslOutcome::Answered(Reply::Now(answer(call.as_ref(), &question, None)))
+                SaslOutcome::Responded(Reply::Now(respond(call.as_ref(), &question, None)))
             }
             Ok(Step::Authenticated { last, principal, expires_ms }) => {
                 let lifetime = mechanism.lifetime(expires_ms.map(|expires_ms| expires_ms - context.now_ms));
@@ -203,31 +203,31 @@ impl SaslSession {
                     until: lifetime.map(|lifetime| now + lifetime),
                 });
                 tracing::debug!(peer = &*peer.address, %principal, "authenticated with {}", mechanism.mechanism);
-                let reply = Reply::Now(answer(call.as_ref(), &last, lifetime));
+                let reply = Reply::Now(respond(call.as_ref(), &last, lifetime));
                 SaslOutcome::Authenticated(Arc::new(Peer { principal, ..Peer::clone(peer) }), reply)
             }
-            Err(refused) => {
-                let told = exchange::told(mechanism.mechanism, before.is_some());
+            Err(rejected) => {
+                let message = exchange::failure_message(mechanism.mechanism, before.is_some());
                 let response = SaslAuthenticateResponse {
                     error_code: ErrorCode::SaslAuthenticationFailed.code(),
-                    error_message: text(told),
+                    error_message: text(message),
                     ..SaslAuthenticateResponse::default()
                 };
                 // A client that sends bare tokens only sees the connection close.
-                let last = call.map_or(Answer::Silence, |call| call.answer(&response));
-                self.refuse(last, format!("{} authentication failed: {refused}", mechanism.mechanism))
+                let last = call.map_or(RequestOutcome::Silence, |call| call.respond(&response));
+                self.reject(last, format!("{} authentication failed: {rejected}", mechanism.mechanism))
             }
         }
     }
 
     /// Sends `last` and closes the connection, after a delay that slows down password guessing.
-    fn refuse(&self, last: Answer, reason: String) -> SaslOutcome {
-        let pieces = if let Answer::Send(pieces) = last { pieces } else { Vec::new() };
+    fn reject(&self, last: RequestOutcome, reason: String) -> SaslOutcome {
+        let pieces = if let RequestOutcome::Send(pieces) = last { pieces } else { Vec::new() };
         let clock = Arc::clone(&self.authenticator.clock);
-        let delay = self.authenticator.rules.refusal_delay;
-        SaslOutcome::Answered(Reply::Later(Box::pin(async move {
+        let delay = self.authenticator.rules.rejection_delay;
+        SaslOutcome::Responded(Reply::Later(Box::pin(async move {
             clock.wait(delay).await;
-            Answer::Last { pieces, reason }
+            RequestOutcome::Last { pieces, reason }
         })))
     }
 }
@@ -239,31 +239,31 @@ fn api_key(frame: &Bytes) -> Option<ApiKey> {
 }
 
 fn closed(reason: impl Into<String>) -> SaslOutcome {
-    SaslOutcome::Answered(Reply::Now(Answer::Close { reason: reason.into() }))
+    SaslOutcome::Responded(Reply::Now(RequestOutcome::Close { reason: reason.into() }))
 }
 
 /// Decodes the only request that is valid in the current state.
-fn read<R: Request>(peer: &Arc<Peer>, frame: &Bytes) -> Result<(Call, R), Refusal> {
+fn read<R: Request>(peer: &Arc<Peer>, frame: &Bytes) -> Result<(Call, R), Rejection> {
     if api_key(frame) != Some(R::KEY) {
-        return Err(Refusal::OutOfTurn { expected: R::KEY.name() });
+        return Err(Rejection::OutOfTurn { expected: R::KEY.name() });
     }
     let call = Call::parse(frame.clone(), peer)?;
     if !R::KEY.api().versions().contains(&call.version) {
-        return Err(Refusal::UnsupportedVersion { api: R::KEY.name(), version: call.version });
+        return Err(Rejection::UnsupportedVersion { api: R::KEY.name(), version: call.version });
     }
     let request = call.decode()?;
     Ok((call, request))
 }
 
 /// The server's token, framed the same way as the client's.
-fn answer(call: Option<&Call>, token: &[u8], lifetime: Option<Duration>) -> Answer {
+fn respond(call: Option<&Call>, token: &[u8], lifetime: Option<Duration>) -> RequestOutcome {
     let token = Bytes::copy_from_slice(token);
     let Some(call) = call else {
         let size = u32::try_from(token.len()).unwrap_or(u32::MAX).to_be_bytes();
-        return Answer::Send(vec![Piece::Bytes(Bytes::copy_from_slice(&size)), Piece::Bytes(token)]);
+        return RequestOutcome::Send(vec![Piece::Bytes(Bytes::copy_from_slice(&size)), Piece::Bytes(token)]);
     };
     let lifetime_ms = lifetime.map_or(0, |lifetime| lifetime.as_millis());
-    call.answer(&SaslAuthenticateResponse {
+    call.respond(&SaslAuthenticateResponse {
         auth_bytes: token,
         session_lifetime_ms: i64::try_from(lifetime_ms).unwrap_or(i64::MAX),
         ..SaslAuthenticateResponse::default()

@@ -6,12 +6,12 @@ use klamm_net::{Peer, Unauthenticated};
 use tracing::debug;
 
 use super::call::Call;
-use super::census::{ConnectionCounts, CountedConnection};
+use super::connection_counts::{ConnectionCounts, CountedConnection};
 use super::intake::AppendOrder;
 use super::sasl::SaslSession;
 use crate::access::authentication::Authenticator;
 use crate::access::client_quotas::{Account, ClientQuotas};
-use crate::lifeline::Lifeline;
+use crate::crash_detector::CrashDetector;
 use crate::share::ShareConnection;
 
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub struct Session {
     pub(crate) login: Option<Box<SaslSession>>,
     pub intake: AppendOrder,
     /// Set if a broker sends its heartbeats on this connection.
-    pub lifeline: Option<Lifeline>,
+    pub crash_detector: Option<CrashDetector>,
     /// The quota account; `None` on a controller listener.
     pub account: Option<Account>,
     /// Keeps the connection's share sessions open.
@@ -36,7 +36,7 @@ impl Session {
             login: SaslSession::begin(authenticator, &peer),
             peer: Arc::new(peer),
             intake: AppendOrder::default(),
-            lifeline: None,
+            crash_detector: None,
             account: None,
             shares: None,
             counted: None,
@@ -67,8 +67,8 @@ impl Session {
 
     /// Includes the connection in the connection metrics.
     #[must_use]
-    pub fn counted_in(self, census: &Arc<ConnectionCounts>) -> Self {
-        let counted = census.count(&self.peer.listener);
+    pub fn counted_in(self, connection_counts: &Arc<ConnectionCounts>) -> Self {
+        let counted = connection_counts.count(&self.peer.listener);
         Self { counted: Some(counted), ..self }
     }
 

@@ -138,7 +138,7 @@ pub(super) fn assemble(core: Arc<Core>, options: &BrokerOptions) -> Arc<Broker> 
             config.quota_windows.clients,
             image.client_quotas(),
         ),
-        census: Arc::default(),
+        connection_counts: Arc::default(),
         request_times: config.metrics_listener.is_some().then(|| RequestTimes::new(Arc::clone(&core.clock))),
         telemetry: Telemetry::default(),
         core,

@@ -106,8 +106,8 @@ async fn markers_written(transactions: &TransactionCoordinator) {
     let deadline = core.clock.elapsed() + MARKERS_WAIT;
     while core.clock.elapsed() < deadline {
         let mut is_pending = false;
-        for asking in transactions.submit_to_all(0, || Request::ListTransactions(request.clone())) {
-            is_pending |= match asking.outcome().await {
+        for pending in transactions.submit_to_all(0, || Request::ListTransactions(request.clone())) {
+            is_pending |= match pending.outcome().await {
                 Ok(Response::ListTransactions(listed)) => !listed.transaction_states.is_empty(),
                 Ok(_) => false,
                 Err(code) => code == ErrorCode::CoordinatorLoadInProgress,

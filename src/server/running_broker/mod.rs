@@ -113,7 +113,7 @@ impl RunningBroker {
         let mut assignments = PendingAssignments::default();
         if is_standalone {
             // The local controller responds immediately.
-            assignments.tell(&core).await;
+            assignments.report(&core).await;
         }
         running.spawn_background_tasks(quotas, assignments);
         if is_standalone {

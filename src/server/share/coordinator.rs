@@ -26,8 +26,8 @@ pub struct Prune(Offset);
 
 impl ShareCoordinator {
     /// Handles a request from this broker or another one. `id` is the share key as text.
-    pub fn submit_as_broker(&self, id: &str, request: Request) -> PendingOutcome<Response> {
-        self.ask_as_broker(id, 0, request)
+    pub fn submit_operation(&self, id: &str, request: Request) -> PendingOutcome<Response> {
+        self.submit_as_broker(id, 0, request)
     }
 }
 
@@ -76,14 +76,14 @@ impl Shard for state::Shard {
         let settings = &around.config.groups.share.coordinator;
         let around = StepContext { now, image, settings, record_bytes_max, log_end };
         let mut records = Vec::new();
-        let mut answers = Vec::new();
-        let mut errands = Vec::new();
+        let mut responses = Vec::new();
+        let mut side_effects = Vec::new();
         match step {
             Step::Loaded => self.loaded(&around),
             Step::Handle(ShardRequest { token, request, .. }) => {
-                let (record, answer) = self.handle(&around, request);
+                let (record, response) = self.handle(&around, request);
                 records.extend(record);
-                answers.push((token, answer));
+                responses.push((token, response));
             }
             Step::Tick => records = self.tick(&around),
             Step::Follow(changes) if changes.gone.is_empty() => {}
@@ -91,11 +91,11 @@ impl Shard for state::Shard {
             Step::Expire => {
                 // A topic may have been deleted while this partition had no coordinator.
                 records = self.forget_deleted(&around);
-                errands.push(Prune(self.needed_from(log_end)));
+                side_effects.push(Prune(self.needed_from(log_end)));
             }
         }
         let batches = batches_of(&records, now.wall_ms, codec_of(settings.topic_codec), record_bytes_max)?;
-        Ok(Effects { batches, answers, errands })
+        Ok(Effects { batches, responses, side_effects })
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
@@ -114,11 +114,11 @@ impl Shard for state::Shard {
         config.groups.share.coordinator.write_timeout_ms
     }
 
-    fn run(slot: &Arc<Slot<Self>>, errands: Vec<Prune>) {
+    fn run(slot: &Arc<Slot<Self>>, side_effects: Vec<Prune>) {
         let Ok(start) = slot.partition.with_log(slot.epoch.0, |log| Ok(log.log_start_offset())) else {
             return;
         };
-        for Prune(offset) in errands.into_iter().filter(|prune| prune.0 > start) {
+        for Prune(offset) in side_effects.into_iter().filter(|prune| prune.0 > start) {
             let slot = Arc::clone(slot);
             spawn_blocking(move || {
                 // The next round retries, here or on the next leader.

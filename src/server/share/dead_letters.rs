@@ -23,7 +23,7 @@ use crate::inter_broker::internal_producer::ensure_topic;
 
 /// The backoff after a retriable error, and after one that an operator must fix.
 const RETRY: Duration = Duration::from_millis(500);
-const RETRY_REFUSED: Duration = Duration::from_secs(2);
+const RETRY_REJECTED: Duration = Duration::from_secs(2);
 /// The most bytes that a header needs besides its key and value.
 const HEADER_OVERHEAD: usize = 4;
 
@@ -56,7 +56,7 @@ pub(super) async fn write(shares: &SharePartitionManager, slot: &ShareSlot, lett
         return true;
     }
     error!(group, %partition, offsets, topic, "cannot write dead letters: {failure}; retrying");
-    shares.core.clock.wait(if failure.code.is_retriable() { RETRY } else { RETRY_REFUSED }).await;
+    shares.core.clock.wait(if failure.code.is_retriable() { RETRY } else { RETRY_REJECTED }).await;
     false
 }
 
@@ -88,19 +88,19 @@ impl<'a> DeadLetterWriter<'a> {
         topic: &'a str,
     ) -> Result<Self, ApiError> {
         let config = shares.core.config();
-        let refuse = |why: String| Err(ApiError::new(ErrorCode::InvalidConfig, why));
+        let reject = |why: String| Err(ApiError::new(ErrorCode::InvalidConfig, why));
         if topic.is_empty() {
-            return refuse("the group no longer has a dead-letter topic".to_owned());
+            return reject("the group no longer has a dead-letter topic".to_owned());
         }
         let prefix = &config.groups.share.dead_letter_prefix;
         if topic.starts_with("__") || !topic.starts_with(prefix) {
-            return refuse(format!(
+            return reject(format!(
                 "the topic name must start with {prefix:?} (errors.deadletterqueue.topic.name.prefix)"
             ));
         }
         if shares.core.image().topic(topic).is_none() {
             if !config.groups.share.creates_dead_letter_topics {
-                return refuse(format!(
+                return reject(format!(
                     "the topic does not exist; create it with {DEAD_LETTERS_ENABLE}=true"
                 ));
             }
@@ -117,7 +117,7 @@ impl<'a> DeadLetterWriter<'a> {
         let index = index.ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let settings = TopicConfig::resolve(&config, &image.configs(&ConfigResource::topic(topic)));
         if !settings.takes_dead_letters {
-            return refuse(format!("the topic needs {DEAD_LETTERS_ENABLE}=true"));
+            return reject(format!("the topic needs {DEAD_LETTERS_ENABLE}=true"));
         }
         let batch_bytes_max = settings.max_message_bytes.min(settings.segment_bytes) as usize;
         let needs_keys = settings.cleanup_policy.compact;
@@ -184,10 +184,10 @@ impl<'a> DeadLetterWriter<'a> {
         let header_bytes: usize =
             headers.iter().map(|(key, value)| key.len() + value.len() + HEADER_OVERHEAD).sum();
         let size = |(key, value)| BatchBuilder::record_size_max(key, value) + header_bytes;
-        let place = self.needs_keys.then(|| format!("{}@{offset}", self.slot.partition.id()));
-        let place = place.as_deref().map(str::as_bytes);
+        let location = self.needs_keys.then(|| format!("{}@{offset}", self.slot.partition.id()));
+        let location = location.as_deref().map(str::as_bytes);
         let content =
-            original.as_ref().map(|record| (record.key.as_deref().or(place), record.value.as_deref()));
+            original.as_ref().map(|record| (record.key.as_deref().or(location), record.value.as_deref()));
         let content = content.filter(|content| BATCH_HEADER_SIZE + size(*content) <= self.batch_bytes_max);
         if original.is_some() && content.is_none() {
             warn!(
@@ -198,7 +198,7 @@ impl<'a> DeadLetterWriter<'a> {
                 "the record is too large to copy into its dead letter; raise the topic's max.message.bytes"
             );
         }
-        let (key, value) = content.unwrap_or((place, None));
+        let (key, value) = content.unwrap_or((location, None));
         if !self.batch.is_empty() && self.batch.size_estimate() + size((key, value)) > self.batch_bytes_max {
             self.send().await?;
         }

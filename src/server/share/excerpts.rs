@@ -50,8 +50,8 @@ impl Excerpts {
         (header, batch): (&BatchHeader, &Region),
         offsets: &[RangeInclusive<i64>],
     ) -> Option<Region> {
-        let wanted: i64 = offsets.iter().map(|offsets| offsets.end() - offsets.start() + 1).sum();
-        if batch.len() <= SMALL_BYTES || 4 * wanted > header.last_offset_delta.into() {
+        let requested: i64 = offsets.iter().map(|offsets| offsets.end() - offsets.start() + 1).sum();
+        if batch.len() <= SMALL_BYTES || 4 * requested > header.last_offset_delta.into() {
             return None;
         }
         let base = header.base_offset.0;

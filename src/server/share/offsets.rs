@@ -22,13 +22,13 @@ impl ShareOffsets {
     /// Queries the share coordinators, waiting up to `timeout`.
     pub async fn read(persister: &Arc<Persister>, keys: HashSet<ShareKey>, timeout: Duration) -> Self {
         let mut summaries = HashMap::new();
-        let mut asked = JoinSet::new();
+        let mut pending = JoinSet::new();
         for key in keys {
             let persister = Arc::clone(persister);
-            asked.spawn(async move { (persister.summary(&key).await, key) });
+            pending.spawn(async move { (persister.summary(&key).await, key) });
         }
         let gathering = async {
-            while let Some(Ok((summary, key))) = asked.join_next().await {
+            while let Some(Ok((summary, key))) = pending.join_next().await {
                 summaries.insert(key, summary);
             }
         };
@@ -50,7 +50,7 @@ impl ShareOffsets {
         });
         let counted: Vec<_> = counted.collect();
         let partitions: BTreeSet<_> = counted.iter().map(|(_, partition, _)| partition.clone()).collect();
-        let ends = end_offsets::ask(core, leaders, partitions.into_iter().collect()).await;
+        let ends = end_offsets::fetch(core, leaders, partitions.into_iter().collect()).await;
         for (key, partition, finished) in counted {
             self.lags.extend(ends.get(&partition).map(|end| (key.clone(), (end - finished).max(0))));
         }

@@ -72,7 +72,7 @@ impl Persister {
     /// Fails with FENCED_LEADER_EPOCH, with INVALID_REQUEST if the state is not initialized, or as [`Self::summary`]
     /// does.
     pub async fn read(&self, key: &ShareKey, leader_epoch: i32) -> Result<Progress, ErrorCode> {
-        let state = self.ask(&self.reads, key, self.numbered(leader_epoch, Progress::default())).await?;
+        let state = self.call(&self.reads, key, self.numbered(leader_epoch, Progress::default())).await?;
         self.sequence.fetch_max(state.sequence.unwrap_or(0), Ordering::Relaxed);
         Ok(state.progress)
     }
@@ -87,7 +87,7 @@ impl Persister {
         leader_epoch: i32,
         progress: Progress,
     ) -> Result<(), ErrorCode> {
-        self.ask(&self.writes, key, self.numbered(leader_epoch, progress)).await.map(drop)
+        self.call(&self.writes, key, self.numbered(leader_epoch, progress)).await.map(drop)
     }
 
     /// Resets a share partition to `start_offset`, once per state epoch.
@@ -97,11 +97,11 @@ impl Persister {
         state_epoch: i32,
         start_offset: i64,
     ) -> Result<(), ErrorCode> {
-        self.ask(&self.initializations, key, State::initial(state_epoch, start_offset)).await.map(drop)
+        self.call(&self.initializations, key, State::initial(state_epoch, start_offset)).await.map(drop)
     }
 
     pub async fn delete(&self, key: &ShareKey) -> Result<(), ErrorCode> {
-        match self.ask(&self.deletions, key, State::default()).await {
+        match self.call(&self.deletions, key, State::default()).await {
             // The coordinator drops the state of deleted topics on its own.
             Ok(_) | Err(ErrorCode::UnknownTopicOrPartition) => Ok(()),
             Err(code) => Err(code),
@@ -111,20 +111,20 @@ impl Persister {
     /// The progress of a share partition; an uninitialized one has no start offset. Fails with
     /// UNKNOWN_TOPIC_OR_PARTITION or COORDINATOR_NOT_AVAILABLE.
     pub async fn summary(&self, key: &ShareKey) -> Result<Summary, ErrorCode> {
-        Ok(self.ask(&self.summaries, key, State::default()).await?.summary())
+        Ok(self.call(&self.summaries, key, State::default()).await?.summary())
     }
 
-    async fn ask<A: StateApi>(
+    async fn call<A: StateApi>(
         &self,
         channels: &Channels<A>,
         key: &ShareKey,
         state: State,
     ) -> Result<State, ErrorCode> {
         let request = Request { operation: A::OPERATION, key: key.clone(), state };
-        let asking = async {
+        let pending = async {
             let mut pause = PAUSE_MIN;
             loop {
-                match self.ask_once(channels, request.clone()).await {
+                match self.call_once(channels, request.clone()).await {
                     Err(code) if self.is_retriable(key, code) => {
                         self.core.clock.wait_until(self.core.clock.elapsed() + pause).await;
                     }
@@ -147,7 +147,7 @@ impl Persister {
         tokio::select! {
             // An immediate response then creates no timer.
             biased;
-            outcome = asking => outcome,
+            outcome = pending => outcome,
             () = timeout => Err(ErrorCode::CoordinatorNotAvailable),
             () = self.core.stopping() => Err(ErrorCode::CoordinatorNotAvailable),
         }
@@ -165,7 +165,7 @@ impl Persister {
         }
     }
 
-    async fn ask_once<A: StateApi>(
+    async fn call_once<A: StateApi>(
         &self,
         channels: &Channels<A>,
         request: Request,
@@ -179,7 +179,7 @@ impl Persister {
         let id = request.key.to_string();
         let broker = coordinator_of(&image, Shard::TOPIC, &id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
         if broker.id == self.core.id.0 {
-            return self.local.submit_as_broker(&id, request).outcome().await?.map_err(StateError::code);
+            return self.local.submit_operation(&id, request).outcome().await?.map_err(StateError::code);
         }
         let mut changes = self.core.controller.changes();
         let has_moved = |image: &Arc<Image>| {
@@ -187,7 +187,7 @@ impl Persister {
         };
         tokio::select! {
             biased;
-            answer = channels.ask(&self.core, broker, StateCall(request, PhantomData)) => answer?.map_err(StateError::code),
+            response = channels.call(&self.core, broker, StateCall(request, PhantomData)) => response?.map_err(StateError::code),
             Ok(_) = changes.wait_for(has_moved) => Err(ErrorCode::NotCoordinator),
         }
     }
@@ -220,7 +220,7 @@ impl<A: StateApi> Batched for StateCall<A> {
         )
     }
 
-    fn answers(response: A::Response) -> Result<HashMap<TopicIdPartition, Response>, ErrorCode> {
+    fn split(response: A::Response) -> Result<HashMap<TopicIdPartition, Response>, ErrorCode> {
         Ok(A::response_entries(&response).into_iter().collect())
     }
 }

@@ -191,14 +191,14 @@ impl SharePartitionManager {
         let mut groups = self.groups.lock();
         let partitions = &session_of(&mut groups, &turn.group, &turn.member)?.partitions;
         let new: Vec<_> = added.iter().filter(|id| !partitions.contains(id)).copied().collect();
-        let is_refused = new.iter().any(|id| is_unknown(&id))
+        let is_rejected = new.iter().any(|id| is_unknown(&id))
             && new.iter().chain(partitions).filter(is_unknown).nth(UNKNOWN_PARTITIONS_MAX).is_some();
         let sessions = groups.values().flat_map(|group| group.sessions.values());
         let is_full = !new.is_empty()
             && sessions.map(|session| session.partitions.len()).sum::<usize>() + new.len() > PARTITIONS_MAX;
         let session = session_of(&mut groups, &turn.group, &turn.member)?;
         session.fetches = session.fetches.wrapping_add(1);
-        if is_refused {
+        if is_rejected {
             session.next_epoch = None;
             return Ok(None);
         }

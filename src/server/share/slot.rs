@@ -98,7 +98,7 @@ impl ShareSlot {
     pub fn acquire(
         &self,
         turn: &SessionRequest,
-        wanted: AcquireRequest<'_>,
+        requested: AcquireRequest<'_>,
         room: ResponseSpace,
     ) -> Result<(Acquisition, Region), ApiError> {
         let mut guard = self.lock();
@@ -110,7 +110,7 @@ impl ShareSlot {
         };
         let mut reader = Reader::new(self, turn.settings.reads_committed, room)?;
         let terms = self.terms(&turn.settings);
-        let acquisition = share.acquire(&mut reader, wanted, terms);
+        let acquisition = share.acquire(&mut reader, requested, terms);
         let is_first_lock = !acquisition.records.is_empty()
             && held.expiry_ms.is_none_or(|due_ms| terms.lock_end_ms() < due_ms);
         if is_first_lock || share.is_write_due() {
@@ -223,10 +223,10 @@ impl ShareSlot {
 
     pub(super) fn with_log<T>(
         &self,
-        ask: impl FnOnce(&Log) -> Result<T, PartitionError>,
+        query: impl FnOnce(&Log) -> Result<T, PartitionError>,
     ) -> Result<T, ApiError> {
         let outcome = self.partition.with_log(self.epoch.0, |log| {
-            let outcome = ask(log);
+            let outcome = query(log);
             log.limit_open_files();
             outcome
         });

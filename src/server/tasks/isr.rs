@@ -68,13 +68,13 @@ pub async fn run(core: Arc<Core>, isr: Arc<IsrQueue>) {
             let half_ms = (core.config().replication.lag_time_max_ms / 2).clamp(1, CHECK_INTERVAL_MS_MAX);
             next_look = core.clock.elapsed() + Duration::from_millis(half_ms.unsigned_abs());
         }
-        let asked = isr.queue.take();
-        if !asked.is_empty() && !ask(&core, &isr, &asked).await {
+        let requested = isr.queue.take();
+        if !requested.is_empty() && !call(&core, &isr, &requested).await {
             tokio::select! {
                 () = core.clock.wait(RETRY) => {}
                 () = core.stopping() => return,
             }
-            asked.iter().for_each(|partition| isr.enqueue(partition));
+            requested.iter().for_each(|partition| isr.enqueue(partition));
         }
     }
 }
@@ -91,7 +91,7 @@ fn shrink_lagging_isrs(core: &Core, isr: &IsrQueue) {
 }
 
 /// Sends the proposals of `partitions`. Returns `false` if some must be retried.
-async fn ask(core: &Core, isr: &IsrQueue, partitions: &VecDeque<Arc<Partition>>) -> bool {
+async fn call(core: &Core, isr: &IsrQueue, partitions: &VecDeque<Arc<Partition>>) -> bool {
     let mut proposals: HashMap<(Uuid, i32), (&Arc<Partition>, IsrProposal)> = HashMap::new();
     for partition in partitions {
         if let Some(proposal) = partition.proposal() {
@@ -151,15 +151,15 @@ fn settle(
 ) -> bool {
     let mut is_settled = true;
     for topic in &response.topics {
-        for answer in &topic.partitions {
-            let Some((partition, proposal)) = proposals.get(&(topic.topic_id, answer.partition_index)) else {
+        for result in &topic.partitions {
+            let Some((partition, proposal)) = proposals.get(&(topic.topic_id, result.partition_index)) else {
                 continue;
             };
-            let outcome = match ErrorCode::from_wire(answer.error_code) {
+            let outcome = match ErrorCode::from_wire(result.error_code) {
                 ErrorCode::None => Ok(CommittedIsr {
-                    leader_epoch: LeaderEpoch(answer.leader_epoch),
-                    partition_epoch: answer.partition_epoch,
-                    isr: answer.isr.clone(),
+                    leader_epoch: LeaderEpoch(result.leader_epoch),
+                    partition_epoch: result.partition_epoch,
+                    isr: result.isr.clone(),
                 }),
                 code => Err(code),
             };

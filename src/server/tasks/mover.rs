@@ -98,7 +98,7 @@ async fn copy_and_swap(core: &Arc<Core>, partition: &Arc<Partition>) -> Result<b
     let there =
         ReplicaDirectory { topic_id: partition.topic_id(), partition: partition.id().partition, directory };
     let assigned = core.controller.assign_directories(vec![there]).await;
-    assigned.map_err(|code: ErrorCode| StorageError::Refused(code.message().to_owned()))?;
+    assigned.map_err(|code: ErrorCode| StorageError::Rejected(code.message().to_owned()))?;
     let worker = Arc::clone(core);
     let moved = Arc::clone(partition);
     let swapped = blocking(move || swap(&worker, &moved)).await;
@@ -158,7 +158,7 @@ fn swap(core: &Core, partition: &Partition) -> Result<bool, StorageError> {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T, StorageError> {
-    spawn_blocking(work).await.unwrap_or_else(|error| Err(StorageError::Refused(error.to_string())))
+    spawn_blocking(work).await.unwrap_or_else(|error| Err(StorageError::Rejected(error.to_string())))
 }
 
 #[cfg(test)]

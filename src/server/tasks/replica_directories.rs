@@ -26,7 +26,7 @@ pub(crate) struct PendingAssignments {
 
 impl PendingAssignments {
     /// Sends the pending assignments, including new ones. Returns `false` if some must be sent again after a pause.
-    pub(crate) async fn tell(&mut self, core: &Core) -> bool {
+    pub(crate) async fn report(&mut self, core: &Core) -> bool {
         for replica in core.partitions.take_misplaced() {
             self.replicas.insert((replica.topic_id, replica.partition), replica.directory);
         }
@@ -36,12 +36,12 @@ impl PendingAssignments {
         if self.replicas.is_empty() || image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES {
             return true;
         }
-        let told = self.replicas.iter().map(|((topic_id, partition), directory)| ReplicaDirectory {
+        let reported = self.replicas.iter().map(|((topic_id, partition), directory)| ReplicaDirectory {
             topic_id: *topic_id,
             partition: *partition,
             directory: *directory,
         });
-        match core.controller.assign_directories(told.collect()).await {
+        match core.controller.assign_directories(reported.collect()).await {
             Ok(rejected) => self.settle(&rejected),
             Err(code) => {
                 let partitions = self.replicas.len();
@@ -72,19 +72,19 @@ impl PendingAssignments {
 pub(crate) async fn run(core: Arc<Core>, mut assignments: PendingAssignments) {
     let mut applied = core.partitions.applied();
     loop {
-        let is_told = tokio::select! {
-            is_told = assignments.tell(&core) => is_told,
+        let is_advertised = tokio::select! {
+            is_advertised = assignments.report(&core) => is_advertised,
             () = core.stopping() => break,
         };
         tokio::select! {
             changed = applied.changed() => if changed.is_err() { return },
-            () = core.clock.wait(RETRY_PAUSE), if !is_told => {}
+            () = core.clock.wait(RETRY_PAUSE), if !is_advertised => {}
             () = core.stopping() => break,
         }
     }
     if !core.controller.is_member() {
         // The local controller responds immediately, and the next start must know each partition's directory.
-        assignments.tell(&core).await;
+        assignments.report(&core).await;
     }
 }
 

@@ -51,7 +51,7 @@ pub struct ClientFacts {
 pub struct Granted {
     pub instance_id: Uuid,
     pub subscription_id: i32,
-    pub wanted: RequestedMetrics,
+    pub requested: RequestedMetrics,
 }
 
 #[derive(Debug)]
@@ -95,11 +95,11 @@ struct Client {
     client_id: Arc<str>,
     subscription_id: i32,
     interval_ms: i64,
-    asked_ms: Option<i64>,
+    requested_ms: Option<i64>,
     pushed_ms: Option<i64>,
     seen_ms: i64,
     /// Its last push failed in a way that a new subscription fixes, so it may request one immediately.
-    may_ask: bool,
+    may_request: bool,
     has_ended: bool,
     series: Arc<BTreeMap<Series, Sample>>,
     bytes: usize,
@@ -108,7 +108,7 @@ struct Client {
 impl Telemetry {
     /// GetTelemetrySubscriptions. `instance_id` is zero in a client's first request. Fails if the client asks again
     /// within its push interval.
-    pub fn ask(
+    pub fn subscribe(
         &self,
         image: &Image,
         instance_id: Uuid,
@@ -117,14 +117,14 @@ impl Telemetry {
     ) -> Result<Granted, ErrorCode> {
         let instance_id = if instance_id.is_zero() { random::id() } else { instance_id };
         let mut state = self.state.lock();
-        let (client, wanted) = state.client(image, instance_id, facts, now_ms);
-        let last_ms = client.asked_ms.max(client.pushed_ms);
-        if last_ms.is_some_and(|last| now_ms - last < client.interval_ms) && !client.may_ask {
+        let (client, requested) = state.client(image, instance_id, facts, now_ms);
+        let last_ms = client.requested_ms.max(client.pushed_ms);
+        if last_ms.is_some_and(|last| now_ms - last < client.interval_ms) && !client.may_request {
             return Err(ErrorCode::ThrottlingQuotaExceeded);
         }
-        client.asked_ms = Some(now_ms);
-        client.may_ask = false;
-        Ok(Granted { instance_id, subscription_id: client.subscription_id, wanted })
+        client.requested_ms = Some(now_ms);
+        client.may_request = false;
+        Ok(Granted { instance_id, subscription_id: client.subscription_id, requested })
     }
 
     /// PushTelemetry. The metrics replace the client's previous ones.
@@ -140,7 +140,7 @@ impl Telemetry {
             return Err(ErrorCode::InvalidRequest);
         }
         let mut state = self.state.lock();
-        let (client, wanted) = state.client(image, push.instance_id, facts, now_ms);
+        let (client, requested) = state.client(image, push.instance_id, facts, now_ms);
         client.admit(push, now_ms)?;
         drop(state);
         if push.metrics.is_empty() {
@@ -148,7 +148,7 @@ impl Telemetry {
         }
         let codec = Codec::from_id(push.codec.unsigned_abs()).ok_or(ErrorCode::UnsupportedCompressionType)?;
         // Decoding can take milliseconds, so do it without the lock.
-        let samples = read(codec, push.metrics, bytes_max, &wanted)?;
+        let samples = read(codec, push.metrics, bytes_max, &requested)?;
         self.state.lock().keep(push.instance_id, samples);
         Ok(())
     }
@@ -183,7 +183,7 @@ fn read(
     codec: Codec,
     metrics: &[u8],
     bytes_max: usize,
-    wanted: &RequestedMetrics,
+    requested: &RequestedMetrics,
 ) -> Result<BTreeMap<Series, Sample>, ErrorCode> {
     if metrics.len() > bytes_max {
         return Err(ErrorCode::TelemetryTooLarge);
@@ -194,7 +194,7 @@ fn read(
             BatchError::DecompressedTooLarge { .. } => ErrorCode::TelemetryTooLarge,
             _ => ErrorCode::InvalidRecord,
         })?;
-    samples(&body, CLIENT_BYTES_MAX, |name| wanted.includes(name)).map_err(|error| match error {
+    samples(&body, CLIENT_BYTES_MAX, |name| requested.includes(name)).map_err(|error| match error {
         PushError::TooLarge(_) => ErrorCode::TelemetryTooLarge,
         PushError::Malformed(_) => ErrorCode::InvalidRecord,
     })
@@ -211,9 +211,9 @@ impl State {
     ) -> (&mut Client, RequestedMetrics) {
         self.subscriptions.follow(image);
         let id_text = instance_id.to_string();
-        let wanted =
+        let requested =
             RequestedMetrics::of(&self.subscriptions.parsed, |selector| facts.value(selector, &id_text));
-        let subscription_id = subscription_id(instance_id, &wanted);
+        let subscription_id = subscription_id(instance_id, &requested);
         if !self.clients.contains_key(&instance_id) && self.clients.len() >= CLIENTS_MAX {
             self.forget_silent(now_ms);
             self.forget_oldest(|state| state.clients.len() < CLIENTS_MAX);
@@ -222,13 +222,13 @@ impl State {
         client.seen_ms = now_ms;
         if client.subscription_id != subscription_id {
             client.subscription_id = subscription_id;
-            client.interval_ms = i64::from(wanted.interval_ms);
-            client.asked_ms = None;
+            client.interval_ms = i64::from(requested.interval_ms);
+            client.requested_ms = None;
             client.pushed_ms = None;
             self.bytes -= std::mem::take(&mut client.bytes);
             client.series = Arc::default();
         }
-        (client, wanted)
+        (client, requested)
     }
 
     fn keep(&mut self, instance_id: Uuid, samples: BTreeMap<Series, Sample>) {
@@ -294,10 +294,10 @@ impl Client {
             client_id: client_id.chars().take(CLIENT_ID_LENGTH_MAX).collect::<String>().into(),
             subscription_id: 0,
             interval_ms: 0,
-            asked_ms: None,
+            requested_ms: None,
             pushed_ms: None,
             seen_ms: 0,
-            may_ask: false,
+            may_request: false,
             has_ended: false,
             series: Arc::default(),
             bytes: 0,
@@ -311,21 +311,22 @@ impl Client {
         }
         self.has_ended = push.is_last;
         // The first push after a subscription request may come at any time, because clients add jitter.
-        let follows_question = self.asked_ms > self.pushed_ms;
-        let is_due = self.asked_ms.max(self.pushed_ms).is_none_or(|last| now_ms - last >= self.interval_ms);
+        let follows_question = self.requested_ms > self.pushed_ms;
+        let is_due =
+            self.requested_ms.max(self.pushed_ms).is_none_or(|last| now_ms - last >= self.interval_ms);
         if !follows_question && !is_due && !push.is_last {
             return Err(ErrorCode::ThrottlingQuotaExceeded);
         }
         self.pushed_ms = Some(now_ms);
-        let fault = if push.subscription_id != self.subscription_id {
+        let error = if push.subscription_id != self.subscription_id {
             Some(ErrorCode::UnknownSubscriptionId)
         } else if !(0..=4).contains(&push.codec) {
             Some(ErrorCode::UnsupportedCompressionType)
         } else {
             None
         };
-        self.may_ask = fault.is_some();
-        fault.map_or(Ok(()), Err)
+        self.may_request = error.is_some();
+        error.map_or(Ok(()), Err)
     }
 
     /// Replaces the previous samples. Deltas are added to their previous values.
@@ -361,9 +362,9 @@ impl ClientFacts {
 }
 
 /// Identical on every broker, so that a client may push to any of them.
-fn subscription_id(instance_id: Uuid, wanted: &RequestedMetrics) -> i32 {
+fn subscription_id(instance_id: Uuid, requested: &RequestedMetrics) -> i32 {
     let mut hasher = DefaultHasher::new();
-    (instance_id.0, &wanted.metrics, wanted.interval_ms).hash(&mut hasher);
+    (instance_id.0, &requested.metrics, requested.interval_ms).hash(&mut hasher);
     // Truncating the hash is intended.
     hasher.finish() as i32
 }

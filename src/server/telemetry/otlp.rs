@@ -133,14 +133,14 @@ pub(super) struct Sample {
 pub(super) fn samples(
     body: &[u8],
     bytes_max: usize,
-    is_wanted: impl Fn(&str) -> bool,
+    is_requested: impl Fn(&str) -> bool,
 ) -> Result<BTreeMap<Series, Sample>, PushError> {
     let mut samples = BTreeMap::new();
     let mut bytes = 0;
     for pushed in MetricsData::decode(body)?.resources {
         let common = pushed.resource.map(|resource| labels(resource.attributes)).unwrap_or_default();
         for metric in
-            pushed.scopes.into_iter().flat_map(|scope| scope.metrics).filter(|it| is_wanted(&it.name))
+            pushed.scopes.into_iter().flat_map(|scope| scope.metrics).filter(|it| is_requested(&it.name))
         {
             let (kind, is_delta, points) = match (metric.sum, metric.gauge) {
                 (Some(sum), _) if sum.is_monotonic => (Kind::Counter, sum.temporality == DELTA, sum.points),
@@ -244,7 +244,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn names_and_labels_become_what_prometheus_takes() {
+    fn names_and_labels_become_valid_for_prometheus() {
         let samples = samples(&push(7, true), 1 << 20, |_| true).unwrap();
         let labels = |pairs: &[(&str, &str)]| {
             pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()

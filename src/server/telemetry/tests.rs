@@ -34,8 +34,8 @@ fn facts() -> ClientFacts {
     ClientFacts { client_id: "billing".to_owned(), ..ClientFacts::default() }
 }
 
-fn ask(telemetry: &Telemetry, now_ms: i64) -> Granted {
-    telemetry.ask(&image(), Uuid::ZERO, &facts(), now_ms).unwrap()
+fn subscribe(telemetry: &Telemetry, now_ms: i64) -> Granted {
+    telemetry.subscribe(&image(), Uuid::ZERO, &facts(), now_ms).unwrap()
 }
 
 fn push_of<'p>(granted: &Granted, metrics: &'p [u8]) -> Push<'p> {
@@ -50,8 +50,8 @@ fn send(telemetry: &Telemetry, push: &Push<'_>, now_ms: i64) -> Result<(), Error
 #[test]
 fn pushed_metrics_are_shown_with_their_client_until_it_has_been_silent_for_three_intervals() {
     let telemetry = Telemetry::default();
-    let granted = ask(&telemetry, 0);
-    assert_eq!((granted.wanted.interval_ms, granted.wanted.metrics.len()), (60_000, 1));
+    let granted = subscribe(&telemetry, 0);
+    assert_eq!((granted.requested.interval_ms, granted.requested.metrics.len()), (60_000, 1));
     send(&telemetry, &push_of(&granted, &body(7, false)), 0).unwrap();
     let shown = telemetry.page(3 * MINUTE_MS);
     let line = format!(
@@ -64,9 +64,9 @@ fn pushed_metrics_are_shown_with_their_client_until_it_has_been_silent_for_three
 }
 
 #[test]
-fn what_is_counted_from_push_to_push_is_added_up() {
+fn deltas_are_added_up_across_pushes() {
     let telemetry = Telemetry::default();
-    let granted = ask(&telemetry, 0);
+    let granted = subscribe(&telemetry, 0);
     for minute in 1..=3 {
         send(&telemetry, &push_of(&granted, &body(7, true)), minute * MINUTE_MS).unwrap();
     }
@@ -74,28 +74,28 @@ fn what_is_counted_from_push_to_push_is_added_up() {
 }
 
 #[test]
-fn a_push_is_refused_for_what_is_wrong_with_it() {
+fn an_invalid_push_is_rejected_with_its_cause() {
     let telemetry = Telemetry::default();
-    let granted = ask(&telemetry, 0);
+    let granted = subscribe(&telemetry, 0);
     let good = body(7, false);
     let push = push_of(&granted, &good);
     let mut now_ms = 0;
-    let mut refused = |push: &Push<'_>| {
+    let mut rejected = |push: &Push<'_>| {
         now_ms += MINUTE_MS;
         send(&telemetry, push, now_ms).unwrap_err()
     };
-    assert_eq!(refused(&Push { instance_id: Uuid::ZERO, ..push }), ErrorCode::InvalidRequest);
+    assert_eq!(rejected(&Push { instance_id: Uuid::ZERO, ..push }), ErrorCode::InvalidRequest);
     assert_eq!(
-        refused(&Push { subscription_id: !push.subscription_id, ..push }),
+        rejected(&Push { subscription_id: !push.subscription_id, ..push }),
         ErrorCode::UnknownSubscriptionId
     );
-    assert_eq!(refused(&Push { codec: 5, ..push }), ErrorCode::UnsupportedCompressionType);
-    assert_eq!(refused(&Push { codec: -1, ..push }), ErrorCode::UnsupportedCompressionType);
-    assert_eq!(refused(&Push { metrics: b"\xff", ..push }), ErrorCode::InvalidRecord);
-    assert_eq!(refused(&Push { metrics: &vec![0; (1 << 20) + 1], ..push }), ErrorCode::TelemetryTooLarge);
+    assert_eq!(rejected(&Push { codec: 5, ..push }), ErrorCode::UnsupportedCompressionType);
+    assert_eq!(rejected(&Push { codec: -1, ..push }), ErrorCode::UnsupportedCompressionType);
+    assert_eq!(rejected(&Push { metrics: b"\xff", ..push }), ErrorCode::InvalidRecord);
+    assert_eq!(rejected(&Push { metrics: &vec![0; (1 << 20) + 1], ..push }), ErrorCode::TelemetryTooLarge);
     let bomb = compress(klamm_record::Compression::new(Codec::Zstd), &vec![0; 2 << 20]).unwrap();
     assert_eq!(
-        refused(&Push { codec: Codec::Zstd.id() as i8, metrics: &bomb, ..push }),
+        rejected(&Push { codec: Codec::Zstd.id() as i8, metrics: &bomb, ..push }),
         ErrorCode::TelemetryTooLarge
     );
     now_ms += MINUTE_MS;
@@ -106,26 +106,26 @@ fn a_push_is_refused_for_what_is_wrong_with_it() {
 }
 
 #[test]
-fn a_client_may_ask_once_an_interval_and_at_once_when_its_subscription_is_unknown() {
+fn a_client_may_subscribe_once_an_interval_and_at_once_when_its_subscription_is_unknown() {
     let telemetry = Telemetry::default();
-    let granted = ask(&telemetry, 0);
-    let again = |now_ms| telemetry.ask(&image(), granted.instance_id, &facts(), now_ms);
+    let granted = subscribe(&telemetry, 0);
+    let again = |now_ms| telemetry.subscribe(&image(), granted.instance_id, &facts(), now_ms);
     assert_eq!(again(1), Err(ErrorCode::ThrottlingQuotaExceeded));
     let push = Push { subscription_id: !granted.subscription_id, ..push_of(&granted, b"") };
     assert_eq!(send(&telemetry, &push, 2), Err(ErrorCode::UnknownSubscriptionId));
     assert_eq!(again(3), Ok(granted.clone()));
     // Without any subscription there is another one, which is told at once.
-    let none = telemetry.ask(&Image::default(), granted.instance_id, &facts(), 4).unwrap();
-    assert!(none.wanted.metrics.is_empty());
+    let none = telemetry.subscribe(&Image::default(), granted.instance_id, &facts(), 4).unwrap();
+    assert!(none.requested.metrics.is_empty());
 }
 
 #[test]
 fn clients_beyond_the_bounds_displace_those_that_were_silent_the_longest() {
     let telemetry = Telemetry::default();
-    let granted = ask(&telemetry, 0);
+    let granted = subscribe(&telemetry, 0);
     send(&telemetry, &push_of(&granted, &body(7, false)), 0).unwrap();
     for client in 1..=CLIENTS_MAX {
-        ask(&telemetry, i64::try_from(client).unwrap());
+        subscribe(&telemetry, i64::try_from(client).unwrap());
     }
     assert_eq!(telemetry.page(1), "");
     let state = telemetry.state.lock();
@@ -138,11 +138,11 @@ fn only_subscribed_metrics_are_kept() {
         [(Image::default(), 0), (image_with("org.apache.kafka.producer."), 1), (image(), 2)]
     {
         let telemetry = Telemetry::default();
-        let granted = telemetry.ask(&image, Uuid::ZERO, &facts(), 0).unwrap();
+        let granted = telemetry.subscribe(&image, Uuid::ZERO, &facts(), 0).unwrap();
         telemetry.push(&image, &push_of(&granted, &body(7, false)), &facts(), 1 << 20, 0).unwrap();
         assert_eq!(telemetry.page(0).matches("billing").count(), series);
         // The subscription is deleted.
-        let _ = telemetry.ask(&Image::default(), granted.instance_id, &facts(), 1);
+        let _ = telemetry.subscribe(&Image::default(), granted.instance_id, &facts(), 1);
         assert_eq!((telemetry.page(1).as_str(), telemetry.state.lock().bytes), ("", 0));
     }
 }
@@ -150,7 +150,7 @@ fn only_subscribed_metrics_are_kept() {
 #[test]
 fn deltas_with_ever_new_names_stay_within_the_clients_limit() {
     let telemetry = Telemetry::default();
-    let granted = ask(&telemetry, 0);
+    let granted = subscribe(&telemetry, 0);
     for minute in 1..=5 {
         let body = deltas((0..3_000).map(|name| format!("m{minute}.{name}")));
         send(&telemetry, &push_of(&granted, &body), minute * MINUTE_MS).unwrap();

@@ -75,9 +75,9 @@ fn write_here(slot: &Arc<Slot<Shard>>, marker: &Marker, partitions: &[Partition]
 async fn send_there(slot: Arc<Slot<Shard>>, marker: Marker, leader: i32, partitions: Vec<Partition>) {
     let image = slot.core.image();
     let query = writable(&marker, &partitions);
-    let answered = async {
+    let completed = async {
         let broker = image.broker(leader).ok_or(ErrorCode::NotLeaderOrFollower)?;
-        slot.services.markers.others.ask(&slot.core, broker, query).await
+        slot.services.markers.others.call(&slot.core, broker, query).await
     };
     let leads_none = |image: &Arc<Image>| {
         partitions.iter().all(|(topic, index)| {
@@ -85,16 +85,16 @@ async fn send_there(slot: Arc<Slot<Shard>>, marker: Marker, leader: i32, partiti
         })
     };
     let mut changes = slot.core.controller.changes();
-    let answered = tokio::select! {
+    let completed = tokio::select! {
         biased;
         () = slot.core.stopping() => return,
         Ok(_) = changes.wait_for(leads_none) => {
             // A duplicate marker is harmless.
             return slot.services.markers.send(&slot, vec![Marker { partitions, ..marker }]);
         }
-        answered = answered => answered,
+        completed = completed => completed,
     };
-    let marked = match answered {
+    let marked = match completed {
         Ok(mut codes) => {
             // A partition that is missing from the response was not written.
             let code = |partition: Partition| {
@@ -169,7 +169,7 @@ impl Batched for WritableTxnMarker {
         WriteTxnMarkersRequest { markers, ..WriteTxnMarkersRequest::default() }
     }
 
-    fn answers(response: WriteTxnMarkersResponse) -> Result<HashMap<i64, Self::Response>, ErrorCode> {
+    fn split(response: WriteTxnMarkersResponse) -> Result<HashMap<i64, Self::Response>, ErrorCode> {
         let markers = response.markers.into_iter().map(|marker| {
             let partitions = marker.topics.into_iter().flat_map(|topic| {
                 let name = topic.name;

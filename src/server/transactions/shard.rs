@@ -102,13 +102,16 @@ impl Shard for transactions::Shard {
         };
         let batches = batches_of(&effects.records, around.now.wall_ms, around.record_bytes_max)?;
         // Requests that found no producer id get a retriable error; ids will have been allocated by the retry.
-        let refused = effects.deferred.iter().map(|asked| {
-            (asked.token, asked.request.error_response(asked.version, ErrorCode::CoordinatorLoadInProgress))
+        let rejected = effects.deferred.iter().map(|requested| {
+            (
+                requested.token,
+                requested.request.error_response(requested.version, ErrorCode::CoordinatorLoadInProgress),
+            )
         });
-        let answers = effects.responses.into_iter().chain(refused).collect();
+        let responses = effects.responses.into_iter().chain(rejected).collect();
         let draws = effects.needs_producer_ids.then_some(SideEffect::AllocateProducerIds);
-        let errands = effects.markers.into_iter().map(SideEffect::Mark).chain(draws).collect();
-        Ok(Effects { batches, answers, errands })
+        let side_effects = effects.markers.into_iter().map(SideEffect::Mark).chain(draws).collect();
+        Ok(Effects { batches, responses, side_effects })
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
@@ -127,10 +130,10 @@ impl Shard for transactions::Shard {
         config.request_timeout_ms
     }
 
-    fn run(slot: &Arc<Slot<Self>>, errands: Vec<SideEffect>) {
+    fn run(slot: &Arc<Slot<Self>>, side_effects: Vec<SideEffect>) {
         let mut markers = Vec::new();
-        for errand in errands {
-            match errand {
+        for side_effect in side_effects {
+            match side_effect {
                 SideEffect::Mark(marker) => markers.push(marker),
                 SideEffect::AllocateProducerIds => {
                     let slot = Arc::clone(slot);

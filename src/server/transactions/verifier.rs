@@ -116,8 +116,8 @@ impl VerificationQuery {
     }
 
     /// The error code for each partition, in order.
-    fn read(&self, answer: Result<AddPartitionsToTxnResult, ErrorCode>) -> Vec<ErrorCode> {
-        let result = match answer {
+    fn read(&self, response: Result<AddPartitionsToTxnResult, ErrorCode>) -> Vec<ErrorCode> {
+        let result = match response {
             Ok(result) => result,
             Err(code) => return vec![self.support.translate(code); self.partitions.len()],
         };
@@ -130,8 +130,8 @@ impl VerificationQuery {
         }
         let code = |(name, index): &(Str, i32)| {
             // A partition that is missing from the response is not verified.
-            let said = codes.get(&(&**name, *index)).copied().unwrap_or(ErrorCode::NetworkException);
-            self.support.translate(said)
+            let received = codes.get(&(&**name, *index)).copied().unwrap_or(ErrorCode::NetworkException);
+            self.support.translate(received)
         };
         self.partitions.iter().map(code).collect()
     }
@@ -161,15 +161,15 @@ impl TransactionVerifier {
 
     /// Returns an error code for each partition, in order.
     pub async fn verify(&self, query: &VerificationQuery) -> Vec<ErrorCode> {
-        let answer = tokio::select! {
-            answer = self.ask(query) => answer,
+        let response = tokio::select! {
+            response = self.call(query) => response,
             // A waiting client would delay shutdown.
             () = self.core.stopping() => Err(ErrorCode::NetworkException),
         };
-        query.read(answer)
+        query.read(response)
     }
 
-    async fn ask(&self, query: &VerificationQuery) -> Result<AddPartitionsToTxnResult, ErrorCode> {
+    async fn call(&self, query: &VerificationQuery) -> Result<AddPartitionsToTxnResult, ErrorCode> {
         let mut changes = self.core.controller.changes();
         loop {
             let image = Arc::clone(&changes.borrow_and_update());
@@ -180,7 +180,7 @@ impl TransactionVerifier {
                 let own = self.own.lock().clone();
                 return match own {
                     Some(own) => own.add_partitions(transaction).await,
-                    None => ask_own(&self.transactions, transaction).await,
+                    None => call_own(&self.transactions, transaction).await,
                 };
             }
             let is_another = |image: &Arc<Image>| {
@@ -191,20 +191,20 @@ impl TransactionVerifier {
                 biased;
                 // The request is idempotent, so it can be sent to the new coordinator too.
                 Ok(_) = changes.wait_for(is_another) => {}
-                answer = self.others.ask(&self.core, broker, transaction) => return answer,
+                response = self.others.call(&self.core, broker, transaction) => return response,
             }
         }
     }
 }
 
-async fn ask_own(
+async fn call_own(
     transactions: &TransactionCoordinator,
     transaction: AddPartitionsToTxnTransaction,
 ) -> Result<AddPartitionsToTxnResult, ErrorCode> {
     let id = transaction.transactional_id.clone();
     let request = Request::AddPartitions { transaction, unauthorized: Vec::new() };
-    let asking = transactions.ask_as_broker(&id, *AddPartitionsToTxnRequest::VERSIONS.end(), request);
-    match asking.outcome().await? {
+    let pending = transactions.submit_as_broker(&id, *AddPartitionsToTxnRequest::VERSIONS.end(), request);
+    match pending.outcome().await? {
         Response::AddPartitions(result) => Ok(result),
         _ => Err(ErrorCode::UnknownServerError),
     }
@@ -225,7 +225,7 @@ impl Batched for AddPartitionsToTxnTransaction {
         AddPartitionsToTxnRequest { transactions, ..AddPartitionsToTxnRequest::default() }
     }
 
-    fn answers(
+    fn split(
         response: AddPartitionsToTxnResponse,
     ) -> Result<HashMap<Str, AddPartitionsToTxnResult>, ErrorCode> {
         match ErrorCode::from_wire(response.error_code) {
@@ -262,7 +262,7 @@ mod tests {
     #[derive(Clone, Copy)]
     enum Act {
         Agree,
-        Refuse(ErrorCode),
+        Reject(ErrorCode),
         HangUp,
         KeepSilent,
     }
@@ -272,21 +272,21 @@ mod tests {
         highest: i16,
         acts: impl IntoIterator<Item = Act>,
     ) -> (Arc<Channel>, mpsc::UnboundedReceiver<Vec<String>>) {
-        let (told, asked_for) = mpsc::unbounded_channel();
+        let (reported, requested) = mpsc::unbounded_channel();
         let acts = Mutex::new(acts.into_iter().collect::<VecDeque<_>>());
-        let address = listen_tcp(move |mut asked: MockRequest| {
-            if asked.key() == ApiKey::ApiVersions {
+        let address = listen_tcp(move |mut entry: MockRequest| {
+            if entry.key() == ApiKey::ApiVersions {
                 let mut versions = api_versions();
                 let api = versions.api_keys.iter_mut().find(|api| api.api_key == 24).unwrap();
                 api.max_version = highest;
-                return asked.answer(&versions);
+                return entry.respond(&versions);
             }
-            let request: AddPartitionsToTxnRequest = asked.read();
+            let request: AddPartitionsToTxnRequest = entry.read();
             let ids = request.transactions.iter().map(|it| it.transactional_id.to_string());
-            told.send(ids.collect()).unwrap();
+            reported.send(ids.collect()).unwrap();
             match acts.lock().pop_front().unwrap_or(Act::Agree) {
-                Act::Agree => asked.answer(&agree(&request)),
-                Act::Refuse(code) => asked.answer(&AddPartitionsToTxnResponse {
+                Act::Agree => entry.respond(&agree(&request)),
+                Act::Reject(code) => entry.respond(&AddPartitionsToTxnResponse {
                     error_code: code.code(),
                     ..AddPartitionsToTxnResponse::default()
                 }),
@@ -296,7 +296,7 @@ mod tests {
         })
         .await;
         let address = Address::Tcp { host: address.ip().to_string(), port: address.port() };
-        (Channel::new(Destination { broker: 2, epoch: 7, address }), asked_for)
+        (Channel::new(Destination { broker: 2, epoch: 7, address }), requested)
     }
 
     /// An image with broker 2. The mock coordinator is broker 2 with epoch 7.
@@ -333,79 +333,79 @@ mod tests {
         }
     }
 
-    async fn ask(channel: &Arc<Channel>, id: &str) -> ErrorCode {
-        ask_while(channel, id, watch::Sender::new(image(7, false)).subscribe()).await
+    async fn call(channel: &Arc<Channel>, id: &str) -> ErrorCode {
+        call_while(channel, id, watch::Sender::new(image(7, false)).subscribe()).await
     }
 
-    async fn ask_while(channel: &Arc<Channel>, id: &str, changes: watch::Receiver<Arc<Image>>) -> ErrorCode {
+    async fn call_while(channel: &Arc<Channel>, id: &str, changes: watch::Receiver<Arc<Image>>) -> ErrorCode {
         let query = query(id, TransactionSupport::ImplicitAdds);
         let options =
             ConnectionOptions { request_timeout: Duration::from_secs(3_600), ..ConnectionOptions::default() };
-        let answer = channel.ask(&options, changes, query.transaction()).await;
-        query.read(answer)[0]
+        let response = channel.call(&options, changes, query.transaction()).await;
+        query.read(response)[0]
     }
 
     #[tokio::test]
     async fn one_request_serves_all_that_came_while_another_was_on_its_way() {
-        let (channel, mut asked) = coordinator(5, []).await;
+        let (channel, mut requested) = coordinator(5, []).await;
         // The runtime has one thread, so all four are queued before anything is sent.
         let codes =
-            tokio::join!(ask(&channel, "a"), ask(&channel, "b"), ask(&channel, "a"), ask(&channel, "c"));
+            tokio::join!(call(&channel, "a"), call(&channel, "b"), call(&channel, "a"), call(&channel, "c"));
         assert_eq!(codes, (ErrorCode::None, ErrorCode::None, ErrorCode::None, ErrorCode::None));
-        assert_eq!(asked.recv().await.unwrap(), ["a", "b", "c"]);
-        assert_eq!(asked.recv().await.unwrap(), ["a"], "twice in one request would be one answer");
-        assert_eq!(ask(&channel, "d").await, ErrorCode::None);
+        assert_eq!(requested.recv().await.unwrap(), ["a", "b", "c"]);
+        assert_eq!(requested.recv().await.unwrap(), ["a"], "twice in one request would be one answer");
+        assert_eq!(call(&channel, "d").await, ErrorCode::None);
         assert!(channel.is_idle());
     }
 
     #[tokio::test]
-    async fn what_nobody_waits_for_any_more_is_not_asked() {
-        let (channel, mut asked) = coordinator(5, []).await;
+    async fn a_cancelled_query_is_not_sent() {
+        let (channel, mut requested) = coordinator(5, []).await;
         tokio::select! {
             biased;
-            code = ask(&channel, "gone") => panic!("{code:?}"),
+            code = call(&channel, "gone") => panic!("{code:?}"),
             () = std::future::ready(()) => {}
         }
-        assert_eq!(ask(&channel, "a").await, ErrorCode::None);
-        assert_eq!(asked.recv().await.unwrap(), ["a"]);
+        assert_eq!(call(&channel, "a").await, ErrorCode::None);
+        assert_eq!(requested.recv().await.unwrap(), ["a"]);
     }
 
     #[tokio::test]
-    async fn a_coordinator_that_hangs_up_or_refuses_is_asked_again_by_the_next() {
-        let refuse = [Act::HangUp, Act::Refuse(ErrorCode::ClusterAuthorizationFailed)];
-        let (channel, _asked) = coordinator(5, refuse).await;
-        assert_eq!(ask(&channel, "a").await, ErrorCode::NetworkException);
-        assert_eq!(ask(&channel, "a").await, ErrorCode::InvalidTxnState);
-        assert_eq!(ask(&channel, "a").await, ErrorCode::None);
+    async fn after_a_disconnect_or_a_rejection_the_next_query_tries_again() {
+        let reject = [Act::HangUp, Act::Reject(ErrorCode::ClusterAuthorizationFailed)];
+        let (channel, _requested) = coordinator(5, reject).await;
+        assert_eq!(call(&channel, "a").await, ErrorCode::NetworkException);
+        assert_eq!(call(&channel, "a").await, ErrorCode::InvalidTxnState);
+        assert_eq!(call(&channel, "a").await, ErrorCode::None);
     }
 
     #[tokio::test]
-    async fn nobody_waits_for_a_coordinator_that_is_fenced_or_lives_anew() {
+    async fn a_fenced_or_restarted_coordinator_is_not_awaited() {
         for after in [image(7, true), image(8, false), Arc::default()] {
-            let (channel, mut asked) = coordinator(5, [Act::KeepSilent]).await;
+            let (channel, mut requested) = coordinator(5, [Act::KeepSilent]).await;
             let changes = watch::Sender::new(image(7, false));
             // The second request queues behind the first.
             let then = async {
-                assert_eq!(asked.recv().await.unwrap(), ["a"]);
+                assert_eq!(requested.recv().await.unwrap(), ["a"]);
                 let fence = async { changes.send_replace(after) };
-                tokio::join!(ask_while(&channel, "b", changes.subscribe()), fence).0
+                tokio::join!(call_while(&channel, "b", changes.subscribe()), fence).0
             };
-            let codes = tokio::join!(ask_while(&channel, "a", changes.subscribe()), then);
+            let codes = tokio::join!(call_while(&channel, "a", changes.subscribe()), then);
             assert_eq!(codes, (ErrorCode::NetworkException, ErrorCode::NetworkException));
             // Once unfenced, the broker is reached over a new connection.
             changes.send_replace(image(7, false));
-            assert_eq!(ask_while(&channel, "c", changes.subscribe()).await, ErrorCode::None);
+            assert_eq!(call_while(&channel, "c", changes.subscribe()).await, ErrorCode::None);
         }
     }
 
     #[tokio::test]
     async fn a_broker_that_cannot_verify_confirms_nothing() {
-        let (channel, _asked) = coordinator(3, []).await;
-        assert_eq!(ask(&channel, "a").await, ErrorCode::NetworkException);
+        let (channel, _requested) = coordinator(3, []).await;
+        assert_eq!(call(&channel, "a").await, ErrorCode::NetworkException);
     }
 
     #[test]
-    fn a_partition_that_is_not_in_the_answer_is_not_confirmed() {
+    fn a_partition_that_is_not_in_the_response_is_not_confirmed() {
         let mut query = query("a", TransactionSupport::Plain);
         query.partitions = vec![("t".into(), 0), ("t".into(), 1), ("u".into(), 0)];
         let transaction = query.transaction();

@@ -87,9 +87,9 @@ impl<'a> Segments<'a> {
     /// Whether this log has every batch of `other`; `false` if either is unreadable.
     fn contains(&self, other: &Self) -> bool {
         let mut own = self.batches();
-        let mut wanted = other.batches();
+        let mut expected = other.batches();
         loop {
-            let (offset, batch) = match wanted.next() {
+            let (offset, batch) = match expected.next() {
                 Ok(Some(next)) => next,
                 Ok(None) => return true,
                 Err(ReadFailed) => return false,

@@ -313,7 +313,7 @@ impl LogDirectories {
     fn no_log_dir(&self) -> StorageError {
         match self.log_dirs().find_map(|directory| directory.health().failure()) {
             Some(offline) => offline.clone().into(),
-            None => StorageError::Refused("there is no log directory".to_owned()),
+            None => StorageError::Rejected("there is no log directory".to_owned()),
         }
     }
 
@@ -339,7 +339,7 @@ impl LogDirectories {
     pub fn delete_log(&self, log: &mut Log, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
         match self.of(log) {
             Some(directory) => directory.delete_log(log, unique, now_ms),
-            None => Err(StorageError::Refused(format!("{} is in no log directory", log.dir().display()))),
+            None => Err(StorageError::Rejected(format!("{} is in no log directory", log.dir().display()))),
         }
     }
 

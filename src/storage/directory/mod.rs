@@ -78,7 +78,7 @@ impl LogDirectory {
         // A path that is not a directory is a configuration error, not a disk failure.
         create_dir_durably(&**disk, path).map_err(|error| match error.kind() {
             ErrorKind::AlreadyExists | ErrorKind::NotADirectory => {
-                StorageError::Refused(format!("{} is not a directory", path.display()))
+                StorageError::Rejected(format!("{} is not a directory", path.display()))
             }
             _ => StorageError::io("create", path)(error),
         })?;
@@ -226,7 +226,7 @@ impl LogDirectory {
                     });
                 }
                 Some(PartitionDir { kind: DirKind::Deleted, .. }) => {
-                    self.context.deletions.add_folder(dir, now_ms);
+                    self.context.deletions.add_dir(dir, now_ms);
                 }
                 Some(PartitionDir { kind: DirKind::Stray, .. }) => tracing::warn!(
                     directory = %dir.display(),
@@ -256,7 +256,7 @@ impl LogDirectory {
     }
 
     /// Creates the future log (`…-future`) of a partition whose current log is in another directory. Fails with
-    /// `Refused` if the name would be too long.
+    /// `Rejected` if the name would be too long.
     pub fn create_future_log(
         &self,
         partition: TopicPartition,
@@ -266,7 +266,7 @@ impl LogDirectory {
         now_ms: i64,
     ) -> Result<Log, StorageError> {
         let name = dir_name_for_future(&partition, unique).ok_or_else(|| {
-            StorageError::Refused(format!(
+            StorageError::Rejected(format!(
                 "{partition}: the topic's name is too long for the name of a future log directory"
             ))
         })?;
@@ -280,7 +280,7 @@ impl LogDirectory {
     pub fn delete_log(&self, log: &mut Log, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
         let dir = log.rename_for_delete(unique)?;
         let delay_ms = log.options().file_delete_delay_ms;
-        self.context.deletions.add_folder(dir, now_ms.saturating_add(delay_ms));
+        self.context.deletions.add_dir(dir, now_ms.saturating_add(delay_ms));
         self.partitions.fetch_sub(1, Ordering::Relaxed);
         Ok(())
     }
@@ -398,7 +398,7 @@ impl PlannedLog {
     /// Renames the directory to `…-delete` and queues its removal.
     pub fn rename_for_delete(self, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
         let target = self.rename_to(&dir_name_for_delete(&self.partition, unique))?;
-        self.directory.context.deletions.add_folder(target, now_ms);
+        self.directory.context.deletions.add_dir(target, now_ms);
         Ok(())
     }
 

@@ -36,7 +36,7 @@ impl PlannedLog {
         let dir = target.path.join(self.partition.to_string());
         let temporary = dir_name_for_delete(&self.partition, unique);
         move_dir(disk, (&source.path, &self.dir), (&target.path, &dir), &temporary).map_err(|error| {
-            StorageError::Refused(format!(
+            StorageError::Rejected(format!(
                 "cannot move {} to {}: {error}. Partitions belong in log.dirs, not in metadata.log.dir; free disk space \
                 there and restart",
                 self.dir.display(),

@@ -57,10 +57,10 @@ impl Link {
         &self,
         parent: BorrowedFd<'_>,
         name: &Path,
-        operation: impl FnOnce(Place<'_>) -> io::Result<T>,
+        operation: impl FnOnce(Entry<'_>) -> io::Result<T>,
     ) -> io::Result<T> {
-        let place = Place { parent, name, is_checked: false, link: Some(self) };
-        let outcome = Impersonation::begin(self.user).and_then(|_until_done| operation(place));
+        let entry = Entry { parent, name, is_checked: false, link: Some(self) };
+        let outcome = Impersonation::begin(self.user).and_then(|_until_done| operation(entry));
         outcome.map_err(|error| match error.kind() {
             io::ErrorKind::PermissionDenied => io::Error::new(
                 error.kind(),
@@ -78,7 +78,7 @@ impl Link {
 
 /// The arguments for a system call of the `openat` family.
 #[derive(Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct Entry<'a> {
     pub(super) parent: BorrowedFd<'a>,
     pub(super) name: &'a Path,
     /// Root has found that `name` is no link. It may have become one since, so the call must not follow it.
@@ -87,7 +87,7 @@ pub(super) struct Place<'a> {
     pub(super) link: Option<&'a Link>,
 }
 
-impl<'a> Place<'a> {
+impl<'a> Entry<'a> {
     /// Leaves the whole path to the kernel.
     pub(super) fn unchecked(parent: BorrowedFd<'a>, name: &'a Path) -> Self {
         Self { parent, name, is_checked: false, link: None }
@@ -114,24 +114,24 @@ pub(super) fn resolve<T>(
     path: &Path,
     last_link: LastLink,
     owner: Option<User>,
-    operation: impl FnOnce(Place<'_>) -> io::Result<T>,
+    operation: impl FnOnce(Entry<'_>) -> io::Result<T>,
 ) -> io::Result<T> {
     if !geteuid().is_root() {
-        return operation(Place::unchecked(start, path));
+        return operation(Entry::unchecked(start, path));
     }
     let mut pending: Vec<OsString> = path.iter().rev().map(OsStr::to_owned).collect();
     let mut current: Option<OwnedFd> = None;
     let mut links = 0;
     while let Some(name) = pending.pop() {
         let parent = current.as_ref().map_or(start, OwnedFd::as_fd);
-        let unchecked = Place::unchecked(parent, Path::new(&name));
-        let place = Place { is_checked: true, ..unchecked };
+        let unchecked = Entry::unchecked(parent, Path::new(&name));
+        let checked = Entry { is_checked: true, ..unchecked };
         let is_last = pending.is_empty();
         if is_last && last_link == LastLink::Itself {
-            return operation(place);
+            return operation(checked);
         }
-        let entry = match place.open(OFlags::PATH, 0) {
-            Err(error) if is_last && error.kind() == io::ErrorKind::NotFound => return operation(place),
+        let entry = match checked.open(OFlags::PATH, 0) {
+            Err(error) if is_last && error.kind() == io::ErrorKind::NotFound => return operation(checked),
             entry => entry?,
         };
         let found = fstat(&entry)?;
@@ -139,7 +139,7 @@ pub(super) fn resolve<T>(
         // The links in /proc, to which /dev/stderr leads, are the kernel's, and their text is not always a path.
         if !is_link || fstatfs(&entry)?.f_type == PROC_SUPER_MAGIC {
             if is_last {
-                return operation(if is_link { unchecked } else { place });
+                return operation(if is_link { unchecked } else { checked });
             }
             current = Some(if is_link { unchecked.open(OFlags::PATH, 0)? } else { entry });
             continue;

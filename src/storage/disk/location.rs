@@ -16,7 +16,7 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
-use super::links::{self, LastLink, Link, Place, User};
+use super::links::{self, Entry, LastLink, Link, User};
 use super::owner::NewEntry;
 
 /// By the path that each was opened with. Like the working directory, they apply to the whole process.
@@ -52,20 +52,20 @@ impl OpenDirectory {
     }
 
     fn open(path: &Path) -> io::Result<Self> {
-        links::resolve(CWD, or_dot(path), LastLink::Target, None, |place| {
-            let descriptor = place.open(OFlags::PATH | OFlags::DIRECTORY, 0)?;
+        links::resolve(CWD, or_dot(path), LastLink::Target, None, |entry| {
+            let descriptor = entry.open(OFlags::PATH | OFlags::DIRECTORY, 0)?;
             let found = fstat(&descriptor)?;
             Ok(Self {
                 descriptor,
                 owner: User::owning(&found).filter(|_| geteuid().is_root()),
-                foreign_link: place.link.filter(|link| link.user.uid != found.st_uid).cloned(),
+                foreign_link: entry.link.filter(|link| link.user.uid != found.st_uid).cloned(),
             })
         })
     }
 
     /// The metadata of an entry, or of the directory itself for `.`. Follows links.
     pub fn metadata(&self, name: impl AsRef<Path>) -> io::Result<fs::Metadata> {
-        fs::File::from(Place::unchecked(self.as_fd(), name.as_ref()).open(OFlags::PATH, 0)?).metadata()
+        fs::File::from(Entry::unchecked(self.as_fd(), name.as_ref()).open(OFlags::PATH, 0)?).metadata()
     }
 }
 
@@ -119,7 +119,7 @@ impl<'a> Location<'a> {
     fn resolve<T>(
         &self,
         last_link: LastLink,
-        operation: impl FnOnce(Place<'_>) -> io::Result<T>,
+        operation: impl FnOnce(Entry<'_>) -> io::Result<T>,
     ) -> io::Result<T> {
         match self.directory.as_deref() {
             Some(OpenDirectory { descriptor, foreign_link: Some(link), .. }) => {
@@ -129,24 +129,24 @@ impl<'a> Location<'a> {
                 links::resolve(directory.as_fd(), self.path, last_link, directory.owner, operation)
             }
             None if self.checks_links => links::resolve(CWD, self.path, last_link, None, operation),
-            None => operation(Place::unchecked(CWD, self.path)),
+            None => operation(Entry::unchecked(CWD, self.path)),
         }
     }
 
     /// Opens an existing file.
     pub(super) fn open(&self, flags: OFlags) -> io::Result<fs::File> {
-        self.resolve(LastLink::Target, |place| self.open_existing(place, flags))
+        self.resolve(LastLink::Target, |entry| self.open_existing(entry, flags))
     }
 
     /// Where `fs.protected_hardlinks` is off, the directory's owner can give any file a second name there.
-    fn open_existing(&self, place: Place<'_>, flags: OFlags) -> io::Result<fs::File> {
+    fn open_existing(&self, entry: Entry<'_>, flags: OFlags) -> io::Result<fs::File> {
         let owner = self.directory.as_ref().and_then(|directory| directory.owner);
-        let Some(user) = owner.filter(|_| place.is_checked) else { return Ok(place.open(flags, 0)?.into()) };
-        let file = fs::File::from(place.open(flags - OFlags::TRUNC, 0)?);
+        let Some(user) = owner.filter(|_| entry.is_checked) else { return Ok(entry.open(flags, 0)?.into()) };
+        let file = fs::File::from(entry.open(flags - OFlags::TRUNC, 0)?);
         let found = fstat(&file)?;
         if found.st_nlink > 1 && found.st_uid != user.uid && !is_directory(&found) {
-            let link = Link { name: place.name.to_owned(), user };
-            return link.follow(place.parent, place.name, |place| Ok(place.open(flags, 0)?.into()));
+            let link = Link { name: entry.name.to_owned(), user };
+            return link.follow(entry.parent, entry.name, |entry| Ok(entry.open(flags, 0)?.into()));
         }
         if flags.contains(OFlags::TRUNC) {
             file.set_len(0)?;
@@ -156,8 +156,8 @@ impl<'a> Location<'a> {
 
     /// Opens a file, and creates it if it is missing. With `OFlags::EXCL` it must be.
     pub(super) fn create(&self, flags: OFlags, entry: NewEntry) -> io::Result<fs::File> {
-        self.resolve(LastLink::Target, |place| {
-            match place.open(flags | OFlags::CREATE | OFlags::EXCL, entry.creation_mode()) {
+        self.resolve(LastLink::Target, |resolved| {
+            match resolved.open(flags | OFlags::CREATE | OFlags::EXCL, entry.creation_mode()) {
                 Ok(created) => {
                     let file = fs::File::from(created);
                     self.inherit(&file, entry)?;
@@ -165,9 +165,9 @@ impl<'a> Location<'a> {
                 }
                 Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
                 Err(error) if flags.contains(OFlags::EXCL) => Err(error),
-                Err(_) if place.is_checked => self.open_existing(place, flags),
+                Err(_) if resolved.is_checked => self.open_existing(resolved, flags),
                 // A link may lead to a file that does not exist yet.
-                Err(_) => Ok(place.open(flags | OFlags::CREATE, entry.creation_mode())?.into()),
+                Err(_) => Ok(resolved.open(flags | OFlags::CREATE, entry.creation_mode())?.into()),
             }
         })
     }
@@ -182,7 +182,7 @@ impl<'a> Location<'a> {
     /// `None` if the file does not exist. Follows links.
     pub(super) fn stat(&self) -> io::Result<Option<Stat>> {
         let found =
-            self.resolve(LastLink::Target, |place| Ok(statat(place.parent, place.name, AtFlags::empty())?));
+            self.resolve(LastLink::Target, |entry| Ok(statat(entry.parent, entry.name, AtFlags::empty())?));
         match found {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             found => found.map(Some),
@@ -192,12 +192,12 @@ impl<'a> Location<'a> {
     /// Creates a directory with `mode`, and its parents with the usual one. Succeeds if it exists.
     pub(super) fn create_dir(&self, mode: u32) -> io::Result<()> {
         let create = || {
-            self.resolve(LastLink::Itself, |place| {
-                mkdirat(place.parent, place.name, Mode::from_raw_mode(mode))?;
+            self.resolve(LastLink::Itself, |entry| {
+                mkdirat(entry.parent, entry.name, Mode::from_raw_mode(mode))?;
                 if self.directory.is_none() {
                     return Ok(());
                 }
-                let created = place.open(OFlags::DIRECTORY | OFlags::NOFOLLOW, 0)?;
+                let created = entry.open(OFlags::DIRECTORY | OFlags::NOFOLLOW, 0)?;
                 self.inherit(&created.into(), NewEntry::Directory)
             })
         };
@@ -230,12 +230,12 @@ impl<'a> Location<'a> {
     }
 
     pub(super) fn remove_file(&self) -> io::Result<()> {
-        self.resolve(LastLink::Itself, |place| Ok(unlinkat(place.parent, place.name, AtFlags::empty())?))
+        self.resolve(LastLink::Itself, |entry| Ok(unlinkat(entry.parent, entry.name, AtFlags::empty())?))
     }
 
     /// Removes links, not their targets.
     pub(super) fn remove_tree(&self) -> io::Result<()> {
-        self.resolve(LastLink::Itself, |place| remove_tree(place.parent, place.name))
+        self.resolve(LastLink::Itself, |entry| remove_tree(entry.parent, entry.name))
     }
 
     /// The names in a directory, each with whether it leads to a directory.
@@ -280,7 +280,7 @@ fn remove_tree(parent: BorrowedFd<'_>, name: &Path) -> io::Result<()> {
         Err(Errno::ISDIR) => {}
         Err(error) => return Err(error.into()),
     }
-    let directory = Place::unchecked(parent, name).open(OFlags::DIRECTORY | OFlags::NOFOLLOW, 0)?;
+    let directory = Entry::unchecked(parent, name).open(OFlags::DIRECTORY | OFlags::NOFOLLOW, 0)?;
     for (entry, _) in entries(directory.as_fd())? {
         remove_tree(directory.as_fd(), Path::new(OsStr::from_bytes(entry.as_bytes())))?;
     }

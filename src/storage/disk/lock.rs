@@ -290,9 +290,9 @@ fn unlock(file: &fs::File) {
     let _ = fcntl(file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_UNLCK)));
 }
 
-/// The pid of a lock that conflicts with `wanted`: -1 for an OFD lock, 0 for a holder in another pid namespace.
-fn conflicting_pid(file: &fs::File, wanted: libc::flock) -> io::Result<Option<i32>> {
-    let mut conflicting = wanted;
+/// The pid of a lock that conflicts with `requested`: -1 for an OFD lock, 0 for a holder in another pid namespace.
+fn conflicting_pid(file: &fs::File, requested: libc::flock) -> io::Result<Option<i32>> {
+    let mut conflicting = requested;
     fcntl(file, FcntlArg::F_OFD_GETLK(&mut conflicting))?;
     Ok((conflicting.l_type != libc::F_UNLCK as libc::c_short).then_some(conflicting.l_pid))
 }

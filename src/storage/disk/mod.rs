@@ -397,8 +397,8 @@ impl ReadFile for RealFile {
 impl DiskFile for RealFile {
     fn presence(&self) -> io::Result<Option<Presence>> {
         // Asking for the times too would make the next write update them in the journal.
-        let wanted = StatxFlags::SIZE | StatxFlags::NLINK;
-        if let Ok(found) = statx(&self.file, c"", AtFlags::EMPTY_PATH, wanted) {
+        let requested = StatxFlags::SIZE | StatxFlags::NLINK;
+        if let Ok(found) = statx(&self.file, c"", AtFlags::EMPTY_PATH, requested) {
             return Ok(Some(Presence { len: found.stx_size, has_name: found.stx_nlink > 0 }));
         }
         let found = self.file.metadata()?;

@@ -7,7 +7,7 @@ use std::thread;
 use super::*;
 
 #[test]
-fn a_lock_is_refused_while_another_holds_it() {
+fn a_lock_is_rejected_while_another_holds_it() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join(".lock");
     let disk = RealDisk::new();
@@ -29,9 +29,9 @@ fn a_released_lock_is_free_even_while_processes_are_spawned() {
                 Command::new("true").status().unwrap();
             }
         });
-        let refused = (0..20_000).find_map(|_| disk.lock(&path).err());
+        let rejected = (0..20_000).find_map(|_| disk.lock(&path).err());
         is_done.store(true, Ordering::Relaxed);
-        assert!(refused.is_none(), "{refused:?}");
+        assert!(rejected.is_none(), "{rejected:?}");
     });
 }
 

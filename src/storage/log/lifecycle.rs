@@ -208,13 +208,13 @@ impl Log {
         }
     }
 
-    /// Writes `partition.metadata`. Fails with `Refused` if the log already has a different topic id.
+    /// Writes `partition.metadata`. Fails with `Rejected` if the log already has a different topic id.
     pub fn assign_topic_id(&mut self, topic_id: Uuid) -> Result<(), StorageError> {
         match self.topic_id {
             Some(there) if there == topic_id => return Ok(()),
             Some(there) => {
                 let dir = self.location.dir.display();
-                return Err(StorageError::Refused(format!(
+                return Err(StorageError::Rejected(format!(
                     "{dir} belongs to topic id {there}, not {topic_id}"
                 )));
             }
@@ -312,7 +312,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limits_folder_names_on_their_way_out_fit_the_file_system() {
+    fn names_of_deleted_directories_fit_the_file_system() {
         let unique = Uuid([0xab; 16]);
         let short = TopicPartition::new(TopicName::new("t").unwrap(), 3);
         let hex = "ab".repeat(16);

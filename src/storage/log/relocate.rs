@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limits_a_future_folders_name_tells_its_partition_or_there_is_none() {
+    fn a_future_directory_is_named_after_its_partition_or_not_at_all() {
         let unique = Uuid([0xab; 16]);
         let named = |topic: &str| {
             dir_name_for_future(&TopicPartition::new(TopicName::new(topic).unwrap(), 3), unique)

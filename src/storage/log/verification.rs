@@ -64,7 +64,7 @@ mod tests {
     struct Ground {
         log: Log,
         bumps_epoch: bool,
-        _folder: tempfile::TempDir,
+        _dir: tempfile::TempDir,
     }
 
     impl Ground {
@@ -73,7 +73,7 @@ mod tests {
             let context = LogDirContext::new(RealDisk::new());
             let (path, id) = (dir.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
             let log = Log::create(&context, &path, id, None, LogOptions::default(), 0).unwrap();
-            Self { log, bumps_epoch, _folder: dir }
+            Self { log, bumps_epoch, _dir: dir }
         }
 
         fn begin(&mut self, epoch: i16, sequence: i32) -> Result<Option<VerificationGuard>, AppendError> {

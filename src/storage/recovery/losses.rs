@@ -164,7 +164,7 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
                 missing, and new records get their offsets",
                 location.file(base, Suffix::Log).display()
             );
-        } else if end < snapshot && loaded.recovered.fault.is_none() {
+        } else if end < snapshot && loaded.recovered.error.is_none() {
             tracing::warn!("{dir}: {} missing from the end of the log", describe_offsets(&(end..snapshot)));
         }
         return;

@@ -77,7 +77,7 @@ pub struct Recovered {
     /// Segments dropped because they followed the truncation point.
     pub segments_dropped: usize,
     /// Why the log was truncated.
-    pub fault: Option<String>,
+    pub error: Option<String>,
 }
 
 pub(super) struct LoadedLog {
@@ -258,8 +258,8 @@ impl LogLoader<'_> {
         let mut newest = LeaderEpoch::UNKNOWN;
         for slot in first..=last {
             let discontinuity = if slot > first { self.discontinuity(loaded, slot) } else { None };
-            let (fault, kept) = match discontinuity {
-                Some(fault) => (Some(fault), slot),
+            let (error, kept) = match discontinuity {
+                Some(error) => (Some(error), slot),
                 None => {
                     if slot > first {
                         self.skip_gap(loaded, slot - 1, loaded.segments[slot].base)?;
@@ -267,11 +267,11 @@ impl LogLoader<'_> {
                     (self.recover_segment(loaded, slot, &mut newest)?, slot + 1)
                 }
             };
-            if let Some(fault) = fault {
+            if let Some(error) = error {
                 let dir = self.location.dir.display();
                 let end = loaded.log_end_offset;
-                tracing::warn!(directory = %dir, %end, fault, "the log was truncated after its last valid batch");
-                loaded.recovered.fault = Some(fault);
+                tracing::warn!(directory = %dir, %end, error, "the log was truncated after its last valid batch");
+                loaded.recovered.error = Some(error);
                 loaded.recovered.segments_dropped = last + 1 - kept;
                 transactions::examine(self, &loaded.producers)?;
                 self.save_segments(&loaded.segments[kept..])?;
@@ -369,7 +369,7 @@ impl LogLoader<'_> {
         recovered.bytes_truncated += found.bytes_truncated;
         loaded.log_end_offset = found.next_offset;
         loaded.lost_aborts = found.lost_aborts;
-        Ok(found.fault)
+        Ok(found.error)
     }
 
     fn load_producers(&self, loaded: &mut LoadedLog, range: (Offset, Offset)) -> Result<(), StorageError> {

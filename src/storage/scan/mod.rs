@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_a_corrupt_length_is_not_allocated() {
+    fn a_corrupt_length_is_not_allocated() {
         let mut file = batch(2 * TRUSTED_SIZE_MAX as usize);
         file[8..12].copy_from_slice(&(TRUSTED_SIZE_MAX as i32 + 1).to_be_bytes());
         scan(&file, |scanner| {

@@ -53,7 +53,7 @@ impl RecoveryRules {
 pub(crate) struct RecoveredSegment {
     pub(crate) next_offset: Offset,
     pub(crate) bytes_truncated: u64,
-    pub(crate) fault: Option<String>,
+    pub(crate) error: Option<String>,
     /// The entries of the old transaction index whose markers would follow the last batch.
     pub(crate) lost_aborts: Vec<AbortedTransaction>,
 }
@@ -117,7 +117,7 @@ impl Segment {
             return Ok(RecoveredSegment {
                 next_offset: self.base,
                 bytes_truncated: 0,
-                fault: None,
+                error: None,
                 lost_aborts,
             });
         }
@@ -135,13 +135,13 @@ impl Segment {
             position: 0,
             next_offset: self.base,
         };
-        let fault = self.check_all(location, rules, &mut rebuilt, replay)?;
+        let error = self.check_all(location, rules, &mut rebuilt, replay)?;
         self.write_again(location, &mut rebuilt.unsynced)?;
         let Rebuilt {
             mut offsets, mut times, aborted, mut old_aborted, marks, position, next_offset, ..
         } = rebuilt;
         old_aborted.retain(|entry| entry.last_offset >= next_offset);
-        if fault.is_some() || !old_aborted.is_empty() {
+        if error.is_some() || !old_aborted.is_empty() {
             replay.before_discarding()?;
         }
         marks.close(location, &mut offsets, &mut times)?;
@@ -163,7 +163,7 @@ impl Segment {
         self.largest = Cell::new(Some(marks.largest));
         self.offset_index = OnceCell::from(offsets);
         self.time_index = OnceCell::from(times);
-        Ok(RecoveredSegment { next_offset, bytes_truncated, fault, lost_aborts: old_aborted })
+        Ok(RecoveredSegment { next_offset, bytes_truncated, error, lost_aborts: old_aborted })
     }
 
     fn replace_transaction_index(

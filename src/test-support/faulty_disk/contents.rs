@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_failure_keeps_what_was_synced() {
+    fn a_power_failure_keeps_synced_data() {
         let mut random = Random::new(1);
         let mut contents = Contents::default();
         contents.write(&[1; 700], 100);

@@ -482,12 +482,12 @@ impl fmt::Debug for FaultyFile {
 impl FaultyFile {
     fn read(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut state = self.state.lock();
-        let wanted = match state.read_call("read", &self.path)? {
+        let requested = match state.read_call("read", &self.path)? {
             // At least one byte, because zero means the end of the file.
             Some(_) => (state.random.below(buffer.len() as u64) as usize).max(1).min(buffer.len()),
             None => buffer.len(),
         };
-        let filled = state.tree.file(self.id)?.contents.read(&mut buffer[..wanted], position);
+        let filled = state.tree.file(self.id)?.contents.read(&mut buffer[..requested], position);
         self.stats.of(self.kind).bytes_read.fetch_add(filled as u64, Ordering::Relaxed);
         Ok(filled)
     }

@@ -222,7 +222,7 @@ fn the_newest_snapshot_and_the_log_after_it_equal_the_whole_log() {
 }
 
 #[test]
-fn a_node_of_a_cluster_is_refused_and_left_as_it_is() {
+fn a_node_of_a_cluster_is_rejected_and_left_as_it_is() {
     let copy = exact_copy_of("cluster-node");
     let log = fs::read(copy.path().join(LOG)).unwrap();
     let error = start(copy.path()).expect_err("it has other voters").to_string();
@@ -243,7 +243,7 @@ impl Xorshift {
 }
 
 #[test]
-fn records_that_were_tampered_with_are_refused_or_applied_and_never_a_panic() {
+fn records_that_were_tampered_with_are_rejected_or_applied_and_never_a_panic() {
     let seed = 0x5eed_c0de;
     println!("seed {seed:#x}");
     let mut random = Xorshift(seed);

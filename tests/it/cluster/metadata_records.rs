@@ -314,7 +314,7 @@ fn a_snapshot_can_be_written_at_every_level_whatever_the_image_holds() {
 }
 
 #[test]
-fn a_snapshot_that_was_truncated_or_changed_anywhere_is_refused() {
+fn a_snapshot_that_was_truncated_or_changed_anywhere_is_rejected() {
     let mut random = Random::new();
     let mut records = Vec::new();
     for entry in entries() {

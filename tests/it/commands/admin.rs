@@ -123,8 +123,8 @@ fn quotas_are_set_listed_and_removed_for_everybody_who_can_have_them() {
     let own = &broker.run(&["configs", "get", "user:anna", "producer_byte_rate", "--json"]).json()[0];
     assert_eq!((&own["value"], &own["source"]), (&"10485760".into(), &"QUOTA".into()));
 
-    let refused = broker.run(&["quotas", "set", "ip:10.0.0.1", "producer_byte_rate=5"]);
-    assert!(refused.failed(1).contains("INVALID_REQUEST"));
+    let rejected = broker.run(&["quotas", "set", "ip:10.0.0.1", "producer_byte_rate=5"]);
+    assert!(rejected.failed(1).contains("INVALID_REQUEST"));
     broker.run(&["quotas", "unset", "user:anna", "request_percentage"]).succeeded();
     let removed = broker.run(&["quotas", "unset", "user:anna", "--json"]).json();
     assert_eq!((removed.len(), &removed[0]["quota"]), (1, &"producer_byte_rate".into()));
@@ -149,8 +149,8 @@ fn offsets_are_found_and_the_front_is_trimmed() {
     assert_eq!(offset("earliest"), 15);
     broker.run(&["offsets", "trim", "t=end", "--execute"]).succeeded();
     assert_eq!((offset("earliest"), offset("latest")), (1000.into(), 1000.into()));
-    let refused = broker.run(&["offsets", "trim", "t:0=5000", "--execute"]).failed(1);
-    assert!(refused.contains("t-0: 5000 is out of range, 1000 to 1000 (OFFSET_OUT_OF_RANGE)"), "{refused}");
+    let rejected = broker.run(&["offsets", "trim", "t:0=5000", "--execute"]).failed(1);
+    assert!(rejected.contains("t-0: 5000 is out of range, 1000 to 1000 (OFFSET_OUT_OF_RANGE)"), "{rejected}");
     assert!(broker.run(&["offsets", "get", "t:0,7"]).failed(1).contains("no partition 7"));
 }
 
@@ -187,10 +187,10 @@ fn partitions_are_moved_to_another_directory_by_one_command() {
     let total: i64 = found.iter().map(|one| one["offset"].as_i64().unwrap()).sum();
     assert!(total >= 20_000, "{total}");
 
-    let refused = broker.run(&["log-dirs", "move", "t:0=/nowhere"]).failed(1);
+    let rejected = broker.run(&["log-dirs", "move", "t:0=/nowhere"]).failed(1);
     assert!(
-        refused.contains("no log directory /nowhere: it has ") && refused.contains(other_path),
-        "{refused}"
+        rejected.contains("no log directory /nowhere: it has ") && rejected.contains(other_path),
+        "{rejected}"
     );
     assert!(broker.run(&["log-dirs", "move", "no=/nowhere"]).failed(1).contains("topic no does not exist"));
     assert!(broker.run(&["log-dirs", "move", "t:0=/x", "--broker", "7"]).failed(1).contains("no replica"));

@@ -135,9 +135,9 @@ fn signals_leave_the_group_with_everything_committed() {
             reader.lines(5);
             let described = broker.run(&["groups", "describe", "g", "--json"]).json();
             assert_eq!(described[0]["members"].as_array().unwrap().len(), 1);
-            let refused =
+            let rejected =
                 broker.run(&["groups", "reset", "g", "t", "--to", "earliest", "--execute"]).failed(1);
-            assert!(refused.contains("stop its members first"), "{refused}");
+            assert!(rejected.contains("stop its members first"), "{rejected}");
             assert_eq!(reader.stop_with(signal).code, Some(code), "{signal} {protocol}");
             let described = broker.run(&["groups", "describe", "g", "--json"]).json();
             assert_eq!((&described[0]["state"], total_lag(&broker)), (&"Empty".into(), 0));

@@ -71,7 +71,7 @@ fn windows_line_ends_are_sent_unchanged_and_reported() {
 }
 
 #[test]
-fn utf16_is_refused_before_anything_is_sent_with_the_command_that_mends_it() {
+fn utf16_is_rejected_before_anything_is_sent_with_the_command_that_mends_it() {
     let cwd = WorkingDir::new();
     let clean = cwd.save("clean.txt", b"a\n");
     let wide = cwd.save("wide.txt", &utf16("a\nb\n"));
@@ -142,8 +142,8 @@ fn a_file_of_client_properties_gives_the_target_unless_a_flag_does() {
     assert!(invoke(&[]).failed(1).contains("127.0.0.1:1"));
     assert!(invoke(&["-d", "testdata/kafka/cluster-node"]).succeeded().contains("replicated"));
     let secret = cwd.save("secret.properties", b"security.protocol=SASL_SSL\n");
-    let refused = run(klamm().args(["topics", "list", "--command-config", &secret]));
-    assert!(refused.failed(2).contains("sasl.mechanism"));
+    let rejected = run(klamm().args(["topics", "list", "--command-config", &secret]));
+    assert!(rejected.failed(2).contains("sasl.mechanism"));
 }
 
 #[test]
@@ -158,8 +158,8 @@ fn names_that_clients_choose_cannot_draw_on_the_terminal() {
     let listed = broker.run(&["groups", "list", "--json"]);
     assert!(!listed.out.contains(['\x1b', '\u{202e}']), "{listed:?}");
     assert_eq!(listed.json()[0]["group"], chosen);
-    let refused = broker.run(&["groups", "describe", &format!("{chosen}?")]).failed(1);
-    assert!(refused.contains(shown) && refused.lines().count() == 1, "{refused}");
+    let rejected = broker.run(&["groups", "describe", &format!("{chosen}?")]).failed(1);
+    assert!(rejected.contains(shown) && rejected.lines().count() == 1, "{rejected}");
     // A file's name is somebody's choice too; records stay what they are.
     let cwd = WorkingDir::new();
     let error = cwd.klamm(&["produce", "t", "no\x1b[2Jfile"], None).failed(1);
@@ -170,7 +170,7 @@ fn names_that_clients_choose_cannot_draw_on_the_terminal() {
 }
 
 #[test]
-fn client_properties_of_one_long_line_are_refused_with_a_short_message() {
+fn client_properties_of_one_long_line_are_rejected_with_a_short_message() {
     let cwd = WorkingDir::new();
     let long = "x".repeat(4 << 20);
     let continued = format!("a={}", "\\\\\\\n".repeat(1 << 20));

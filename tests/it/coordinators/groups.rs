@@ -368,7 +368,7 @@ async fn group_id_and_other_bad_input_gets_kafkas_code_and_costs_nobody_else() {
 
 /// What does not fit into a record costs its sender a response, and nobody whose group lives in the same partition.
 #[tokio::test]
-async fn a_subscription_too_large_for_a_record_is_refused_and_costs_nobody_else() {
+async fn a_subscription_too_large_for_a_record_is_rejected_and_costs_nobody_else() {
     let settings = [("group.initial.rebalance.delay.ms", "0"), ("offsets.topic.num.partitions", "1")];
     let broker = TestBroker::with(1, &settings).await;
     let mut client = ready(&broker).await;
@@ -411,8 +411,8 @@ async fn rejections_match_kafkas() {
     let mut client = ready(&broker).await;
     client.create_topic("t", 1, &[]).await;
     for (version, name) in [(6, Some(Str::empty())), (7, None), (9, None)] {
-        let refused = client.call(version, &join("", "")).await;
-        assert_eq!((name_of(refused.error_code), refused.protocol_name), ("INVALID_GROUP_ID", name));
+        let rejected = client.call(version, &join("", "")).await;
+        assert_eq!((name_of(rejected.error_code), rejected.protocol_name), ("INVALID_GROUP_ID", name));
     }
     let nobody = MemberIdentity { member_id: Str::from("m"), ..MemberIdentity::default() };
     let leave = |members| LeaveGroupRequest { group_id: Str::from("none"), members, ..Default::default() };

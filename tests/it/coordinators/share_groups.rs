@@ -198,7 +198,7 @@ async fn a_name_belongs_to_one_type_of_group() {
 }
 
 #[tokio::test]
-async fn share_version_0_refuses_every_request() {
+async fn share_version_0_rejects_every_request() {
     let (_broker, mut client) = broker().await;
     let off = FeatureUpdateKey { feature: "share.version".into(), upgrade_type: 2, ..Default::default() };
     client.call(2, &UpdateFeaturesRequest { feature_updates: vec![off], ..Default::default() }).await;

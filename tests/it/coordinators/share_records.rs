@@ -359,8 +359,8 @@ fn delayed(times: &[&str]) -> Bytes {
 #[tokio::test]
 async fn a_delayed_record_comes_at_its_time_and_holds_no_other_up_over_a_restart() {
     let (mut broker, mut client, topic) = start(&[("klamm.delivery.delay.enable", "true")], &[]).await;
-    let refused = client.produce("jobs", 0, delayed(&["0", "tomorrow"])).await;
-    assert_eq!((name_of(refused.error_code), refused.record_errors[0].batch_index), ("INVALID_RECORD", 1));
+    let rejected = client.produce("jobs", 0, delayed(&["0", "tomorrow"])).await;
+    assert_eq!((name_of(rejected.error_code), rejected.record_errors[0].batch_index), ("INVALID_RECORD", 1));
     client.produce("jobs", 0, delayed(&["2999-01-01T00:00:00Z", "1"])).await;
     let mut member = Member::new(&broker, topic, "a");
     assert_eq!(member.fetch().await.acquired, [(1, 1, 1)]);

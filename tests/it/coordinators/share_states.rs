@@ -198,7 +198,7 @@ async fn under_a_delay_mark_finished_records_are_forgotten_and_a_late_write_does
 }
 
 #[tokio::test]
-async fn what_is_no_state_is_refused_and_costs_the_coordinator_nothing() {
+async fn what_is_no_state_is_rejected_and_costs_the_coordinator_nothing() {
     let mut scene = Scene::with(&[]).await;
     for (first, last) in [(3, 2), (i64::MIN, 0), (0, i64::MAX)] {
         let state = written(0, &[batch(first, last, Archived, 1)]);

@@ -108,7 +108,7 @@ fn records_settings_and_groups_come_back_and_a_second_run_changes_nothing() {
 }
 
 #[test]
-fn other_records_or_another_partition_count_refuse_the_whole_restore() {
+fn other_records_or_another_partition_count_reject_the_whole_restore() {
     let source = trimmed_source();
     produce(&source, &["u"], "a\n");
     let copy = backup(&source);
@@ -346,7 +346,7 @@ fn lenient_target() -> Server {
 }
 
 #[test]
-fn a_group_with_members_refuses_the_restore() {
+fn a_group_with_members_rejects_the_restore() {
     let copy = backup(&trimmed_source());
     let target = Server::start(&["--topic", "other:1", "--set", "group.initial.rebalance.delay.ms=0"]);
     let mut member =
@@ -383,7 +383,7 @@ fn a_topic_stays_unfinished_until_its_groups_are_stored() {
 }
 
 #[test]
-fn the_plan_refuses_acls_and_quotas_that_the_user_may_not_store() {
+fn the_plan_rejects_acls_and_quotas_that_the_user_may_not_store() {
     let source = Server::start(&AUTHORIZER);
     produce(&source, &["t"], "a\n");
     source.run(&["acls", "allow", "anna", "read", "topic:other"]).succeeded();

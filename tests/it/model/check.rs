@@ -114,9 +114,9 @@ impl Reading {
             return Err(self.violation("the reader fails"));
         }
         // A broker finds aborted transactions by this index alone. No reader needs the others.
-        let may_refuse =
+        let may_reject =
             topic.partitions.iter().any(|partition| partition.damaged_indexes.contains(&"txnindex"));
-        if self.output.code != 0 && !is_damaged && !may_refuse {
+        if self.output.code != 0 && !is_damaged && !may_reject {
             return Err(self.violation("a loss or failure is reported that did not happen"));
         }
         let may_be_open =

@@ -473,7 +473,7 @@ async fn the_cluster_its_directories_and_its_coordinators_are_described() {
 }
 
 #[tokio::test]
-async fn names_that_would_leave_the_directory_are_refused() {
+async fn names_that_would_leave_the_directory_are_rejected() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     for name in ["../x", "a/b", "a\0b", ".", "..", "", &"x".repeat(250)] {

@@ -9,7 +9,7 @@ use klamm_net::budget::Budget;
 use klamm_net::listener::{Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::socket::Socket;
-use klamm_net::{Answer, Limits, Peer, Piece, Reply, Service};
+use klamm_net::{Limits, Peer, Piece, Reply, RequestOutcome, Service};
 use klamm_security::quotas::AddressRates;
 use klamm_types::{Clock, ManualClock};
 use parking_lot::Mutex;
@@ -48,7 +48,7 @@ impl Service for Echo {
 
     fn call(self: &Arc<Self>, (): &mut (), frame: Bytes) -> Reply {
         self.seen.lock().push(frame.clone());
-        let response = Answer::Send(vec![Piece::Bytes(framed(&frame).into())]);
+        let response = RequestOutcome::Send(vec![Piece::Bytes(framed(&frame).into())]);
         match frame[0] {
             b'w' => {
                 let notice = Arc::clone(&self.notice);
@@ -57,11 +57,11 @@ impl Service for Echo {
                     response
                 }))
             }
-            b'c' => Reply::Now(Answer::Close { reason: "asked to".to_owned() }),
-            b's' => Reply::Now(Answer::Silence),
+            b'c' => Reply::Now(RequestOutcome::Close { reason: "asked to".to_owned() }),
+            b's' => Reply::Now(RequestOutcome::Silence),
             b'h' => {
                 let pieces = vec![Piece::Bytes(framed(&frame).into())];
-                Reply::Now(Answer::Hold { pieces, pause: PAUSE })
+                Reply::Now(RequestOutcome::Hold { pieces, pause: PAUSE })
             }
             _ => Reply::Now(response),
         }
@@ -167,7 +167,7 @@ async fn a_throttled_client_gets_its_response_at_once_and_then_waits() {
 
 #[tokio::test]
 async fn no_more_requests_are_read_than_may_be_in_flight() {
-    let fixture = fixture(Limits { unanswered_max: 3, ..Limits::default() });
+    let fixture = fixture(Limits { in_flight_max: 3, ..Limits::default() });
     let mut stream = fixture.connect();
     let wire: Vec<u8> = (0..10).flat_map(|_| framed(b"wait----")).collect();
     stream.write_all(&wire).await.unwrap();
@@ -224,9 +224,9 @@ async fn bytes_that_are_no_frame_close_that_connection_alone() {
     half.write_all(&framed(b"whole---")[..7]).await.unwrap();
     half.shutdown().await.unwrap();
     assert!(is_closed(&mut half).await);
-    let mut refused = fixture.connect();
-    refused.write_all(&framed(b"close---")).await.unwrap();
-    assert!(is_closed(&mut refused).await);
+    let mut rejected = fixture.connect();
+    rejected.write_all(&framed(b"close---")).await.unwrap();
+    assert!(is_closed(&mut rejected).await);
 
     bystander.write_all(&framed(b"unharmed")).await.unwrap();
     assert_eq!(read_frame(&mut bystander).await, b"unharmed");
@@ -307,7 +307,7 @@ async fn a_stop_responds_to_what_was_read_and_ends_every_connection() {
 #[tokio::test]
 async fn short_responses_that_nobody_reads_hold_requests_back_and_none_is_lost() {
     const REQUESTS: usize = 400_000;
-    let fixture = fixture(Limits { answer_bytes_max: usize::MAX, ..Limits::default() });
+    let fixture = fixture(Limits { response_bytes_max: usize::MAX, ..Limits::default() });
     let (mut reading, mut writing) = fixture.connect().into_split();
     let requests = framed(b"a short one").repeat(REQUESTS);
     let mut responses = vec![0; requests.len()];

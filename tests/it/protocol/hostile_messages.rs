@@ -12,17 +12,17 @@ use klamm_protocol::messages::metadata_response::MetadataResponse;
 use klamm_protocol::messages::produce_request::ProduceRequest;
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_protocol::schema::Kind;
-use klamm_protocol::{DecodeFault, Decoder, Encoder, Message, decode_whole};
+use klamm_protocol::{DecodeErrorKind, Decoder, Encoder, Message, decode_whole};
 
 use crate::protocol::golden::vectors;
 use crate::support::allocation::peak_of;
 use crate::support::every_message::{ALL, RecodeError};
 use crate::support::random::Random;
 
-fn fault_of<M: Message>(bytes: &[u8], version: i16) -> DecodeFault {
+fn fault_of<M: Message>(bytes: &[u8], version: i16) -> DecodeErrorKind {
     match decode_whole::<M>(&mut Decoder::new(Bytes::copy_from_slice(bytes)), version) {
         Ok(_) => panic!("{bytes:?} were read as a {}", M::NAME),
-        Err(error) => error.fault,
+        Err(error) => error.kind,
     }
 }
 
@@ -37,21 +37,21 @@ fn cve_2022_34917_a_collection_is_no_larger_than_the_bytes_that_are_left() {
     // The 5-byte body that makes another implementation allocate 4 billion topics: a compact count of 2^32 - 1.
     let count = b"\xff\xff\xff\xff\x0f";
     let left = 0;
-    let (fault, peak) = peak_of(|| fault_of::<MetadataRequest>(count, 9));
+    let (kind, peak) = peak_of(|| fault_of::<MetadataRequest>(count, 9));
     assert!(
-        matches!(fault, DecodeFault::InvalidLength { .. } | DecodeFault::LengthBeyondEnd { .. }),
-        "{fault}"
+        matches!(kind, DecodeErrorKind::InvalidLength { .. } | DecodeErrorKind::LengthBeyondEnd { .. }),
+        "{kind}"
     );
     assert!(peak < 4096, "{peak} bytes");
 
-    let (fault, peak) = peak_of(|| fault_of::<MetadataRequest>(&i32::MAX.to_be_bytes(), 1));
-    assert_eq!(fault, DecodeFault::LengthBeyondEnd { field: "topics", claimed: i32::MAX as usize, left });
+    let (kind, peak) = peak_of(|| fault_of::<MetadataRequest>(&i32::MAX.to_be_bytes(), 1));
+    assert_eq!(kind, DecodeErrorKind::LengthBeyondEnd { field: "topics", claimed: i32::MAX as usize, left });
     assert!(peak < 4096, "{peak} bytes");
 
     // Before any authentication: the SASL mechanism's name.
     assert_eq!(
         fault_of::<SaslHandshakeRequest>(b"\x7f\xff", 1),
-        DecodeFault::LengthBeyondEnd { field: "mechanism", claimed: 32767, left }
+        DecodeErrorKind::LengthBeyondEnd { field: "mechanism", claimed: 32767, left }
     );
 }
 
@@ -121,7 +121,7 @@ fn no_array_has_more_than_a_million_elements_and_no_struct_more_than_10_000_tagg
     let read = |bytes| decode_whole::<DescribeLogDirsRequest>(&mut Decoder::new(bytes), 1);
     assert_eq!(read(partitions(1_000_000)).unwrap().topics.unwrap()[0].partitions.len(), 1_000_000);
     let (error, peak) = peak_of(|| read(partitions(1_000_001)).unwrap_err());
-    assert_eq!(error.fault, DecodeFault::TooManyElements { field: "partitions", count: 1_000_001 });
+    assert_eq!(error.kind, DecodeErrorKind::TooManyElements { field: "partitions", count: 1_000_001 });
     assert!(peak < 3 * 4_000_100, "the frame itself, and nothing for the array: {peak}");
 
     let tagged = |count: u32| {
@@ -137,64 +137,64 @@ fn no_array_has_more_than_a_million_elements_and_no_struct_more_than_10_000_tagg
     };
     let read = |bytes| decode_whole::<ApiVersionsRequest>(&mut Decoder::new(bytes), 3);
     assert_eq!(read(tagged(10_000)).unwrap().unknown_tags.len(), 10_000);
-    let fault = read(tagged(10_001)).unwrap_err().fault;
-    assert_eq!(fault, DecodeFault::TooManyElements { field: "tagged fields", count: 10_001 });
+    let kind = read(tagged(10_001)).unwrap_err().kind;
+    assert_eq!(kind, DecodeErrorKind::TooManyElements { field: "tagged fields", count: 10_001 });
 }
 
 #[test]
-fn negative_and_largest_sizes_are_refused() {
+fn negative_and_largest_sizes_are_rejected() {
     for length in [i32::MIN, -2] {
         assert_eq!(
             fault_of::<MetadataRequest>(&length.to_be_bytes(), 1),
-            DecodeFault::InvalidLength { field: "topics", length: length.into() }
+            DecodeErrorKind::InvalidLength { field: "topics", length: length.into() }
         );
     }
     let huge = fault_of::<ProduceRequest>(b"\xff\xff\0\x01\0\0\0\x01\x7f\xff\xff\xff", 3);
     assert_eq!(
         huge,
-        DecodeFault::LengthBeyondEnd { field: "topicData", claimed: i32::MAX as usize, left: 0 }
+        DecodeErrorKind::LengthBeyondEnd { field: "topicData", claimed: i32::MAX as usize, left: 0 }
     );
 }
 
 #[test]
-fn text_over_32767_bytes_is_refused_as_kafka_refuses_it() {
+fn text_over_32767_bytes_is_rejected_as_kafka_rejects_it() {
     let mut frame = b"\x81\x80\x02".to_vec();
     frame.extend(std::iter::repeat_n(b'a', 32768));
     frame.extend_from_slice(b"\x01\0");
     assert_eq!(
         fault_of::<ApiVersionsRequest>(&frame, 3),
-        DecodeFault::InvalidLength { field: "clientSoftwareName", length: 32768 }
+        DecodeErrorKind::InvalidLength { field: "clientSoftwareName", length: 32768 }
     );
 }
 
 #[test]
-fn duplicate_tags_are_refused() {
+fn duplicate_tags_are_rejected() {
     assert_eq!(
         fault_of::<ApiVersionsRequest>(b"\x01\x01\x02\x07\x01\xaa\x07\x01\xaa", 3),
-        DecodeFault::TagOrder { tag: 7, previous: 7 }
+        DecodeErrorKind::TagOrder { tag: 7, previous: 7 }
     );
     // Also a tag that the version knows: the cluster id of Fetch.
     let mut fetch = vec![0; 3 * 4 + 1 + 4 + 4];
     fetch.extend_from_slice(b"\x01\x01\x01\x02\x00\x02\x02a\x00\x02\x02b");
-    assert_eq!(fault_of::<FetchRequest>(&fetch, 15), DecodeFault::TagOrder { tag: 0, previous: 0 });
+    assert_eq!(fault_of::<FetchRequest>(&fetch, 15), DecodeErrorKind::TagOrder { tag: 0, previous: 0 });
 }
 
 #[test]
-fn unsorted_tags_are_refused() {
+fn unsorted_tags_are_rejected() {
     assert_eq!(
         fault_of::<ApiVersionsRequest>(b"\x01\x01\x02\x09\x00\x08\x00", 3),
-        DecodeFault::TagOrder { tag: 8, previous: 9 }
+        DecodeErrorKind::TagOrder { tag: 8, previous: 9 }
     );
 }
 
 #[test]
-fn a_tag_length_past_the_end_is_refused() {
+fn a_tag_length_past_the_end_is_rejected() {
     let past_the_end = fault_of::<ApiVersionsRequest>(b"\x01\x01\x01\x07\x05\xaa", 3);
-    assert_eq!(past_the_end, DecodeFault::LengthBeyondEnd { field: "tagged field", claimed: 5, left: 1 });
+    assert_eq!(past_the_end, DecodeErrorKind::LengthBeyondEnd { field: "tagged field", claimed: 5, left: 1 });
     // More tagged fields than there are bytes.
     assert!(matches!(
         fault_of::<ApiVersionsRequest>(b"\x01\x01\x88\x27", 3),
-        DecodeFault::UnexpectedEnd { .. }
+        DecodeErrorKind::UnexpectedEnd { .. }
     ));
 }
 
@@ -202,46 +202,58 @@ fn a_tag_length_past_the_end_is_refused() {
 fn a_tagged_field_has_its_declared_length() {
     let mut fetch = vec![0; 3 * 4 + 1 + 4 + 4];
     let shorter = [fetch.as_slice(), b"\x01\x01\x01\x01\x00\x03\x02ab"].concat();
-    assert_eq!(fault_of::<FetchRequest>(&shorter, 15), DecodeFault::TagSize { tag: 0, left: 1 });
+    assert_eq!(fault_of::<FetchRequest>(&shorter, 15), DecodeErrorKind::TagSize { tag: 0, left: 1 });
     // Its value may not reach beyond its end either, though the frame has the bytes.
     fetch.extend_from_slice(b"\x01\x01\x01\x01\x00\x02\x05abcd");
     assert_eq!(
         fault_of::<FetchRequest>(&fetch, 15),
-        DecodeFault::LengthBeyondEnd { field: "clusterId", claimed: 4, left: 1 }
+        DecodeErrorKind::LengthBeyondEnd { field: "clusterId", claimed: 4, left: 1 }
     );
 }
 
 #[test]
-fn text_that_is_not_utf8_is_refused() {
+fn text_that_is_not_utf8_is_rejected() {
     assert_eq!(
         fault_of::<SaslHandshakeRequest>(b"\0\x02\xc3\x28", 1),
-        DecodeFault::NotUtf8 { field: "mechanism" }
+        DecodeErrorKind::NotUtf8 { field: "mechanism" }
     );
     assert_eq!(
         fault_of::<ApiVersionsRequest>(b"\x02\xff\x01\0", 3),
-        DecodeFault::NotUtf8 { field: "clientSoftwareName" }
+        DecodeErrorKind::NotUtf8 { field: "clientSoftwareName" }
     );
 }
 
 #[test]
-fn null_where_none_is_allowed_is_refused() {
-    assert_eq!(fault_of::<SaslHandshakeRequest>(b"\xff\xff", 1), DecodeFault::Null { field: "mechanism" });
+fn null_where_none_is_allowed_is_rejected() {
+    assert_eq!(
+        fault_of::<SaslHandshakeRequest>(b"\xff\xff", 1),
+        DecodeErrorKind::Null { field: "mechanism" }
+    );
     // Topics may be null from version 1 on, names from version 10 on: the oracle takes a null name in 9.
-    assert_eq!(fault_of::<MetadataRequest>(b"\xff\xff\xff\xff", 0), DecodeFault::Null { field: "topics" });
+    assert_eq!(
+        fault_of::<MetadataRequest>(b"\xff\xff\xff\xff", 0),
+        DecodeErrorKind::Null { field: "topics" }
+    );
     assert_eq!(
         fault_of::<MetadataRequest>(b"\x02\x00\x00\x00\x00\x00\x00", 9),
-        DecodeFault::Null { field: "name" }
+        DecodeErrorKind::Null { field: "name" }
     );
-    assert_eq!(fault_of::<MetadataResponse>(b"\xff\xff\xff\xff", 0), DecodeFault::Null { field: "brokers" });
+    assert_eq!(
+        fault_of::<MetadataResponse>(b"\xff\xff\xff\xff", 0),
+        DecodeErrorKind::Null { field: "brokers" }
+    );
 }
 
 #[test]
-fn a_number_that_does_not_end_is_refused() {
-    assert_eq!(fault_of::<MetadataRequest>(b"\x80\x80\x80\x80\x80\x80\x01", 9), DecodeFault::InvalidVarint);
+fn a_number_that_does_not_end_is_rejected() {
+    assert_eq!(
+        fault_of::<MetadataRequest>(b"\x80\x80\x80\x80\x80\x80\x01", 9),
+        DecodeErrorKind::InvalidVarint
+    );
 }
 
 #[test]
-fn a_message_is_refused_wherever_it_is_truncated() {
+fn a_message_is_rejected_wherever_it_is_truncated() {
     for vector in vectors().iter().filter(|vector| vector.body.len() < 200) {
         for length in 0..vector.body.len() {
             let half = vector.body.slice(..length);
@@ -258,7 +270,7 @@ fn a_message_is_refused_wherever_it_is_truncated() {
 }
 
 #[test]
-fn versions_that_do_not_exist_are_refused() {
+fn versions_that_do_not_exist_are_rejected() {
     for entry in ALL.iter() {
         let versions = entry.schema.versions();
         for version in [i16::MIN, versions.start() - 1, versions.end() + 1, i16::MAX] {
@@ -266,13 +278,13 @@ fn versions_that_do_not_exist_are_refused() {
             else {
                 panic!("{} was read as version {version}", entry.schema.name);
             };
-            assert_eq!(error.fault, DecodeFault::UnsupportedVersion);
+            assert_eq!(error.kind, DecodeErrorKind::UnsupportedVersion);
         }
     }
 }
 
 #[test]
-fn half_a_request_header_is_refused() {
+fn half_a_request_header_is_rejected() {
     let frame = Bytes::from_static(b"\0\x12\0\x03\0\0\0\x01\0\x02ab\0");
     assert!(RequestHeader::decode(&mut Decoder::new(frame.clone())).is_ok());
     for length in 0..frame.len() {

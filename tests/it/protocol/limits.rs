@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use crate::support::in_process::{TestBroker, batch, name_of, produce_request};
 
 #[tokio::test]
-async fn acks_other_than_all_one_and_none_are_refused() {
+async fn acks_other_than_all_one_and_none_are_rejected() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
@@ -22,7 +22,7 @@ async fn acks_other_than_all_one_and_none_are_refused() {
 }
 
 #[tokio::test]
-async fn names_that_collide_in_metrics_are_refused() {
+async fn names_that_collide_in_metrics_are_rejected() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("a.b_c", 1, &[]).await;

@@ -60,7 +60,7 @@ async fn with_controller_listener(root: &TempDir) -> (RunningNode, Connection) {
 /// Asks in a version of the test's choice.
 async fn call<R: Request>(connection: &Connection, version: i16, request: &R) -> R::Response {
     let pending = connection.start(request, version, Duration::from_secs(10)).unwrap();
-    pending.answer().await.unwrap()
+    pending.response().await.unwrap()
 }
 
 #[tokio::test]
@@ -151,7 +151,7 @@ async fn fetches_of_every_version_read_topics_that_pack_with_zstd() {
 }
 
 #[tokio::test]
-async fn an_election_that_is_refused_names_each_partition_in_every_version() {
+async fn an_election_that_is_rejected_names_each_partition_in_every_version() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     let requested = TopicPartitions { topic: "t".into(), partitions: vec![0, 1], ..Default::default() };

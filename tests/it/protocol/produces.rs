@@ -159,7 +159,7 @@ async fn each_kind_of_bad_batch_gets_the_error_that_kafka_gives() {
 }
 
 #[tokio::test]
-async fn requests_that_cannot_be_meant_are_refused_for_each_partition() {
+async fn requests_that_cannot_be_meant_are_rejected_for_each_partition() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     let id = client.create_topic("t", 1, &[]).await;
@@ -184,7 +184,7 @@ async fn requests_that_cannot_be_meant_are_refused_for_each_partition() {
 }
 
 #[tokio::test]
-async fn one_refused_partition_costs_the_others_nothing() {
+async fn one_rejected_partition_costs_the_others_nothing() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 2, &[]).await;
@@ -295,8 +295,8 @@ async fn a_batch_is_measured_again_in_the_codec_of_its_topic() {
         builder.build().unwrap()
     };
     assert!(packed(20_000).len() < 1_000);
-    let refused = client.produce("t", 0, packed(20_000)).await;
-    assert_eq!((code(&refused), refused.base_offset), ("MESSAGE_TOO_LARGE", -1));
+    let rejected = client.produce("t", 0, packed(20_000)).await;
+    assert_eq!((code(&rejected), rejected.base_offset), ("MESSAGE_TOO_LARGE", -1));
     assert_eq!(
         client.produce("t", 0, packed(5_000)).await.base_offset,
         0,

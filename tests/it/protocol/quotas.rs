@@ -330,7 +330,7 @@ async fn gets_response(stream: &mut TcpStream) -> bool {
 }
 
 #[tokio::test]
-async fn an_address_that_connects_too_fast_is_refused_after_a_while_and_nobody_else() {
+async fn an_address_that_connects_too_fast_is_rejected_after_a_while_and_nobody_else() {
     let fixture = Fixture::start().await;
     let mut admin = fixture.connect();
     set(&mut admin, &[("ip", Some("127.0.0.1"))], &[("connection_creation_rate", 1.0)]).await;

@@ -4,7 +4,7 @@ use crate::support::nodes::Nodes;
 use crate::support::{Server, klamm, run};
 
 /// What a broker that does not start says.
-fn refused(arguments: &[&str], code: i32) -> String {
+fn rejected(arguments: &[&str], code: i32) -> String {
     let dir = tempfile::tempdir().unwrap();
     let mut command = klamm();
     command.args(["serve", "--listen", "127.0.0.1:0", "-d"]).arg(dir.path()).args(arguments);
@@ -48,7 +48,7 @@ fn a_topic_that_cannot_be_ends_the_start_with_its_reason() {
         (&["--topic", "a_b", "--topic", "a.b"], 1, "collides"),
         (&["--durable", "--set", "log.flush.interval.messages=7"], 2, "contradict"),
     ] {
-        let message = refused(arguments, code);
+        let message = rejected(arguments, code);
         assert!(message.contains(why), "{arguments:?}: {message}");
     }
 }

@@ -85,7 +85,7 @@ async fn start_with(directories: &[&Path], layers: Layers) -> Result<RunningNode
 }
 
 /// Starts a broker that must not start and must not leave a trace; returns what it says.
-pub async fn refused(directory: &Path) -> String {
+pub async fn rejected(directory: &Path) -> String {
     let before = state_of(directory);
     let message = match start(&[directory]).await {
         Ok(_) => panic!("{} was taken over", directory.display()),
@@ -105,8 +105,8 @@ pub fn records(records: &[MetadataRecord]) -> BatchBuilder {
 }
 
 #[tokio::test]
-async fn a_node_of_a_cluster_is_refused_before_a_byte_is_touched() {
-    let message = refused(copy_of("cluster-node").path()).await;
+async fn a_node_of_a_cluster_is_rejected_before_a_byte_is_touched() {
+    let message = rejected(copy_of("cluster-node").path()).await;
     assert!(message.contains("voters [1, 2, 3]") && message.contains("--node 2 --quorum"), "{message}");
     assert!(message.contains("klamm cluster remove-voter"), "{message}");
     let copy = copy_of("clean");
@@ -116,7 +116,7 @@ async fn a_node_of_a_cluster_is_refused_before_a_byte_is_touched() {
     let mut batch = BatchBuilder::new(Compression::NONE).control();
     batch.append_control(1, ControlType::KRaftVoters, &encode_to_bytes(&voters, 0).unwrap());
     append_batch(&copy.path().join(LOG), batch);
-    assert!(refused(copy.path()).await.contains("voters [1, 2]"));
+    assert!(rejected(copy.path()).await.contains("voters [1, 2]"));
 }
 
 #[tokio::test]
@@ -174,7 +174,7 @@ async fn an_unfinished_transaction_of_the_controller_is_aborted() {
 }
 
 #[tokio::test]
-async fn what_a_newer_kafka_wrote_is_refused_before_a_byte_is_touched() {
+async fn what_a_newer_kafka_wrote_is_rejected_before_a_byte_is_touched() {
     let copy = copy_of("clean");
     let log = copy.path().join(LOG);
     remove_guards(&log);
@@ -187,7 +187,7 @@ async fn what_a_newer_kafka_wrote_is_refused_before_a_byte_is_touched() {
         let mut batch = BatchBuilder::new(Compression::NONE);
         batch.append(1, None, Some(value), []);
         append_batch(&log, batch);
-        let message = refused(copy.path()).await;
+        let message = rejected(copy.path()).await;
         assert!(message.contains(word) && message.contains("newer klamm"), "{message}");
         fs::write(&log, &good).unwrap();
     }

@@ -50,11 +50,11 @@ async fn kafka_10778_a_failed_write_takes_the_directory_offline_and_the_other_se
     }
     *faults.below.lock() = broker.dir_at(1).to_owned();
     faults.writes.store(true, Ordering::Relaxed);
-    let refused = client.produce("t", sick, batch([&b"y"[..]])).await;
-    assert_eq!(name_of(refused.error_code), "KAFKA_STORAGE_ERROR");
+    let rejected = client.produce("t", sick, batch([&b"y"[..]])).await;
+    assert_eq!(name_of(rejected.error_code), "KAFKA_STORAGE_ERROR");
     faults.writes.store(false, Ordering::Relaxed);
-    let refused = client.produce("t", sick, batch([&b"y"[..]])).await;
-    assert_eq!(name_of(refused.error_code), "KAFKA_STORAGE_ERROR", "nobody tries again");
+    let rejected = client.produce("t", sick, batch([&b"y"[..]])).await;
+    assert_eq!(name_of(rejected.error_code), "KAFKA_STORAGE_ERROR", "nobody tries again");
     assert_eq!(fetch_code(&mut client, sick).await, "KAFKA_STORAGE_ERROR");
     assert_eq!(client.produce("t", well, batch([&b"y"[..]])).await.base_offset, 1);
     assert_eq!(fetch_code(&mut client, well).await, "NONE");
@@ -160,9 +160,9 @@ async fn a_full_disk_takes_no_records_keeps_those_it_has_and_lets_topics_be_dele
     // Whoever has written a lot is looked at again; a start looks at once.
     broker.restart().await;
     let mut client = broker.connect();
-    let refused = client.produce("full", 0, batch([&b"x"[..]])).await;
-    assert_eq!(name_of(refused.error_code), "KAFKA_STORAGE_ERROR");
-    let why = refused.error_message.as_deref().unwrap_or_default();
+    let rejected = client.produce("full", 0, batch([&b"x"[..]])).await;
+    assert_eq!(name_of(rejected.error_code), "KAFKA_STORAGE_ERROR");
+    let why = rejected.error_message.as_deref().unwrap_or_default();
     assert!(why.contains("the disk is full") && why.contains("delete topics"), "{why}");
     let topic = DeleteTopicState { name: Some(Str::from("full")), ..DeleteTopicState::default() };
     let request = DeleteTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };

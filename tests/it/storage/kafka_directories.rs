@@ -11,7 +11,7 @@ use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
 use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
 
 use crate::cluster::kafka_metadata::{append_batch, image_of, values};
-use crate::storage::adoption::{LOG, copy_of, records, refused, start, state_of};
+use crate::storage::adoption::{LOG, copy_of, records, rejected, start, state_of};
 use crate::support::{CommandOutput, klamm, run};
 
 const FORMATTED_WITH: &str = "__cluster_metadata-0/00000000000000000000-0000000000.checkpoint";
@@ -33,9 +33,9 @@ fn setting(topic: &str, name: &str, value: &str) -> MetadataRecord {
 }
 
 #[tokio::test]
-async fn tiered_topics_are_refused_before_a_byte_is_touched_until_tiering_is_off() {
+async fn tiered_topics_are_rejected_before_a_byte_is_touched_until_tiering_is_off() {
     let copy = copy_of("tiered");
-    let message = refused(copy.path()).await;
+    let message = rejected(copy.path()).await;
     assert!(message.contains("topic tiered has records in remote storage"), "{message}");
     assert!(message.contains("Serve the directory with Apache Kafka, or"), "{message}");
     let before = state_of(copy.path());
@@ -62,7 +62,7 @@ async fn every_tiered_topic_is_named_as_far_as_a_line_holds_them() {
     let tiered: Vec<_> =
         (10..30).map(|n| setting(&format!("t{n}"), "remote.storage.enable", " TRUE ")).collect();
     append_batch(&copy.path().join(LOG), records(&tiered));
-    let message = refused(copy.path()).await;
+    let message = rejected(copy.path()).await;
     assert!(
         message.contains("the topics t10, t11, t12, t13, t14, t15, t16, t17, t18, t19 and 11 more have"),
         "{message}"

@@ -218,7 +218,7 @@ async fn kafkas_tool_finds_no_reassignment_and_may_keep_the_replicas_it_finds() 
 }
 
 #[tokio::test]
-async fn a_move_is_given_up_redirected_or_refused_as_in_kafka() {
+async fn a_move_is_given_up_redirected_or_rejected_as_in_kafka() {
     let broker = TestBroker::with(3, &[(RATE, "1000")]).await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;

@@ -30,12 +30,12 @@ pub(super) async fn pairs(
     let names = |side: usize| named.iter().map(|names| names[side].as_str()).collect::<BTreeSet<_>>();
     let topics = [sides[0].topics(&names(0), output).await?, sides[1].topics(&names(1), output).await?];
     let copies = Copies::find(sides).await?;
-    let wanted: BTreeSet<[TopicName; 2]> = match named {
+    let requested: BTreeSet<[TopicName; 2]> = match named {
         [] => topics.iter().flat_map(BTreeMap::keys).map(|name| [name.clone(), name.clone()]).collect(),
         named => named.iter().cloned().collect(),
     };
     let mut pairs = Vec::new();
-    for names in &wanted {
+    for names in &requested {
         let found = [topics[0].get(&names[0]), topics[1].get(&names[1])];
         let Some(has) = found.iter().position(Option::is_some) else {
             bail!("topic {} does not exist in {} or in {}", names[0], sides[0].name, sides[1].name);

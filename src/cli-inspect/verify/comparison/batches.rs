@@ -67,7 +67,7 @@ impl Batches {
         }
         let fronts = || reads.iter().filter(|read| !read.is_lost).filter_map(|read| read.batches.front());
         let from = fronts().map(Checked::base).min().unwrap_or(0);
-        let sound = fronts().filter(|front| front.base() == from && front.fault.is_none());
+        let sound = fronts().filter(|front| front.base() == from && front.error.is_none());
         let to = sound.map(Checked::next).max().unwrap_or(from + 1);
         self.open = Some(Divergence::new(from, to, copies));
         true
@@ -91,9 +91,9 @@ impl Batches {
                     if open.counts[index] <= DESCRIBED_MAX {
                         open.held[index].push(front.describe());
                     }
-                    open.is_damaged |= front.fault.is_some();
+                    open.is_damaged |= front.error.is_some();
                     // A corrupt header can claim any last offset, so it must not extend the divergence.
-                    if front.fault.is_none() {
+                    if front.error.is_none() {
                         open.to = open.to.max(front.next());
                     }
                     went_on = true;
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_split_otherwise_or_is_not_there_is_one_difference() {
+    fn a_missing_or_differently_split_batch_is_one_difference() {
         let all = [batch(0, &["a", "b", "c"]), batch(3, &["d"]), batch(4, &["e"])];
         let split = [batch(0, &["a"]), batch(1, &["b", "c"]), batch(3, &["d"]), batch(4, &["e"])];
         let found = findings(&[&all, &split]);

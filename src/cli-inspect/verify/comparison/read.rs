@@ -10,14 +10,14 @@ use serde_json::{Value, json};
 #[derive(Debug, Clone)]
 pub(crate) struct Checked {
     pub(crate) batch: Batch,
-    pub(crate) fault: Option<String>,
+    pub(crate) error: Option<String>,
 }
 
 impl Checked {
     /// Checks the batch's CRC.
     pub(crate) fn new(batch: Batch) -> Self {
-        let fault = batch.as_ref().check_crc().err().map(|error| error.to_string());
-        Self { batch, fault }
+        let problem = batch.as_ref().check_crc().err().map(|error| error.to_string());
+        Self { batch, error: problem }
     }
 
     pub(crate) fn base(&self) -> i64 {
@@ -32,13 +32,13 @@ impl Checked {
     /// Whether both batches have the same bytes. Both CRCs were verified, and the header has every field that the CRC
     /// does not cover.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
-        self.batch.header == other.batch.header && self.fault.is_none() && other.fault.is_none()
+        self.batch.header == other.batch.header && self.error.is_none() && other.error.is_none()
     }
 
     pub(crate) fn describe(&self) -> String {
         let header = &self.batch.header;
         let last = header.last_offset().0;
-        let sound = self.fault.as_ref().map_or_else(|| format!("crc {}", header.crc), Clone::clone);
+        let sound = self.error.as_ref().map_or_else(|| format!("crc {}", header.crc), Clone::clone);
         format!(
             "offsets {}-{last}, {} records, {} bytes, epoch {}, {sound}",
             self.base(),
@@ -102,12 +102,12 @@ impl Finding {
     pub(crate) fn describe(&self, partition: &TopicPartition, name: impl Fn(&[i32]) -> String) -> String {
         let held: Vec<String> =
             self.held.iter().map(|(ids, what)| format!("{}: {what}", name(ids))).collect();
-        let place = if self.last_offset == self.offset {
+        let location = if self.last_offset == self.offset {
             format!("offset {}", self.offset)
         } else {
             format!("offsets {}-{}", self.offset, self.last_offset)
         };
-        format!("{}: {partition}: {place}: {} ({})", self.kind.name(), self.what, held.join(" | "))
+        format!("{}: {partition}: {location}: {} ({})", self.kind.name(), self.what, held.join(" | "))
     }
 
     /// Each entry of `held` has its copies, as `name` gives them, under `key`.

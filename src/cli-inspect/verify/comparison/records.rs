@@ -213,8 +213,8 @@ fn broken(checked: &Checked, broker: i32, why: String) -> Finding {
 }
 
 fn entries(checked: &Checked) -> Result<VecDeque<Entry>, String> {
-    if let Some(fault) = &checked.fault {
-        return Err(fault.clone());
+    if let Some(problem) = &checked.error {
+        return Err(problem.clone());
     }
     let header = &checked.batch.header;
     let producer = (header.is_transactional()).then_some(header.producer_id.0);

@@ -34,8 +34,9 @@ pub(super) async fn take(
     output: &mut Output,
 ) -> anyhow::Result<Snapshot> {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let wanted = if names.is_empty() { Topics::All } else { Topics::Named { names: &names, create: false } };
-    let metadata = cluster.metadata(wanted).await?;
+    let requested =
+        if names.is_empty() { Topics::All } else { Topics::Named { names: &names, create: false } };
+    let metadata = cluster.metadata(requested).await?;
     let mut snapshot = Snapshot::default();
     let mut topics = Vec::new();
     for topic in metadata.topics.values() {

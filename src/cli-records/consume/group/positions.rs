@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_stdout_took_is_committed_and_only_once() {
+    fn only_records_written_to_stdout_are_committed_and_only_once() {
         let mut positions = Positions::default();
         positions.add(partition(0), ID, (5, -1), Some(5), None);
         positions.add(partition(1), ID, (0, -1), Some(0), None);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_reader_left_in_the_pipe_is_not_committed() {
+    fn records_left_in_the_pipe_are_not_committed() {
         let mut positions = Positions::default();
         positions.add(partition(0), ID, (5, -1), Some(5), None);
         for (offset, bytes) in [(9, 100), (12, 150), (20, 300)] {

@@ -196,11 +196,11 @@ impl Classic {
     }
 
     /// Computes the assignment, as the group leader.
-    fn assign_partitions(&mut self, now: Duration, answer: Result<Response, ClientError>) {
+    fn assign_partitions(&mut self, now: Duration, response: Result<Response, ClientError>) {
         let State::Assigning(members) = std::mem::replace(&mut self.state, State::Unjoined(now)) else {
             return;
         };
-        let (layout, assignor) = match (answer, self.assignor) {
+        let (layout, assignor) = match (response, self.assignor) {
             (Ok(Response::PartitionCounts(layout)), Some(assignor)) => (layout, assignor),
             (Err(error), _) => {
                 self.state = State::Unjoined(self.common.after_failure(now, error));
@@ -295,8 +295,8 @@ impl Classic {
         BrokerError { code, about: format!("group {}", self.group), message }.into()
     }
 
-    fn on_heartbeat(&mut self, now: Duration, answer: Result<ErrorCode, ClientError>) {
-        match answer {
+    fn on_heartbeat(&mut self, now: Duration, response: Result<ErrorCode, ClientError>) {
+        match response {
             Ok(ErrorCode::None) => self.common.succeeded(),
             Ok(ErrorCode::RebalanceInProgress) => match self.state {
                 State::Stable => self.rejoin(now),
@@ -342,13 +342,13 @@ impl Protocol for Classic {
         }
     }
 
-    fn on_response(&mut self, now: Duration, answer: Result<Response, ClientError>) {
+    fn on_response(&mut self, now: Duration, outcome: Result<Response, ClientError>) {
         self.common.is_in_flight = false;
-        match (&self.state, answer) {
+        match (&self.state, outcome) {
             (State::Paused, _) => {}
             (State::Joining, Ok(Response::Join(response))) => self.joined(now, response),
             (State::Syncing, Ok(Response::Sync(response))) => self.synced(now, response),
-            (State::Assigning(_), answer) => self.assign_partitions(now, answer),
+            (State::Assigning(_), outcome) => self.assign_partitions(now, outcome),
             (State::Joining | State::Syncing, Err(error)) => match error.code() {
                 Some(code) => self.on_error(now, code),
                 None if error.is_retriable() => {

@@ -25,7 +25,7 @@ fn subscribe(member: &mut Classic, count: i32) {
     member.subscribed(at(0), &BTreeSet::from(["t".into()]), &PartitionCounts::from([("t".into(), count)]));
 }
 
-fn asked(member: &mut Classic, now: Duration) -> Call {
+fn next_call(member: &mut Classic, now: Duration) -> Call {
     match member.next(now) {
         Step::Send(question) => *question,
         other => panic!("a question was expected, not {other:?}"),
@@ -39,7 +39,7 @@ fn notifications(member: &mut Classic) -> Notification {
     }
 }
 
-fn join_answer(code: ErrorCode, id: &str, generation: i32, leader: &str, protocol: Assignor) -> Response {
+fn join_response(code: ErrorCode, id: &str, generation: i32, leader: &str, protocol: Assignor) -> Response {
     Response::Join(JoinGroupResponse {
         error_code: code.code(),
         generation_id: generation,
@@ -50,42 +50,42 @@ fn join_answer(code: ErrorCode, id: &str, generation: i32, leader: &str, protoco
     })
 }
 
-fn sync_answer(share: &[i32]) -> Response {
+fn sync_response(share: &[i32]) -> Response {
     Response::Sync(SyncGroupResponse { assignment: encode_assignment(&parts(share)), ..Default::default() })
 }
 
-fn heartbeat_answer(code: ErrorCode) -> Result<Response, ClientError> {
+fn heartbeat_response(code: ErrorCode) -> Result<Response, ClientError> {
     Ok(Response::Heartbeat(HeartbeatResponse { error_code: code.code(), ..Default::default() }))
 }
 
 /// Joins as a follower and is assigned `share`. The notification stays in the queue.
 fn settle(member: &mut Classic, now: Duration, generation: i32, share: &[i32]) {
     let assignor = member.options.assignors[0];
-    assert!(matches!(asked(member, now), Call::Join(_)));
-    member.on_response(now, Ok(join_answer(ErrorCode::None, "m", generation, "leader", assignor)));
-    let Call::Sync(sync) = asked(member, now) else { panic!("a follower syncs") };
+    assert!(matches!(next_call(member, now), Call::Join(_)));
+    member.on_response(now, Ok(join_response(ErrorCode::None, "m", generation, "leader", assignor)));
+    let Call::Sync(sync) = next_call(member, now) else { panic!("a follower syncs") };
     assert_eq!((sync.generation_id, sync.assignments.len()), (generation, 0));
-    member.on_response(now, Ok(sync_answer(share)));
+    member.on_response(now, Ok(sync_response(share)));
 }
 
 #[test]
 fn a_first_join_takes_the_id_it_is_given_and_tries_again_at_once() {
     let mut member = member(&[Assignor::Range]);
-    let Call::Join(first) = asked(&mut member, at(0)) else { panic!() };
+    let Call::Join(first) = next_call(&mut member, at(0)) else { panic!() };
     assert!(first.member_id.is_empty());
     assert!(matches!(member.next(at(0)), Step::Wait(None)), "one question at a time");
-    member.on_response(at(0), Ok(join_answer(ErrorCode::MemberIdRequired, "m-1", -1, "", Assignor::Range)));
-    let Call::Join(second) = asked(&mut member, at(0)) else { panic!() };
+    member.on_response(at(0), Ok(join_response(ErrorCode::MemberIdRequired, "m-1", -1, "", Assignor::Range)));
+    let Call::Join(second) = next_call(&mut member, at(0)) else { panic!() };
     assert_eq!(&*second.member_id, "m-1");
     assert_eq!((second.session_timeout_ms, second.rebalance_timeout_ms), (45_000, 300_000));
 }
 
 #[test]
-fn the_leader_shares_out_what_all_members_want() {
+fn the_leader_assigns_the_subscriptions_of_all_members() {
     let mut leader = member(&[Assignor::Range, Assignor::CooperativeSticky]);
-    let Call::Join(join) = asked(&mut leader, at(0)) else { panic!() };
+    let Call::Join(join) = next_call(&mut leader, at(0)) else { panic!() };
     assert_eq!(join.protocols.iter().map(|p| &*p.name).collect::<Vec<_>>(), ["range", "cooperative-sticky"]);
-    let mut answer = JoinGroupResponse {
+    let mut response = JoinGroupResponse {
         protocol_name: Some("range".into()),
         generation_id: 3,
         leader: "a".into(),
@@ -95,19 +95,19 @@ fn the_leader_shares_out_what_all_members_want() {
     for id in ["a", "b"] {
         let metadata = join.protocols[0].metadata.clone();
         let member = JoinGroupResponseMember { member_id: id.into(), metadata, ..Default::default() };
-        answer.members.push(member);
+        response.members.push(member);
     }
     // A member with a malformed subscription gets nothing and does not block the others.
     let strange = Bytes::from_static(b"?");
-    answer.members.push(JoinGroupResponseMember {
+    response.members.push(JoinGroupResponseMember {
         member_id: "c".into(),
         metadata: strange,
         ..Default::default()
     });
-    leader.on_response(at(0), Ok(Response::Join(answer)));
-    assert_eq!(asked(&mut leader, at(0)), Call::PartitionCounts(vec!["t".into()]));
+    leader.on_response(at(0), Ok(Response::Join(response)));
+    assert_eq!(next_call(&mut leader, at(0)), Call::PartitionCounts(vec!["t".into()]));
     leader.on_response(at(0), Ok(Response::PartitionCounts(PartitionCounts::from([("t".into(), 4)]))));
-    let Call::Sync(sync) = asked(&mut leader, at(0)) else { panic!() };
+    let Call::Sync(sync) = next_call(&mut leader, at(0)) else { panic!() };
     let shares: Vec<_> =
         sync.assignments.iter().map(|share| read_assignment(share.assignment.clone()).unwrap()).collect();
     assert_eq!(shares, [parts(&[0, 1]), parts(&[2, 3]), parts(&[])]);
@@ -119,32 +119,33 @@ fn an_eager_member_lets_everything_go_before_it_joins_again() {
     let mut member = member(&[Assignor::Range]);
     settle(&mut member, at(0), 1, &[0, 1]);
     assert_eq!(notifications(&mut member), Notification::Assigned(parts(&[0, 1])));
-    assert!(matches!(asked(&mut member, at(3)), Call::Heartbeat(_)));
-    member.on_response(at(3), heartbeat_answer(ErrorCode::RebalanceInProgress));
+    assert!(matches!(next_call(&mut member, at(3)), Call::Heartbeat(_)));
+    member.on_response(at(3), heartbeat_response(ErrorCode::RebalanceInProgress));
     assert_eq!(notifications(&mut member), Notification::Revoke(parts(&[0, 1])));
     // Heartbeats continue while the application commits.
-    assert!(matches!(asked(&mut member, at(6)), Call::Heartbeat(_)));
-    member.on_response(at(6), heartbeat_answer(ErrorCode::RebalanceInProgress));
+    assert!(matches!(next_call(&mut member, at(6)), Call::Heartbeat(_)));
+    member.on_response(at(6), heartbeat_response(ErrorCode::RebalanceInProgress));
     member.released(at(7));
-    let Call::Join(join) = asked(&mut member, at(7)) else { panic!("it joins once all is let go") };
+    let Call::Join(join) = next_call(&mut member, at(7)) else { panic!("it joins once all is let go") };
     assert_eq!(&*join.member_id, "m");
 }
 
 #[test]
-fn a_cooperative_member_keeps_what_it_keeps_and_joins_again_for_what_it_gave() {
+fn a_cooperative_member_keeps_its_partitions_and_rejoins_after_revoking_others() {
     let mut member = member(&[Assignor::CooperativeSticky]);
     settle(&mut member, at(0), 1, &[0, 1, 2]);
     assert_eq!(notifications(&mut member), Notification::Assigned(parts(&[0, 1, 2])));
-    assert!(matches!(asked(&mut member, at(3)), Call::Heartbeat(_)));
-    member.on_response(at(3), heartbeat_answer(ErrorCode::RebalanceInProgress));
+    assert!(matches!(next_call(&mut member, at(3)), Call::Heartbeat(_)));
+    member.on_response(at(3), heartbeat_response(ErrorCode::RebalanceInProgress));
     settle(&mut member, at(3), 2, &[0, 1, 3]);
     assert_eq!(notifications(&mut member), Notification::Revoke(parts(&[2])));
     member.released(at(4));
     assert_eq!(notifications(&mut member), Notification::Assigned(parts(&[3])));
-    let Call::Join(join) = asked(&mut member, at(4)) else { panic!("others shall have what it gave") };
-    let said = read_subscription(Assignor::CooperativeSticky, "m", None, join.protocols[0].metadata.clone());
-    let said = said.unwrap();
-    assert_eq!((said.owned, said.generation), (parts(&[0, 1, 3]), 2));
+    let Call::Join(join) = next_call(&mut member, at(4)) else { panic!("others shall have what it gave") };
+    let message =
+        read_subscription(Assignor::CooperativeSticky, "m", None, join.protocols[0].metadata.clone());
+    let message = message.unwrap();
+    assert_eq!((message.owned, message.generation), (parts(&[0, 1, 3]), 2));
 }
 
 #[test]
@@ -153,25 +154,25 @@ fn a_member_that_the_coordinator_forgot_has_lost_everything() {
         let mut member = member(&[Assignor::Range]);
         settle(&mut member, at(0), 1, &[0]);
         notifications(&mut member);
-        assert!(matches!(asked(&mut member, at(3)), Call::Heartbeat(_)));
-        member.on_response(at(3), heartbeat_answer(code));
+        assert!(matches!(next_call(&mut member, at(3)), Call::Heartbeat(_)));
+        member.on_response(at(3), heartbeat_response(code));
         assert!(!member.identity().is_member());
         assert_eq!(notifications(&mut member), Notification::Lost(parts(&[0])));
-        let Call::Join(join) = asked(&mut member, at(3)) else { panic!() };
+        let Call::Join(join) = next_call(&mut member, at(3)) else { panic!() };
         assert_eq!(join.member_id.is_empty(), code == ErrorCode::UnknownMemberId);
     }
 }
 
 #[test]
-fn what_was_released_too_late_changes_nothing() {
+fn a_late_revocation_changes_nothing() {
     let mut member = member(&[Assignor::Range]);
     settle(&mut member, at(0), 1, &[0]);
     notifications(&mut member);
-    assert!(matches!(asked(&mut member, at(3)), Call::Heartbeat(_)));
-    member.on_response(at(3), heartbeat_answer(ErrorCode::RebalanceInProgress));
+    assert!(matches!(next_call(&mut member, at(3)), Call::Heartbeat(_)));
+    member.on_response(at(3), heartbeat_response(ErrorCode::RebalanceInProgress));
     assert_eq!(notifications(&mut member), Notification::Revoke(parts(&[0])));
-    assert!(matches!(asked(&mut member, at(6)), Call::Heartbeat(_)));
-    member.on_response(at(6), heartbeat_answer(ErrorCode::UnknownMemberId));
+    assert!(matches!(next_call(&mut member, at(6)), Call::Heartbeat(_)));
+    member.on_response(at(6), heartbeat_response(ErrorCode::UnknownMemberId));
     assert_eq!(notifications(&mut member), Notification::Lost(parts(&[0])));
     member.released(at(7));
     settle(&mut member, at(7), 2, &[1]);
@@ -183,17 +184,17 @@ fn codes_that_pass_are_tried_again_later_and_others_are_final() {
     let mut member = member(&[Assignor::Range]);
     for attempt in 0..3 {
         let now = at(10 * attempt);
-        assert!(matches!(asked(&mut member, now), Call::Join(_)));
+        assert!(matches!(next_call(&mut member, now), Call::Join(_)));
         member.on_response(
             now,
-            Ok(join_answer(ErrorCode::CoordinatorLoadInProgress, "", -1, "", Assignor::Range)),
+            Ok(join_response(ErrorCode::CoordinatorLoadInProgress, "", -1, "", Assignor::Range)),
         );
         assert!(matches!(member.next(now), Step::Wait(Some(later)) if later > now));
     }
-    assert!(matches!(asked(&mut member, at(60)), Call::Join(_)));
+    assert!(matches!(next_call(&mut member, at(60)), Call::Join(_)));
     member.on_response(
         at(60),
-        Ok(join_answer(ErrorCode::InconsistentGroupProtocol, "", -1, "", Assignor::Range)),
+        Ok(join_response(ErrorCode::InconsistentGroupProtocol, "", -1, "", Assignor::Range)),
     );
     let Step::Fail(error) = member.next(at(60)) else { panic!("there is no way on") };
     assert!(error.to_string().contains("INCONSISTENT_GROUP_PROTOCOL"), "{error}");
@@ -222,28 +223,28 @@ fn a_coordinator_that_never_comes_back_is_given_up() {
 #[test]
 fn partitions_that_come_make_the_leader_share_out_again() {
     let mut leader = member(&[Assignor::Range]);
-    let Call::Join(join) = asked(&mut leader, at(0)) else { panic!() };
+    let Call::Join(join) = next_call(&mut leader, at(0)) else { panic!() };
     let metadata = join.protocols[0].metadata.clone();
-    let mut answer = JoinGroupResponse { leader: "a".into(), member_id: "a".into(), ..Default::default() };
-    answer.protocol_name = Some("range".into());
-    answer.generation_id = 1;
-    answer.members.push(JoinGroupResponseMember { member_id: "a".into(), metadata, ..Default::default() });
-    leader.on_response(at(0), Ok(Response::Join(answer)));
-    asked(&mut leader, at(0));
+    let mut response = JoinGroupResponse { leader: "a".into(), member_id: "a".into(), ..Default::default() };
+    response.protocol_name = Some("range".into());
+    response.generation_id = 1;
+    response.members.push(JoinGroupResponseMember { member_id: "a".into(), metadata, ..Default::default() });
+    leader.on_response(at(0), Ok(Response::Join(response)));
+    next_call(&mut leader, at(0));
     leader.on_response(at(0), Ok(Response::PartitionCounts(PartitionCounts::from([("t".into(), 4)]))));
-    asked(&mut leader, at(0));
-    leader.on_response(at(0), Ok(sync_answer(&[0, 1, 2, 3])));
+    next_call(&mut leader, at(0));
+    leader.on_response(at(0), Ok(sync_response(&[0, 1, 2, 3])));
     notifications(&mut leader);
     subscribe(&mut leader, 4);
     assert!(matches!(leader.next(at(1)), Step::Wait(_)), "nothing has changed");
     subscribe(&mut leader, 6);
     assert_eq!(notifications(&mut leader), Notification::Revoke(parts(&[0, 1, 2, 3])));
     leader.released(at(1));
-    assert!(matches!(asked(&mut leader, at(1)), Call::Join(_)));
+    assert!(matches!(next_call(&mut leader, at(1)), Call::Join(_)));
 }
 
 #[test]
-fn a_reader_that_stays_away_leaves_and_joins_anew_when_it_is_back() {
+fn a_reader_that_stops_polling_leaves_and_rejoins_when_it_polls() {
     let mut member = member(&[Assignor::Range]);
     settle(&mut member, at(0), 1, &[0]);
     notifications(&mut member);
@@ -251,7 +252,7 @@ fn a_reader_that_stays_away_leaves_and_joins_anew_when_it_is_back() {
     assert_eq!(notifications(&mut member), Notification::Lost(parts(&[0])));
     assert!(matches!(member.next(at(400)), Step::Wait(None)));
     member.resume(at(500));
-    let Call::Join(join) = asked(&mut member, at(500)) else { panic!() };
+    let Call::Join(join) = next_call(&mut member, at(500)) else { panic!() };
     assert!(join.member_id.is_empty());
 }
 

@@ -243,9 +243,9 @@ impl Protocol for Reconciling {
         Step::Wait(Some(names.map_or(self.next_heartbeat, |names| names.min(self.next_heartbeat))))
     }
 
-    fn on_response(&mut self, now: Duration, answer: Result<Response, ClientError>) {
+    fn on_response(&mut self, now: Duration, outcome: Result<Response, ClientError>) {
         self.common.is_in_flight = false;
-        match answer {
+        match outcome {
             _ if self.is_paused => {}
             Ok(Response::Reconcile(response)) => self.on_heartbeat(now, response),
             Ok(Response::Names(names)) => {

@@ -39,7 +39,7 @@ fn notifications(member: &mut Reconciling, now: Duration) -> Notification {
     }
 }
 
-fn answer(member: &mut Reconciling, now: Duration, epoch: i32, target: Option<&[i32]>) {
+fn respond(member: &mut Reconciling, now: Duration, epoch: i32, target: Option<&[i32]>) {
     let given = |target: &[i32]| Assignment {
         topic_partitions: vec![Given { topic_id: ID, partitions: target.to_vec(), ..Default::default() }],
         ..Default::default()
@@ -68,41 +68,41 @@ fn name_topics(member: &mut Reconciling, now: Duration) {
 fn settled(parts_owned: &[i32]) -> Reconciling {
     let mut member = member();
     heartbeat(&mut member, at(0));
-    answer(&mut member, at(0), 3, Some(parts_owned));
+    respond(&mut member, at(0), 3, Some(parts_owned));
     name_topics(&mut member, at(0));
     assert_eq!(notifications(&mut member, at(0)), Notification::Assigned(parts(parts_owned)));
     assert_eq!(owned(&heartbeat(&mut member, at(0))), Some(parts_owned.to_vec()));
-    answer(&mut member, at(0), 3, None);
+    respond(&mut member, at(0), 3, None);
     member
 }
 
 #[test]
-fn the_first_heartbeat_says_everything_and_later_ones_only_what_changed() {
+fn the_first_heartbeat_has_all_fields_and_later_ones_only_changes() {
     let mut member = member();
     let first = heartbeat(&mut member, at(0));
     assert_eq!((first.member_epoch, &*first.member_id, owned(&first)), (0, "id", Some(vec![])));
     assert_eq!(first.subscribed_topic_names.as_deref(), Some(&["t".into()][..]));
     assert_eq!((first.rebalance_timeout_ms, first.server_assignor.as_deref()), (300_000, Some("range")));
-    answer(&mut member, at(0), 1, Some(&[0]));
+    respond(&mut member, at(0), 1, Some(&[0]));
     name_topics(&mut member, at(0));
     notifications(&mut member, at(0));
     let second = heartbeat(&mut member, at(0));
     assert_eq!((second.member_epoch, owned(&second)), (1, Some(vec![0])));
     assert_eq!((second.subscribed_topic_names, second.rebalance_timeout_ms), (None, -1));
-    answer(&mut member, at(0), 1, None);
+    respond(&mut member, at(0), 1, None);
     assert!(matches!(member.next(at(1)), Step::Wait(Some(next)) if next == at(5)), "as the broker asks");
     assert_eq!(owned(&heartbeat(&mut member, at(5))), None);
 }
 
 #[test]
-fn what_is_to_go_goes_before_anything_comes_and_is_reported_at_once() {
+fn revocations_precede_assignments_and_are_reported_at_once() {
     let mut member = settled(&[0, 1]);
     assert_eq!(owned(&heartbeat(&mut member, at(5))), None);
-    answer(&mut member, at(5), 4, Some(&[1, 2]));
+    respond(&mut member, at(5), 4, Some(&[1, 2]));
     assert_eq!(notifications(&mut member, at(5)), Notification::Revoke(parts(&[0])));
     // While the application revokes, heartbeats continue and report no change.
     assert_eq!(owned(&heartbeat(&mut member, at(10))), None);
-    answer(&mut member, at(10), 4, None);
+    respond(&mut member, at(10), 4, None);
     member.released(at(11));
     assert_eq!(notifications(&mut member, at(11)), Notification::Assigned(parts(&[2])));
     assert_eq!(owned(&heartbeat(&mut member, at(11))), Some(vec![1, 2]));
@@ -123,7 +123,7 @@ fn a_member_that_is_fenced_has_lost_everything_and_starts_again() {
 }
 
 #[test]
-fn after_an_answer_that_was_lost_everything_is_said_again() {
+fn after_a_lost_response_all_fields_are_sent_again() {
     let mut member = settled(&[0]);
     heartbeat(&mut member, at(5));
     member.on_response(
@@ -137,10 +137,10 @@ fn after_an_answer_that_was_lost_everything_is_said_again() {
 }
 
 #[test]
-fn topics_whose_names_nobody_knows_yet_wait() {
+fn topics_wait_until_their_names_are_known() {
     let mut member = member();
     heartbeat(&mut member, at(0));
-    answer(&mut member, at(0), 1, Some(&[0]));
+    respond(&mut member, at(0), 1, Some(&[0]));
     assert!(matches!(member.next(at(0)), Step::Send(question) if *question == Call::Names(vec![ID])));
     member.on_response(at(0), Ok(Response::Names(BTreeMap::new())));
     assert!(matches!(member.next(at(0)), Step::Wait(Some(_))));
@@ -158,9 +158,9 @@ fn goodbye_is_for_good_unless_the_member_is_static() {
 }
 
 #[test]
-fn a_group_without_a_share_for_this_member_says_so() {
+fn an_empty_assignment_is_reported() {
     let mut member = member();
     heartbeat(&mut member, at(0));
-    answer(&mut member, at(0), 1, None);
+    respond(&mut member, at(0), 1, None);
     assert_eq!(notifications(&mut member, at(0)), Notification::Assigned(Vec::new()));
 }

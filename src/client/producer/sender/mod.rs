@@ -78,7 +78,7 @@ pub(super) enum Event {
     Response {
         broker: BrokerId,
         sent: Vec<(usize, u64)>,
-        answer: Result<ProduceResponse, ClientError>,
+        response: Result<ProduceResponse, ClientError>,
     },
     Connected {
         broker: BrokerId,
@@ -255,7 +255,7 @@ impl Sender {
             Event::Added { queues, outcome } => self.added(queues, outcome),
             Event::AbortTransaction => self.abandon(),
             Event::Flush(done) => self.flushes.push(done),
-            Event::Response { broker, sent, answer } => self.on_response(broker, &sent, answer),
+            Event::Response { broker, sent, response } => self.on_response(broker, &sent, response),
             Event::Connected { broker, connection } => self.connected(broker, connection),
             Event::Refreshed { topic, metadata } => self.refreshed(topic, metadata),
             Event::ProducerIdReceived(identity) => self.on_producer_id(identity),
@@ -391,12 +391,12 @@ impl Sender {
                 },
                 Err(failed) => {
                     let (batch, error) = *failed;
-                    let refused = DeliveryCause::Refused {
+                    let rejected = DeliveryCause::Rejected {
                         code: ErrorCode::CorruptMessage,
                         message: Some(error.to_string()),
                         records: Vec::new(),
                     };
-                    self.report_delivery(queue, batch, Err(refused));
+                    self.report_delivery(queue, batch, Err(rejected));
                 }
             }
         }
@@ -437,19 +437,21 @@ impl Sender {
         let cluster = self.cluster.clone();
         let connection = connection.clone();
         task::spawn(async move {
-            let answer = match waiting {
+            let response = match waiting {
                 Started::Response(pending) => {
                     let start = before.clone().map(|before| resumed(before, Arc::clone(cluster.clock())));
-                    cluster.await_response((broker, &connection), pending.answer_timed_from(start)).await
+                    cluster.await_response((broker, &connection), pending.response_timed_from(start)).await
                 }
                 Started::NoResponse(written) => written.done().await.map(|()| ProduceResponse::default()),
             };
-            let throttle_time = duration_of_ms(answer.as_ref().map_or(0, |answer| answer.throttle_time_ms));
+            let throttle_time =
+                duration_of_ms(response.as_ref().map_or(0, |response| response.throttle_time_ms));
             let mut resumes = Some(cluster.clock().elapsed() + throttle_time);
             if let Some(mut before) = before {
                 resumes = resumes.max(before.wait_for(Option::is_some).await.ok().and_then(|at| *at));
             }
-            let _ = events.send(Event::Response { broker, sent, answer: answer.map_err(ClientError::from) });
+            let _ =
+                events.send(Event::Response { broker, sent, response: response.map_err(ClientError::from) });
             resumes_at.send_replace(resumes);
         });
     }

@@ -96,8 +96,8 @@ async fn describe_limit(broker: BrokerId, connection: &Connection) -> Option<usi
         ..Default::default()
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = connection.call(&request).await.ok()?;
-    let config = answer.results.first()?.configs.iter().find(|config| &*config.name == KEY)?;
+    let response = connection.call(&request).await.ok()?;
+    let config = response.results.first()?.configs.iter().find(|config| &*config.name == KEY)?;
     config.value.as_deref()?.parse().ok()
 }
 
@@ -106,15 +106,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_is_refused_by_a_known_limit_at_once_and_by_an_unknown_one_only_after_closed_connections() {
-        let is_refused =
+    fn a_batch_is_rejected_by_a_known_limit_at_once_and_by_an_unknown_one_only_after_closed_connections() {
+        let is_rejected =
             |limit: RequestLimit, size, disconnects| limit.rejection(size, disconnects).is_some();
         let known = RequestLimit::Bytes(100_000);
-        assert!(is_refused(known, 100_001, 0) && !is_refused(known, 90_000, 50));
-        assert!(!is_refused(known, 99_900, 0) && is_refused(known, 99_900, 2));
+        assert!(is_rejected(known, 100_001, 0) && !is_rejected(known, 90_000, 50));
+        assert!(!is_rejected(known, 99_900, 0) && is_rejected(known, 99_900, 2));
         let untold = RequestLimit::Unavailable;
-        assert!(!is_refused(untold, 200 << 20, 1) && is_refused(untold, 200 << 20, 2));
-        assert!(!is_refused(untold, 1 << 20, 5) && is_refused(untold, 1 << 20, 6));
-        assert!(!is_refused(untold, 1_000, 50));
+        assert!(!is_rejected(untold, 200 << 20, 1) && is_rejected(untold, 200 << 20, 2));
+        assert!(!is_rejected(untold, 1 << 20, 5) && is_rejected(untold, 1 << 20, 6));
+        assert!(!is_rejected(untold, 1_000, 50));
     }
 }

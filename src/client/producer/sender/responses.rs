@@ -23,13 +23,13 @@ impl Sender {
         &mut self,
         broker: BrokerId,
         sent: &[(usize, u64)],
-        answer: Result<ProduceResponse, ClientError>,
+        outcome: Result<ProduceResponse, ClientError>,
     ) {
         if let Some(broker_state) = self.brokers.get_mut(&broker) {
             broker_state.in_flight -= 1;
         }
-        let throttle_time = answer.as_ref().ok().map(|response| duration_of_ms(response.throttle_time_ms));
-        match answer {
+        let throttle_time = outcome.as_ref().ok().map(|response| duration_of_ms(response.throttle_time_ms));
+        match outcome {
             Ok(_) if self.options.acks == Acks::None => {
                 for &(queue, id) in sent {
                     let nowhere = Delivered { base_offset: None, log_append_time_ms: None };
@@ -78,7 +78,7 @@ impl Sender {
         if let Some(batch) = self.routes[queue].queue.in_flight_batch(id) {
             batch.maybe_written |= maybe_written;
         }
-        self.finish_attempt(queue, id, Outcome::Refused, Err(cause));
+        self.finish_attempt(queue, id, Outcome::Rejected, Err(cause));
     }
 
     pub(super) fn by_partition(
@@ -102,9 +102,14 @@ impl Sender {
         metadata.partition(route.partition).is_some_and(|partition| partition.replicas.len() > 1)
     }
 
-    pub(super) fn on_partition_response(&mut self, queue: usize, id: u64, answer: PartitionProduceResponse) {
-        let code = ErrorCode::from_wire(answer.error_code);
-        let message = answer.error_message.as_ref().map(ToString::to_string);
+    pub(super) fn on_partition_response(
+        &mut self,
+        queue: usize,
+        id: u64,
+        response: PartitionProduceResponse,
+    ) {
+        let code = ErrorCode::from_wire(response.error_code);
+        let message = response.error_message.as_ref().map(ToString::to_string);
         if self.halt != Halt::Never
             && let Some(words) = message.as_ref().filter(|words| is_disk_full(code, words))
             // A write that failed has taken the directory offline, so another replica will lead.
@@ -131,23 +136,24 @@ impl Sender {
             Outcome::WrongSequence { .. }
                 if self.rules.is_transactional && self.routes[queue].queue.is_first(id) =>
             {
-                let refused = DeliveryCause::Refused { code, message, records: Vec::new() };
-                self.finish_attempt(queue, id, Outcome::Refused, Err(refused));
+                let rejected = DeliveryCause::Rejected { code, message, records: Vec::new() };
+                self.finish_attempt(queue, id, Outcome::Rejected, Err(rejected));
             }
             Outcome::Written => {
                 let delivered = Delivered {
-                    base_offset: (answer.base_offset >= 0).then_some(answer.base_offset),
-                    log_append_time_ms: (answer.log_append_time_ms >= 0).then_some(answer.log_append_time_ms),
+                    base_offset: (response.base_offset >= 0).then_some(response.base_offset),
+                    log_append_time_ms: (response.log_append_time_ms >= 0)
+                        .then_some(response.log_append_time_ms),
                 };
                 self.finish_attempt(queue, id, Outcome::Written, Ok(delivered));
             }
-            outcome @ (Outcome::Refused | Outcome::TooLarge) => {
-                let records = answer.record_errors.into_iter().map(|error| {
+            outcome @ (Outcome::Rejected | Outcome::TooLarge) => {
+                let records = response.record_errors.into_iter().map(|error| {
                     let words = error.batch_index_error_message.as_ref().map(ToString::to_string);
                     (usize::try_from(error.batch_index).unwrap_or(0), words.unwrap_or_default())
                 });
-                let refused = DeliveryCause::Refused { code, message, records: records.collect() };
-                self.finish_attempt(queue, id, outcome, Err(refused));
+                let rejected = DeliveryCause::Rejected { code, message, records: records.collect() };
+                self.finish_attempt(queue, id, outcome, Err(rejected));
             }
             outcome => self.retry(queue, id, outcome),
         }

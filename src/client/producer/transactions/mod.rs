@@ -69,7 +69,7 @@ pub enum TransactionError {
     Rebalanced { group: String, code: ErrorCode },
     /// A request failed with another error.
     #[error(transparent)]
-    Refused(ClientError),
+    Rejected(ClientError),
     /// EndTxn got no response, so the commit may or may not have happened.
     #[error("the outcome of the transaction commit is unknown: {0}")]
     Unknown(ClientError),
@@ -81,7 +81,7 @@ impl TransactionError {
         match self {
             Self::Fenced { .. } | Self::Rebalanced { .. } => false,
             Self::NotWritten(error) => error.code().is_some_and(is_final),
-            Self::Refused(error) | Self::Unknown(error) => {
+            Self::Rejected(error) | Self::Unknown(error) => {
                 let is_too_old =
                     matches!(error, ClientError::Connection(ConnectionError::UnsupportedVersion { .. }));
                 is_too_old || error.code().is_some_and(is_final)
@@ -165,11 +165,11 @@ impl Transactions {
         };
         let code = |response: &InitProducerIdResponse| response.error_code;
         let response =
-            self.coordinator.call(request, i16::MAX, code).await.map_err(TransactionError::Refused)?;
+            self.coordinator.call(request, i16::MAX, code).await.map_err(TransactionError::Rejected)?;
         self.check(response.error_code)?;
         let connected = || self.coordinator.connection(Channel::Requests);
         let connection = self.coordinator.cluster().retrying(connected).await;
-        let connection = connection.map_err(TransactionError::Refused)?;
+        let connection = connection.map_err(TransactionError::Rejected)?;
         let versions = connection.versions();
         self.is_implicit =
             versions.finalized_features().any(|(name, _, level)| name == FEATURE && level >= IMPLICIT_FROM);
@@ -183,7 +183,7 @@ impl Transactions {
         let about = || self.coordinator.about();
         BrokerError::check(code, about, None).map_err(|error| match error.code {
             ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch => self.fenced(),
-            _ => TransactionError::Refused(error.into()),
+            _ => TransactionError::Rejected(error.into()),
         })
     }
 
@@ -211,7 +211,7 @@ impl Transactions {
                 return Err(if committed {
                     TransactionError::Unknown(error)
                 } else {
-                    TransactionError::Refused(error)
+                    TransactionError::Rejected(error)
                 });
             }
         };
@@ -240,7 +240,7 @@ impl Transactions {
         };
         let code = |response: &AddOffsetsToTxnResponse| response.error_code;
         let response =
-            self.coordinator.call(request, i16::MAX, code).await.map_err(TransactionError::Refused)?;
+            self.coordinator.call(request, i16::MAX, code).await.map_err(TransactionError::Rejected)?;
         self.check(response.error_code)
     }
 
@@ -275,7 +275,7 @@ impl Transactions {
             ..Default::default()
         };
         let response =
-            group.call(request, version_max, first_error).await.map_err(TransactionError::Refused)?;
+            group.call(request, version_max, first_error).await.map_err(TransactionError::Rejected)?;
         let group = group.id();
         BrokerError::check(first_error(&response), || format!("group {group}"), None).map_err(|error| {
             match error.code {
@@ -288,7 +288,7 @@ impl Transactions {
                 | ErrorCode::RebalanceInProgress) => {
                     TransactionError::Rebalanced { group: group.to_owned(), code }
                 }
-                _ => TransactionError::Refused(error.into()),
+                _ => TransactionError::Rejected(error.into()),
             }
         })
     }
@@ -346,14 +346,14 @@ impl PartitionAdder {
             ..Default::default()
         };
         let response =
-            self.coordinator.call(request, ADD_PARTITIONS_MAX, |response| refused(response).1).await?;
-        let (about, code) = refused(&response);
+            self.coordinator.call(request, ADD_PARTITIONS_MAX, |response| rejected(response).1).await?;
+        let (about, code) = rejected(&response);
         Ok(BrokerError::check(code, || format!("{}: {about}", self.coordinator.about()), None)?)
     }
 }
 
 /// The topic and error code of the first partition that caused a failure. The others have OPERATION_NOT_ATTEMPTED.
-fn refused(response: &AddPartitionsToTxnResponse) -> (Str, i16) {
+fn rejected(response: &AddPartitionsToTxnResponse) -> (Str, i16) {
     let all = response.results_by_topic_v3_and_below.iter();
     let mut all = all.flat_map(|topic| {
         topic.results_by_partition.iter().map(|one| (topic.name.clone(), one.partition_error_code))

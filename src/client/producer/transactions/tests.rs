@@ -37,21 +37,21 @@ struct Broker {
     is_implicit: bool,
     epoch: i16,
     heard: Vec<String>,
-    refuse: VecDeque<(ApiKey, ErrorCode)>,
+    reject: VecDeque<(ApiKey, ErrorCode)>,
 }
 
 impl Broker {
-    fn answer(&mut self, mut asked: MockRequest) -> MockResponse {
-        let key = asked.key();
-        let is_refused = self.refuse.front().is_some_and(|(of, _)| *of == key);
-        let refused = if is_refused { self.refuse.pop_front().map(|(_, code)| code) } else { None };
+    fn respond(&mut self, mut requested: MockRequest) -> MockResponse {
+        let key = requested.key();
+        let is_rejected = self.reject.front().is_some_and(|(of, _)| *of == key);
+        let rejected = if is_rejected { self.reject.pop_front().map(|(_, code)| code) } else { None };
         // Simulate a lost response.
-        if refused == Some(ErrorCode::NetworkException) {
+        if rejected == Some(ErrorCode::NetworkException) {
             self.heard.push(format!("{key} lost"));
             return MockResponse::Close;
         }
-        let code = refused.map_or(0, ErrorCode::code);
-        let version = asked.header.api_version;
+        let code = rejected.map_or(0, ErrorCode::code);
+        let version = requested.header.api_version;
         match key {
             ApiKey::ApiVersions => {
                 let mut versions = api_versions();
@@ -60,26 +60,26 @@ impl Broker {
                     max_version_level: if self.is_implicit { 2 } else { 1 },
                     ..Default::default()
                 }];
-                asked.answer(&versions)
+                requested.respond(&versions)
             }
-            ApiKey::Metadata => asked.answer(&metadata()),
-            ApiKey::FindCoordinator => asked.answer(&FindCoordinatorResponse {
+            ApiKey::Metadata => requested.respond(&metadata()),
+            ApiKey::FindCoordinator => requested.respond(&FindCoordinatorResponse {
                 coordinators: vec![Found { node_id: 1, ..Default::default() }],
                 ..Default::default()
             }),
-            ApiKey::InitProducerId => self.init(&mut asked, code),
+            ApiKey::InitProducerId => self.init(&mut requested, code),
             ApiKey::AddPartitionsToTxn => {
-                let request: AddPartitionsToTxnRequest = asked.read();
+                let request: AddPartitionsToTxnRequest = requested.read();
                 self.heard.push(format!("add {:?}", request.v3_and_below_topics[0].partitions));
-                asked.answer(&added(&request, code))
+                requested.respond(&added(&request, code))
             }
-            ApiKey::Produce => self.produce(&mut asked, version, code),
+            ApiKey::Produce => self.produce(&mut requested, version, code),
             ApiKey::AddOffsetsToTxn => {
                 self.heard.push("add offsets".to_owned());
-                asked.answer(&AddOffsetsToTxnResponse { error_code: code, ..Default::default() })
+                requested.respond(&AddOffsetsToTxnResponse { error_code: code, ..Default::default() })
             }
             ApiKey::TxnOffsetCommit => {
-                let request: TxnOffsetCommitRequest = asked.read();
+                let request: TxnOffsetCommitRequest = requested.read();
                 self.heard.push(format!(
                     "offsets in version {version} of {}",
                     request.generation_id_or_member_epoch
@@ -87,20 +87,20 @@ impl Broker {
                 let partition = TxnOffsetCommitResponsePartition { error_code: code, ..Default::default() };
                 let topic =
                     TxnOffsetCommitResponseTopic { partitions: vec![partition], ..Default::default() };
-                asked.answer(&TxnOffsetCommitResponse { topics: vec![topic], ..Default::default() })
+                requested.respond(&TxnOffsetCommitResponse { topics: vec![topic], ..Default::default() })
             }
-            ApiKey::EndTxn => self.end(&mut asked, version, code),
+            ApiKey::EndTxn => self.end(&mut requested, version, code),
             other => panic!("{other}"),
         }
     }
 
-    fn init(&mut self, asked: &mut MockRequest, code: i16) -> MockResponse {
-        let request: InitProducerIdRequest = asked.read();
+    fn init(&mut self, requested: &mut MockRequest, code: i16) -> MockResponse {
+        let request: InitProducerIdRequest = requested.read();
         if code == 0 {
             self.epoch += 1;
         }
         self.heard.push(format!("init as {}", request.producer_epoch));
-        asked.answer(&InitProducerIdResponse {
+        requested.respond(&InitProducerIdResponse {
             error_code: code,
             producer_id: 5,
             producer_epoch: self.epoch,
@@ -108,19 +108,24 @@ impl Broker {
         })
     }
 
-    fn end(&mut self, asked: &mut MockRequest, version: i16, code: i16) -> MockResponse {
-        let request: EndTxnRequest = asked.read();
+    fn end(&mut self, requested: &mut MockRequest, version: i16, code: i16) -> MockResponse {
+        let request: EndTxnRequest = requested.read();
         let what = if request.committed { "commit" } else { "abort" };
         self.heard.push(format!("{what} {}", request.producer_epoch));
         if code == 0 && self.is_implicit {
             self.epoch = request.producer_epoch + 1;
         }
         let (producer_id, producer_epoch) = if version < 5 { (-1, -1) } else { (5, self.epoch) };
-        asked.answer(&EndTxnResponse { error_code: code, producer_id, producer_epoch, ..Default::default() })
+        requested.respond(&EndTxnResponse {
+            error_code: code,
+            producer_id,
+            producer_epoch,
+            ..Default::default()
+        })
     }
 
-    fn produce(&mut self, asked: &mut MockRequest, version: i16, code: i16) -> MockResponse {
-        let request: ProduceRequest = asked.read();
+    fn produce(&mut self, requested: &mut MockRequest, version: i16, code: i16) -> MockResponse {
+        let request: ProduceRequest = requested.read();
         assert_eq!(request.transactional_id.as_deref(), Some("id"));
         assert_eq!(version > 11, self.is_implicit);
         let partition = &request.topic_data[0].partition_data[0];
@@ -128,15 +133,15 @@ impl Broker {
         let header = BatchRef::first(bytes).unwrap().header;
         assert!(header.is_transactional());
         self.heard.push(format!("batch {} of epoch {}", header.base_sequence, header.producer_epoch));
-        let answer =
+        let response =
             PartitionProduceResponse { index: partition.index, error_code: code, ..Default::default() };
         let topic = TopicProduceResponse {
             name: "t".into(),
             topic_id: TOPIC_ID,
-            partition_responses: vec![answer],
+            partition_responses: vec![response],
             ..Default::default()
         };
-        asked.answer(&ProduceResponse { responses: vec![topic], ..Default::default() })
+        requested.respond(&ProduceResponse { responses: vec![topic], ..Default::default() })
     }
 }
 
@@ -181,7 +186,7 @@ impl Client {
         let script = Arc::clone(&broker);
         let backoff = Backoff { first: Duration::from_micros(100), max: Duration::from_millis(1) };
         let options = ClientOptions { backoff, ..ClientOptions::default() };
-        let bootstrap = Fake::bootstrap(move |asked| script.lock().answer(asked));
+        let bootstrap = Fake::bootstrap(move |request| script.lock().respond(request));
         let cluster = Cluster::connect(bootstrap, options).await.unwrap();
         let options = ProducerOptions { transactional_id: Some("id".to_owned()), ..Default::default() };
         let (mut producer, _deliveries) = Producer::start(cluster.clone(), options).unwrap();
@@ -189,8 +194,8 @@ impl Client {
         Self { broker, cluster, producer, topic, _deliveries }
     }
 
-    fn refuse(&self, key: ApiKey, code: ErrorCode) {
-        self.broker.lock().refuse.push_back((key, code));
+    fn reject(&self, key: ApiKey, code: ErrorCode) {
+        self.broker.lock().reject.push_back((key, code));
     }
 
     fn append(&mut self) {
@@ -233,7 +238,7 @@ async fn each_transaction_has_an_epoch_of_its_own_where_brokers_add_partitions()
 }
 
 #[tokio::test]
-async fn an_older_cluster_is_told_of_partitions_and_offsets_first() {
+async fn on_an_older_cluster_partitions_and_offsets_are_added_first() {
     let mut client = Client::new(false).await;
     client.transaction().await.unwrap();
     client.transaction().await.unwrap();
@@ -254,10 +259,10 @@ async fn an_older_cluster_is_told_of_partitions_and_offsets_first() {
 }
 
 #[tokio::test]
-async fn a_record_that_is_refused_takes_the_transaction_back_and_the_next_one_is_whole() {
+async fn a_record_that_is_rejected_takes_the_transaction_back_and_the_next_one_is_whole() {
     for is_implicit in [true, false] {
         let mut client = Client::new(is_implicit).await;
-        client.refuse(ApiKey::Produce, ErrorCode::InvalidRecord);
+        client.reject(ApiKey::Produce, ErrorCode::InvalidRecord);
         let error = client.transaction().await.unwrap_err();
         assert!(matches!(&error, TransactionError::NotWritten(_)) && !error.is_final(), "{error}");
         client.producer.abort().await.unwrap();
@@ -282,21 +287,21 @@ async fn nothing_is_ended_that_has_not_begun() {
 }
 
 #[tokio::test]
-async fn a_commit_whose_answer_is_lost_is_asked_for_again_and_one_in_progress_is_waited_for() {
+async fn a_commit_is_retried_after_a_lost_response_and_awaited_while_in_progress() {
     let mut client = Client::new(true).await;
-    client.refuse(ApiKey::InitProducerId, ErrorCode::ConcurrentTransactions);
-    client.refuse(ApiKey::EndTxn, ErrorCode::NetworkException);
-    client.refuse(ApiKey::EndTxn, ErrorCode::ConcurrentTransactions);
+    client.reject(ApiKey::InitProducerId, ErrorCode::ConcurrentTransactions);
+    client.reject(ApiKey::EndTxn, ErrorCode::NetworkException);
+    client.reject(ApiKey::EndTxn, ErrorCode::ConcurrentTransactions);
     client.transaction().await.unwrap();
     let expected = ["init as -1", "init as -1", "batch 0 of epoch 0", "EndTxn lost", "commit 0", "commit 0"];
     assert_eq!(client.heard(), expected);
 }
 
 #[tokio::test]
-async fn who_is_shut_out_hears_so_and_may_take_the_id_anew() {
+async fn a_fenced_producer_fails_and_may_initialize_again() {
     for key in [ApiKey::Produce, ApiKey::EndTxn] {
         let mut client = Client::new(true).await;
-        client.refuse(key, ErrorCode::InvalidProducerEpoch);
+        client.reject(key, ErrorCode::InvalidProducerEpoch);
         let error = client.transaction().await.unwrap_err();
         assert!(matches!(error, TransactionError::Fenced { .. }), "{error}");
         client.producer.take_over();
@@ -308,7 +313,7 @@ async fn who_is_shut_out_hears_so_and_may_take_the_id_anew() {
 #[tokio::test]
 async fn a_group_that_has_moved_on_takes_no_offsets() {
     let mut client = Client::new(true).await;
-    client.refuse(ApiKey::TxnOffsetCommit, ErrorCode::IllegalGeneration);
+    client.reject(ApiKey::TxnOffsetCommit, ErrorCode::IllegalGeneration);
     client.producer.begin().await.unwrap();
     let error = client.offsets().await.unwrap_err();
     assert!(matches!(error, TransactionError::Rebalanced { .. }), "{error}");

@@ -25,7 +25,7 @@ pub fn request(add: &AddVoter, cluster_id: &str, version: i16) -> AddRaftVoterRe
 }
 
 /// Parses the request of a joining node or an operator.
-pub fn asked(request: &AddRaftVoterRequest) -> VoterChangeRequest {
+pub fn from_request(request: &AddRaftVoterRequest) -> VoterChangeRequest {
     VoterChangeRequest::Add {
         voter: Voter {
             key: ReplicaKey::new(request.voter_id, request.voter_directory_id),
@@ -38,7 +38,7 @@ pub fn asked(request: &AddRaftVoterRequest) -> VoterChangeRequest {
 }
 
 /// Parses the response.
-pub fn answered(response: &AddRaftVoterResponse) -> Response {
+pub fn from_response(response: &AddRaftVoterResponse) -> Response {
     Response::VoterChange {
         error: code(response.error_code),
         message: response.error_message.as_ref().map(ToString::to_string),

@@ -32,7 +32,7 @@ pub fn request(begin: &BeginEpoch, cluster_id: &str) -> begin_request::BeginQuor
 }
 
 /// Parses and validates the request.
-pub fn asked(request: &begin_request::BeginQuorumEpochRequest) -> Result<BeginEpoch, ErrorCode> {
+pub fn from_request(request: &begin_request::BeginQuorumEpochRequest) -> Result<BeginEpoch, ErrorCode> {
     let partition = only(
         &request.topics,
         |topic| &topic.topic_name,
@@ -51,7 +51,7 @@ pub fn asked(request: &begin_request::BeginQuorumEpochRequest) -> Result<BeginEp
 }
 
 /// A response with a top-level error.
-pub fn refused(error: ErrorCode) -> begin_response::BeginQuorumEpochResponse {
+pub fn rejected(error: ErrorCode) -> begin_response::BeginQuorumEpochResponse {
     begin_response::BeginQuorumEpochResponse { error_code: error.code(), ..Default::default() }
 }
 
@@ -76,7 +76,7 @@ pub fn response(error: ErrorCode, leadership: &Leadership) -> begin_response::Be
 }
 
 /// Parses the response.
-pub fn answered(response: &begin_response::BeginQuorumEpochResponse) -> Response {
+pub fn from_response(response: &begin_response::BeginQuorumEpochResponse) -> Response {
     let partition = only(
         &response.topics,
         |topic| &topic.topic_name,

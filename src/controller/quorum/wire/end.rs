@@ -37,7 +37,7 @@ pub fn request(end: &EndEpoch, cluster_id: &str) -> end_request::EndQuorumEpochR
 }
 
 /// Parses and validates the request.
-pub fn asked(request: &end_request::EndQuorumEpochRequest) -> Result<EndEpoch, ErrorCode> {
+pub fn from_request(request: &end_request::EndQuorumEpochRequest) -> Result<EndEpoch, ErrorCode> {
     let partition = only(
         &request.topics,
         |topic| &topic.topic_name,
@@ -63,7 +63,7 @@ pub fn asked(request: &end_request::EndQuorumEpochRequest) -> Result<EndEpoch, E
 }
 
 /// A response with a top-level error.
-pub fn refused(error: ErrorCode) -> end_response::EndQuorumEpochResponse {
+pub fn rejected(error: ErrorCode) -> end_response::EndQuorumEpochResponse {
     end_response::EndQuorumEpochResponse { error_code: error.code(), ..Default::default() }
 }
 
@@ -88,7 +88,7 @@ pub fn response(error: ErrorCode, leadership: &Leadership) -> end_response::EndQ
 }
 
 /// Parses the response.
-pub fn answered(response: &end_response::EndQuorumEpochResponse) -> Response {
+pub fn from_response(response: &end_response::EndQuorumEpochResponse) -> Response {
     let partition = only(
         &response.topics,
         |topic| &topic.topic_name,

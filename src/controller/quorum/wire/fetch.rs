@@ -44,7 +44,7 @@ pub fn request(fetch: &Fetch, cluster_id: &str) -> fetch_request::FetchRequest {
 }
 
 /// Parses and validates a request of this version.
-pub fn asked(request: &fetch_request::FetchRequest, version: i16) -> Result<Fetch, ErrorCode> {
+pub fn from_request(request: &fetch_request::FetchRequest, version: i16) -> Result<Fetch, ErrorCode> {
     let [topic] = &*request.topics else { return Err(ErrorCode::InvalidRequest) };
     let is_metadata = if version >= 13 { topic.topic_id == TOPIC_ID } else { &*topic.topic == TOPIC };
     let [partition] = &*topic.partitions else { return Err(ErrorCode::InvalidRequest) };
@@ -68,7 +68,7 @@ pub fn asked(request: &fetch_request::FetchRequest, version: i16) -> Result<Fetc
 }
 
 /// A response with a top-level error.
-pub fn refused(error: ErrorCode) -> fetch_response::FetchResponse {
+pub fn rejected(error: ErrorCode) -> fetch_response::FetchResponse {
     fetch_response::FetchResponse { error_code: error.code(), ..Default::default() }
 }
 
@@ -118,7 +118,7 @@ pub fn response(fetched: Fetched) -> fetch_response::FetchResponse {
 }
 
 /// Parses the response.
-pub fn answered(response: &fetch_response::FetchResponse) -> Response {
+pub fn from_response(response: &fetch_response::FetchResponse) -> Response {
     let error = code(response.error_code);
     let partition = match &*response.responses {
         [topic] => topic.partitions.first().filter(|partition| partition.partition_index == 0),
@@ -126,7 +126,7 @@ pub fn answered(response: &fetch_response::FetchResponse) -> Response {
     };
     let Some(partition) = partition.filter(|_| error == ErrorCode::None) else {
         let error = if error == ErrorCode::None { ErrorCode::InvalidRequest } else { error };
-        return Response::Fetch(Fetched::refusing(error, Leadership::default()));
+        return Response::Fetch(Fetched::rejecting(error, Leadership::default()));
     };
     let diverging = &partition.diverging_epoch;
     let snapshot = &partition.snapshot_id;

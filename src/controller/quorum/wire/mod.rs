@@ -13,9 +13,9 @@ pub const TOPIC: &str = "__cluster_metadata";
 pub const TOPIC_ID: Uuid = Uuid::ONE;
 
 /// Accepts requests with this cluster's id or with none.
-pub fn check_cluster(asked: Option<&Str>, own: &str) -> Result<(), ErrorCode> {
-    match asked {
-        Some(asked) if **asked != *own => Err(ErrorCode::InconsistentClusterId),
+pub fn check_cluster(request: Option<&Str>, own: &str) -> Result<(), ErrorCode> {
+    match request {
+        Some(request) if **request != *own => Err(ErrorCode::InconsistentClusterId),
         _ => Ok(()),
     }
 }

@@ -38,7 +38,7 @@ pub fn request(fetch: &FetchSnapshot, cluster_id: &str) -> snapshot_request::Fet
 }
 
 /// Parses the request. Fails with INVALID_REQUEST, or with POSITION_OUT_OF_RANGE for a negative position.
-pub fn asked(request: &snapshot_request::FetchSnapshotRequest) -> Result<FetchSnapshot, ErrorCode> {
+pub fn from_request(request: &snapshot_request::FetchSnapshotRequest) -> Result<FetchSnapshot, ErrorCode> {
     let partition = only(
         &request.topics,
         |topic| &topic.name,
@@ -59,7 +59,7 @@ pub fn asked(request: &snapshot_request::FetchSnapshotRequest) -> Result<FetchSn
 }
 
 /// A response with a top-level error.
-pub fn refused(error: ErrorCode) -> snapshot_response::FetchSnapshotResponse {
+pub fn rejected(error: ErrorCode) -> snapshot_response::FetchSnapshotResponse {
     snapshot_response::FetchSnapshotResponse { error_code: error.code(), ..Default::default() }
 }
 
@@ -101,7 +101,7 @@ pub fn response(
 }
 
 /// Parses the response.
-pub fn answered(response: &snapshot_response::FetchSnapshotResponse) -> Response {
+pub fn from_response(response: &snapshot_response::FetchSnapshotResponse) -> Response {
     let partition =
         only(&response.topics, |topic| &topic.name, |topic| &topic.partitions, |partition| partition.index);
     let none = SnapshotId { end_offset: Offset::UNKNOWN, epoch: LeaderEpoch::UNKNOWN };

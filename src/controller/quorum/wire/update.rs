@@ -26,7 +26,7 @@ pub fn request(update: &UpdateVoter, cluster_id: &str) -> update_request::Update
 }
 
 /// Parses the request.
-pub fn asked(request: &update_request::UpdateRaftVoterRequest) -> UpdateVoter {
+pub fn from_request(request: &update_request::UpdateRaftVoterRequest) -> UpdateVoter {
     UpdateVoter {
         epoch: LeaderEpoch(request.current_leader_epoch),
         voter: Voter {
@@ -56,7 +56,7 @@ pub fn response(error: ErrorCode, leadership: &Leadership) -> update_response::U
 }
 
 /// Parses the response.
-pub fn answered(response: &update_response::UpdateRaftVoterResponse) -> Response {
+pub fn from_response(response: &update_response::UpdateRaftVoterResponse) -> Response {
     let leader = &response.current_leader;
     let port = u16::try_from(leader.port).unwrap_or_default();
     let known = (leader.leader_id >= 0 && port > 0).then(|| endpoint(&leader.host, port));

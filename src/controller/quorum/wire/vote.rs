@@ -35,7 +35,7 @@ pub fn request(vote: &Vote, cluster_id: &str) -> vote_request::VoteRequest {
 }
 
 /// Parses and validates the request.
-pub fn asked(request: &vote_request::VoteRequest) -> Result<Vote, ErrorCode> {
+pub fn from_request(request: &vote_request::VoteRequest) -> Result<Vote, ErrorCode> {
     let partition = only(
         &request.topics,
         |topic| &topic.topic_name,
@@ -68,7 +68,7 @@ pub fn asked(request: &vote_request::VoteRequest) -> Result<Vote, ErrorCode> {
 }
 
 /// A response with a top-level error.
-pub fn refused(error: ErrorCode) -> vote_response::VoteResponse {
+pub fn rejected(error: ErrorCode) -> vote_response::VoteResponse {
     vote_response::VoteResponse { error_code: error.code(), ..vote_response::VoteResponse::default() }
 }
 
@@ -94,7 +94,7 @@ pub fn response(error: ErrorCode, leadership: &Leadership, granted: bool) -> vot
 }
 
 /// Parses the response.
-pub fn answered(response: &vote_response::VoteResponse) -> Response {
+pub fn from_response(response: &vote_response::VoteResponse) -> Response {
     let partition = only(
         &response.topics,
         |topic| &topic.topic_name,

@@ -30,7 +30,7 @@ impl ClassicGroup {
     }
 
     /// After a phase of a rebalance, which has visited every member anyway.
-    pub(super) fn check_all_answered(&self) {
+    pub(super) fn check_none_pending(&self) {
         if !cfg!(debug_assertions) {
             return;
         }

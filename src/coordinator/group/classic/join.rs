@@ -34,7 +34,7 @@ impl ClassicGroup {
         let request = join.request;
         let rejected = |code, member_id: &Str| Some(join_error(code, member_id.clone()));
         let is_unknown = request.member_id.is_empty();
-        let answer = if !self.accepts(&request.member_id, step.settings.max_size) {
+        let response = if !self.accepts(&request.member_id, step.settings.max_size) {
             self.remove(step, &request.member_id);
             rejected(ErrorCode::GroupMaxSizeReached, &Str::empty())
         } else if self.state == ClassicState::Dead {
@@ -46,8 +46,8 @@ impl ClassicGroup {
         } else {
             self.join_known(step, join)
         };
-        if let Some(answer) = answer {
-            respond_to_join(step, join.token, answer);
+        if let Some(response) = response {
+            respond_to_join(step, join.token, response);
         }
     }
 

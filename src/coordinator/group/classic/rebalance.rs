@@ -124,7 +124,7 @@ impl ClassicGroup {
         self.transition(step, ClassicState::CompletingRebalance);
         debug!(group = %self.id, generation = self.generation, members = self.members.len(), "all members joined, completing rebalance");
         self.respond_to_joins(step);
-        self.check_all_answered();
+        self.check_none_pending();
         step.timers.set(&self.id, Timer::Sync, step.now.timer_ms + self.rebalance_timeout_ms());
     }
 
@@ -195,7 +195,7 @@ impl ClassicGroup {
                 step.timers.set(&self.id, Timer::Session(member_id), step.now.timer_ms + session_ms);
             }
         }
-        self.check_all_answered();
+        self.check_none_pending();
     }
 
     pub(super) fn sync_response(&self, member_id: &Str) -> SyncGroupResponse {

@@ -39,8 +39,8 @@ impl State {
         let members = group.upgraded_members(step.image)?;
         let responses: Vec<_> =
             group.members.values().flat_map(|member| rebalance_responses(member)).collect();
-        for (token, answer) in responses {
-            step.effects.respond(token, answer);
+        for (token, response) in responses {
+            step.effects.respond(token, response);
         }
         for timer in [Timer::Join, Timer::Sync] {
             step.timers.cancel(&group.id, timer);

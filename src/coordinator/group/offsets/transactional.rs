@@ -125,8 +125,8 @@ mod tests {
         };
         let requested = ClientRequest { token: Token(0), client: Client::default(), version, request };
         let mut effects = shard.handle(context, requested);
-        let (_, answer) = effects.responses.remove(0);
-        (answer, effects)
+        let (_, response) = effects.responses.remove(0);
+        (response, effects)
     }
 
     fn commit(group: &str, offset: i64) -> OffsetCommitRequest {
@@ -150,8 +150,8 @@ mod tests {
 
     fn in_transaction(shard: &mut Shard, version: i16, request: OffsetCommitRequest) -> (ErrorCode, Effects) {
         let commit = TransactionalCommit { producer_id: PRODUCER, producer_epoch: ProducerEpoch(3), request };
-        let (answer, effects) = handle(shard, version, Request::TxnOffsetCommit(commit));
-        let Response::OffsetCommit(response) = answer else { panic!("{answer:?}") };
+        let (outcome, effects) = handle(shard, version, Request::TxnOffsetCommit(commit));
+        let Response::OffsetCommit(response) = outcome else { panic!("{outcome:?}") };
         (ErrorCode::from_wire(response.topics[0].partitions[0].error_code), effects)
     }
 
@@ -170,8 +170,8 @@ mod tests {
         };
         let mut send = |require_stable| {
             let request = Request::OffsetFetch { group: group.clone(), require_stable };
-            let (answer, _) = handle(shard, 10, request);
-            let Response::OffsetFetch(response) = answer else { panic!("{answer:?}") };
+            let (outcome, _) = handle(shard, 10, request);
+            let Response::OffsetFetch(response) = outcome else { panic!("{outcome:?}") };
             response.topics[0].partitions[0].clone()
         };
         (send(false).committed_offset, ErrorCode::from_wire(send(true).error_code))
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_for_a_transaction_is_read_back_as_part_of_it() {
+    fn records_written_for_a_transaction_are_read_back_as_part_of_it() {
         let mut shard = Shard::new();
         let (_, effects) = in_transaction(&mut shard, 3, commit("g", 10));
         let batches = effects.batches(0, Compression::NONE, 1 << 20).unwrap();

@@ -130,7 +130,7 @@ impl State {
         pending_response: PendingResponse,
         failures: &BTreeMap<(Uuid, i32), ErrorCode>,
     ) {
-        let answer = match pending_response {
+        let response = match pending_response {
             PendingResponse::Alter(mut responses) => {
                 for topic in &mut responses {
                     for partition in &mut topic.partitions {
@@ -164,7 +164,7 @@ impl State {
                 deletion(&group_id, failures.values().next().copied().map(unconfirmed))
             }
         };
-        step.effects.respond(token, answer);
+        step.effects.respond(token, response);
     }
 }
 

@@ -83,8 +83,8 @@ fn alter(fixture: &mut Fixture, start_offset: i64) -> Option<Response> {
     fixture.send(0, Request::AlterShareGroupOffsets(request)).1
 }
 
-fn code_of(answer: Response) -> ErrorCode {
-    ErrorCode::from_wire(match answer {
+fn code_of(response: Response) -> ErrorCode {
+    ErrorCode::from_wire(match response {
         Response::DeleteGroup(result) => result.error_code,
         Response::AlterShareGroupOffsets(it) => {
             it.responses.first().map_or(it.error_code, |it| it.partitions[0].error_code)

@@ -47,9 +47,9 @@ impl Tasks {
 
     /// The three lists of a message, sorted.
     pub(super) fn to_lists<T>(&self, entry: impl Fn(Role, TaskList) -> T) -> [Vec<T>; 3] {
-        ROLES.map(|wanted| {
+        ROLES.map(|requested| {
             let mut lists: Vec<TaskList> = Vec::new();
-            for (_, (id, partition), epoch) in self.iter().filter(|(role, ..)| *role == wanted) {
+            for (_, (id, partition), epoch) in self.iter().filter(|(role, ..)| *role == requested) {
                 if lists.last().is_none_or(|list| list.subtopology_id != *id) {
                     lists.push(TaskList { subtopology_id: id.clone(), ..TaskList::default() });
                 }
@@ -58,7 +58,7 @@ impl Tasks {
                     list.epochs.push(epoch);
                 }
             }
-            lists.into_iter().map(|list| entry(wanted, list)).collect()
+            lists.into_iter().map(|list| entry(requested, list)).collect()
         })
     }
 

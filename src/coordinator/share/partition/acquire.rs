@@ -141,10 +141,10 @@ impl SharePartition {
         context: ShareContext<'_>,
     ) -> bool {
         let available: i64 = self.window.available_from(0).map(Run::count).sum();
-        let count_wanted = self.window.count() - available + request.records_max;
+        let count_requested = self.window.count() - available + request.records_max;
         let mut scanned = 0;
         while scanned < SCAN_BYTES_MAX {
-            let missing = (count_wanted - self.window.count()).min(self.free_capacity(context));
+            let missing = (count_requested - self.window.count()).min(self.free_capacity(context));
             if missing <= 0 {
                 return false;
             }

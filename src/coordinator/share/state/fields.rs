@@ -24,8 +24,8 @@ fn put(tags: &mut UnknownTags, tag: u32, numbers: &[i64]) {
     tags.push(tag, numbers.iter().flat_map(|number| number.to_be_bytes()).collect());
 }
 
-fn get<const N: usize>(tags: &UnknownTags, wanted: u32) -> Option<[i64; N]> {
-    let (_, bytes) = tags.iter().find(|(tag, _)| *tag == wanted)?;
+fn get<const N: usize>(tags: &UnknownTags, requested: u32) -> Option<[i64; N]> {
+    let (_, bytes) = tags.iter().find(|(tag, _)| *tag == requested)?;
     Some(bytes.as_chunks().0.first_chunk()?.map(i64::from_be_bytes))
 }
 

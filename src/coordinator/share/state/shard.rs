@@ -96,7 +96,7 @@ impl Shard {
         let start_offset = requested.progress.start_offset;
         let record = match self.decide(context, operation, &key, requested) {
             Ok(change) => change.map(|change| StateRecord { key: key.clone(), change }),
-            Err(refusal) => return (None, Err(refusal)),
+            Err(rejection) => return (None, Err(rejection)),
         };
         let before = self.state(&key).filter(|_| cfg!(debug_assertions)).map(State::without_batches);
         self.apply_all(context, record.as_slice());
@@ -108,12 +108,12 @@ impl Shard {
         if operation == Operation::Initialize && record.is_some() {
             entry.initial_offset = Some(start_offset);
         }
-        let answer = match operation {
+        let response = match operation {
             Operation::Read => State { sequence: sequence.and(entry.sequence), ..entry.state.clone() },
             Operation::Summarize => entry.state.without_batches(),
             Operation::Initialize | Operation::Write | Operation::Delete => State::default(),
         };
-        (record, Ok(answer))
+        (record, Ok(response))
     }
 
     fn decide(

@@ -105,7 +105,7 @@ fn redpanda_6018_an_open_transaction_survives_an_election() {
 }
 
 #[test]
-fn the_next_coordinator_completes_what_was_prepared() {
+fn the_next_coordinator_completes_prepared_transactions() {
     for commits in [true, false] {
         let mut fixture = Fixture::new(2);
         let producer = fixture.init(None).unwrap();
@@ -137,7 +137,7 @@ fn a_transaction_whose_topics_are_deleted_completes_immediately() {
 #[test]
 fn append_errors_map_to_coordinator_errors() {
     use ErrorCode::{CoordinatorNotAvailable, NotCoordinator, UnknownServerError};
-    for (code, told) in [
+    for (code, reported) in [
         (ErrorCode::UnknownTopicOrPartition, CoordinatorNotAvailable),
         (ErrorCode::NotEnoughReplicas, CoordinatorNotAvailable),
         (ErrorCode::NotEnoughReplicasAfterAppend, CoordinatorNotAvailable),
@@ -148,6 +148,6 @@ fn append_errors_map_to_coordinator_errors() {
         (ErrorCode::RecordListTooLarge, UnknownServerError),
         (ErrorCode::CorruptMessage, ErrorCode::CorruptMessage),
     ] {
-        assert_eq!(append_error(code), told, "{code:?}");
+        assert_eq!(append_error(code), reported, "{code:?}");
     }
 }

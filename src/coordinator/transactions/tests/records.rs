@@ -57,7 +57,7 @@ fn the_cluster_may_change_the_version_between_two_transactions() {
 }
 
 #[test]
-fn limits_transactional_ids_are_text_and_nothing_else() {
+fn transactional_ids_are_text_and_nothing_else() {
     let mut fixture = Fixture::new(2);
     for id in ["../../etc/passwd", "a\0b", "grün-🦀", " "] {
         let request = InitProducerIdRequest { transactional_id: Some(id.into()), ..Default::default() };

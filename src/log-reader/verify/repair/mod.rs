@@ -114,10 +114,10 @@ pub fn repair_partition(
         recovered.segments_checked
     );
     done.push(RepairAction::new(dir, what));
-    if let Some(fault) = recovered.fault {
+    if let Some(error) = recovered.error {
         done.push(RepairAction::new(
             dir,
-            format!("{} bytes removed from the end: {fault}", recovered.bytes_truncated),
+            format!("{} bytes removed from the end: {error}", recovered.bytes_truncated),
         ));
     }
     Ok(PartitionRepair { done, undecided })

@@ -85,7 +85,7 @@ struct Outgoing {
 
 struct Waiting {
     correlation_id: i32,
-    answer: oneshot::Sender<ResponseFrame>,
+    response: oneshot::Sender<ResponseFrame>,
 }
 
 impl Connection {
@@ -110,12 +110,12 @@ impl Connection {
             let connecting = async {
                 let endpoints = stream::endpoints(address, options.tls.as_ref())
                     .await
-                    .map_err(|error| refused(&peer, error))?;
+                    .map_err(|error| connect_error(&peer, error))?;
                 Self::connect_by_any(&peer, endpoints, options, deadline).await
             };
             tokio::select! {
                 outcome = connecting => outcome,
-                () = options.clock.wait_until(deadline) => Err(refused(&peer, io::ErrorKind::TimedOut.into())),
+                () = options.clock.wait_until(deadline) => Err(connect_error(&peer, io::ErrorKind::TimedOut.into())),
             }
         })
     }
@@ -167,14 +167,14 @@ impl Connection {
             (left / u32::try_from(endpoints.len().max(1)).unwrap_or(u32::MAX)).min(FALLBACK_DELAY_MAX);
         let mut endpoints = endpoints.into_iter();
         let mut attempts = JoinSet::new();
-        let mut failed = refused(peer, io::ErrorKind::AddrNotAvailable.into());
+        let mut failed = connect_error(peer, io::ErrorKind::AddrNotAvailable.into());
         loop {
             let is_last = match endpoints.next() {
                 Some(endpoint) => {
                     let peer = Arc::clone(peer);
                     let options = options.clone();
                     attempts.spawn(async move {
-                        let halves = endpoint.connect().await.map_err(|error| refused(&peer, error))?;
+                        let halves = endpoint.connect().await.map_err(|error| connect_error(&peer, error))?;
                         Self::open(peer, halves, options).await
                     });
                     endpoints.len() == 0
@@ -309,7 +309,7 @@ impl Connection {
     /// Sends `request` in the highest common version and waits for the response.
     pub async fn call<R: Request>(&self, request: &R) -> Result<R::Response, ConnectionError> {
         let version = self.version_of::<R>(i16::MAX)?;
-        self.start(request, version, self.shared.options.request_timeout)?.answer().await
+        self.start(request, version, self.shared.options.request_timeout)?.response().await
     }
 
     /// Sends a request of any type and returns the frame of its response.
@@ -319,8 +319,8 @@ impl Connection {
         request: &(dyn AnyMessage + Sync),
         version: i16,
     ) -> ResponseFrame {
-        let asked = self.start_any(api, request, version, self.shared.options.request_timeout)?;
-        asked.frame(None).await
+        let in_flight = self.start_any(api, request, version, self.shared.options.request_timeout)?;
+        in_flight.frame(None).await
     }
 
     /// Queues `request` without waiting. Requests are sent in the order of these calls.
@@ -330,7 +330,7 @@ impl Connection {
         version: i16,
         timeout: Duration,
     ) -> Result<Pending<R>, ConnectionError> {
-        Ok(Pending { asked: self.start_any(R::KEY, request, version, timeout)?, request: PhantomData })
+        Ok(Pending { in_flight: self.start_any(R::KEY, request, version, timeout)?, request: PhantomData })
     }
 
     fn start_any(
@@ -340,8 +340,8 @@ impl Connection {
         version: i16,
         timeout: Duration,
     ) -> Result<InFlight, ConnectionError> {
-        let (answer, receiver) = oneshot::channel();
-        self.shared.queue_request(api, request, version, Some(answer), None)?;
+        let (response, receiver) = oneshot::channel();
+        self.shared.queue_request(api, request, version, Some(response), None)?;
         Ok(InFlight { shared: Arc::clone(&self.shared), receiver, api, version, timeout })
     }
 
@@ -367,7 +367,7 @@ impl Connection {
         loop {
             let timeout = self.shared.options.connect_timeout;
             let pending = self.start(&request, version, timeout)?;
-            let frame = pending.asked.frame(None).await?;
+            let frame = pending.in_flight.frame(None).await?;
             let (code, response) = self.decode_api_versions(&frame, version)?;
             if code == ErrorCode::UnsupportedVersion && version > 0 {
                 let theirs = ApiVersions::new(&response).range(ApiKey::ApiVersions);
@@ -376,7 +376,7 @@ impl Connection {
             }
             return match ErrorCode::from_wire(response.error_code) {
                 ErrorCode::None => Ok(ApiVersions::new(&response)),
-                code => Err(ConnectionError::Refused { peer: Arc::clone(&self.shared.peer), code }),
+                code => Err(ConnectionError::Rejected { peer: Arc::clone(&self.shared.peer), code }),
             };
         }
     }
@@ -397,7 +397,7 @@ impl Connection {
 
 /// An in-flight request. Dropping it discards the response.
 pub struct Pending<R: Request> {
-    asked: InFlight,
+    in_flight: InFlight,
     request: PhantomData<fn() -> R>,
 }
 
@@ -413,22 +413,22 @@ struct InFlight {
 impl<R: Request> Pending<R> {
     /// The version that was sent.
     pub fn version(&self) -> i16 {
-        self.asked.version
+        self.in_flight.version
     }
 
     /// Waits for the response. A timeout breaks the connection, because later responses would queue behind this one.
-    pub async fn answer(self) -> Result<R::Response, ConnectionError> {
-        self.answer_timed_from(None).await
+    pub async fn response(self) -> Result<R::Response, ConnectionError> {
+        self.response_timed_from(None).await
     }
 
-    /// Like [`Pending::answer`], but the timeout starts only when `start` resolves.
-    pub async fn answer_timed_from(
+    /// Like [`Pending::response`], but the timeout starts only when `start` resolves.
+    pub async fn response_timed_from(
         self,
         start: Option<Boxed<'static, ()>>,
     ) -> Result<R::Response, ConnectionError> {
-        let peer = Arc::clone(&self.asked.shared.peer);
+        let peer = Arc::clone(&self.in_flight.shared.peer);
         let version = self.version();
-        let frame = self.asked.frame(start).await?;
+        let frame = self.in_flight.frame(start).await?;
         decode::<R>(&peer, frame, version)
     }
 }
@@ -444,7 +444,7 @@ impl InFlight {
             };
             tokio::select! {
                 biased;
-                answer = self.receiver => answer.unwrap_or_else(|_| Err(self.shared.gone())),
+                response = self.receiver => response.unwrap_or_else(|_| Err(self.shared.gone())),
                 () = timer => {
                     let late = ConnectionError::TimedOut {
                         peer: Arc::clone(&self.shared.peer),
@@ -486,7 +486,7 @@ impl Shared {
         api: ApiKey,
         request: &dyn AnyMessage,
         version: i16,
-        answer: Option<oneshot::Sender<ResponseFrame>>,
+        response: Option<oneshot::Sender<ResponseFrame>>,
         written: Option<oneshot::Sender<()>>,
     ) -> Result<(), ConnectionError> {
         let mut queue = self.queue.lock();
@@ -498,7 +498,7 @@ impl Shared {
             .map_err(|source| ConnectionError::Encode { api, version, source })?;
         queue.next_correlation_id = correlation_id.wrapping_add(1) & i32::MAX;
         let request = Outgoing { pieces, written };
-        let waiting = answer.map(|answer| Waiting { correlation_id, answer });
+        let waiting = response.map(|response| Waiting { correlation_id, response });
         let is_of_login = matches!(api, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
         if let Some(held) = queue.held.as_mut().filter(|_| !is_of_login) {
             held.push((request, waiting));
@@ -520,7 +520,7 @@ impl Shared {
         for waiting in
             waiting.into_iter().chain(held.into_iter().flatten().filter_map(|(_, waiting)| waiting))
         {
-            let _ = waiting.answer.send(Err(reason.clone()));
+            let _ = waiting.response.send(Err(reason.clone()));
         }
         self.abort_tasks();
     }
@@ -540,7 +540,7 @@ impl Shared {
         let oldest = self.queue.lock().waiting.pop_front();
         match (got, oldest) {
             (Some(got), Some(waiting)) if got == waiting.correlation_id => {
-                let _ = waiting.answer.send(Ok(frame));
+                let _ = waiting.response.send(Ok(frame));
                 Ok(())
             }
             (got, oldest) => {
@@ -551,7 +551,7 @@ impl Shared {
                     expected,
                 };
                 if let Some(waiting) = oldest {
-                    let _ = waiting.answer.send(Err(error.clone()));
+                    let _ = waiting.response.send(Err(error.clone()));
                 }
                 Err(error)
             }
@@ -571,7 +571,7 @@ impl Drop for Shared {
     }
 }
 
-fn refused(peer: &Arc<str>, error: io::Error) -> ConnectionError {
+fn connect_error(peer: &Arc<str>, error: io::Error) -> ConnectionError {
     if error.kind() == io::ErrorKind::InvalidData {
         return insecure(peer, &error);
     }

@@ -29,26 +29,26 @@ async fn connect(dial: &Arc<dyn Dial>, options: ConnectionOptions) -> Result<Con
     Connection::connect_until(&Target::Dial(dial.as_ref()), &options, deadline).await
 }
 
-fn metadata(asked: &MockRequest) -> MockResponse {
-    asked.answer(&MetadataResponse { controller_id: 7, ..Default::default() })
+fn metadata(request: &MockRequest) -> MockResponse {
+    request.respond(&MetadataResponse { controller_id: 7, ..Default::default() })
 }
 
-fn usual(asked: &MockRequest) -> MockResponse {
-    match asked.key() {
-        ApiKey::ApiVersions => asked.respond_api_versions(),
-        _ => metadata(asked),
+fn usual(request: &MockRequest) -> MockResponse {
+    match request.key() {
+        ApiKey::ApiVersions => request.respond_api_versions(),
+        _ => metadata(request),
     }
 }
 
 fn raw(frame: &'static [u8]) -> impl Fn(MockRequest) -> MockResponse {
-    move |asked| match asked.key() {
-        ApiKey::ApiVersions => asked.respond_api_versions(),
+    move |request| match request.key() {
+        ApiKey::ApiVersions => request.respond_api_versions(),
         _ => MockResponse::Bytes(Bytes::from_static(frame)),
     }
 }
 
 #[tokio::test]
-async fn pipelined_requests_get_their_own_answers() {
+async fn pipelined_requests_get_their_own_responses() {
     let connection = connect(&Fake::dialer(|a| usual(&a)), ConnectionOptions::default()).await.unwrap();
     let timeout = Duration::from_secs(10);
     let pending: Vec<_> = (0..=12)
@@ -56,16 +56,16 @@ async fn pipelined_requests_get_their_own_answers() {
         .collect();
     for (version, pending) in pending.into_iter().enumerate() {
         let controller = if version == 0 { -1 } else { 7 };
-        assert_eq!(pending.answer().await.unwrap().controller_id, controller, "{version}");
+        assert_eq!(pending.response().await.unwrap().controller_id, controller, "{version}");
     }
 }
 
 /// Of a name's addresses the first refuses, a broker hangs behind the second, and the third is well.
 #[tokio::test]
-async fn the_next_address_of_a_name_is_tried_where_one_refuses_or_is_silent() {
+async fn the_next_address_of_a_name_is_tried_where_one_rejects_or_is_silent() {
     let nobody = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let silent = mock_broker::listen_tcp(|_| MockResponse::Nothing).await;
-    let well = mock_broker::listen_tcp(|asked| usual(&asked)).await;
+    let well = mock_broker::listen_tcp(|request| usual(&request)).await;
     let endpoints = vec![Endpoint::Tcp(nobody), Endpoint::Tcp(silent), Endpoint::Tcp(well)];
     let (peer, options): (Arc<str>, _) = ("name:9092".into(), ConnectionOptions::default());
     // A third of this each; nothing ends when it is up.
@@ -77,25 +77,25 @@ async fn the_next_address_of_a_name_is_tried_where_one_refuses_or_is_silent() {
 }
 
 #[tokio::test]
-async fn an_older_broker_is_asked_again_in_a_version_it_knows() {
-    let dial = Fake::dialer(|asked| match (asked.key(), asked.header.api_version) {
-        (ApiKey::ApiVersions, 0..=2) => asked.respond_api_versions(),
+async fn an_older_broker_is_retried_in_a_version_it_knows() {
+    let dial = Fake::dialer(|request| match (request.key(), request.header.api_version) {
+        (ApiKey::ApiVersions, 0..=2) => request.respond_api_versions(),
         (ApiKey::ApiVersions, _) => {
             let known = ApiVersion { api_key: 18, max_version: 2, ..Default::default() };
             let response =
                 ApiVersionsResponse { error_code: 35, api_keys: vec![known], ..Default::default() };
-            let id = asked.header.correlation_id;
+            let id = request.header.correlation_id;
             let pieces = frame::encode_response(id, ApiKey::ApiVersions, 0, &response).unwrap();
             MockResponse::Bytes(frame::join(&pieces).unwrap())
         }
-        _ => metadata(&asked),
+        _ => metadata(&request),
     });
     let connection = connect(&dial, ConnectionOptions::default()).await.unwrap();
     assert_eq!(connection.call(&MetadataRequest::default()).await.unwrap().controller_id, 7);
 }
 
 #[tokio::test]
-async fn cve_2022_34917_an_announced_size_is_refused_or_waited_for_but_never_allocated() {
+async fn cve_2022_34917_an_announced_size_is_rejected_or_waited_for_but_never_allocated() {
     for frame in [&b"\x7f\xff\xff\xff"[..], b"\xff\xff\xff\xff", b"\0\0\0\0", b"\0\0\0\x03abc"] {
         let connection = connect(&Fake::dialer(raw(frame)), ConnectionOptions::default()).await.unwrap();
         let error = connection.call(&MetadataRequest::default()).await.unwrap_err();
@@ -112,7 +112,7 @@ async fn cve_2022_34917_an_announced_size_is_refused_or_waited_for_but_never_all
 }
 
 #[tokio::test]
-async fn an_answer_to_another_request_breaks_the_connection() {
+async fn a_response_to_another_request_breaks_the_connection() {
     let frame = b"\0\0\0\x06\0\0\x12\x34xx";
     let connection = connect(&Fake::dialer(raw(frame)), ConnectionOptions::default()).await.unwrap();
     let error = connection.call(&MetadataRequest::default()).await.unwrap_err();
@@ -122,7 +122,7 @@ async fn an_answer_to_another_request_breaks_the_connection() {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_none_is_named() {
+async fn a_malformed_response_is_named() {
     let frame = b"\0\0\0\x06\0\0\0\x01\xff\xff";
     let connection = connect(&Fake::dialer(raw(frame)), ConnectionOptions::default()).await.unwrap();
     let error = connection.call(&MetadataRequest::default()).await.unwrap_err();
@@ -131,8 +131,8 @@ async fn an_answer_that_is_none_is_named() {
 
 #[tokio::test]
 async fn a_silent_broker_costs_a_timeout_and_the_connection() {
-    let dial = Fake::dialer(|asked| match asked.key() {
-        ApiKey::ApiVersions => asked.respond_api_versions(),
+    let dial = Fake::dialer(|request| match request.key() {
+        ApiKey::ApiVersions => request.respond_api_versions(),
         _ => MockResponse::Nothing,
     });
     let clock = ManualClock::new(0);

@@ -170,7 +170,7 @@ fn a_version_in_the_request_registers_a_schema_again() {
 }
 
 #[test]
-fn responses_say_where_and_since_when_a_schema_is() {
+fn responses_have_the_location_and_time_of_a_schema() {
     let mut registry = Registry::default();
     registry.register("a", "\"int\"");
     registry.register("b", "\"int\"");
@@ -191,7 +191,7 @@ fn responses_say_where_and_since_when_a_schema_is() {
 }
 
 #[test]
-fn a_descriptor_is_registered_anew_if_an_earlier_text_has_other_message_indexes() {
+fn a_descriptor_is_registered_again_if_an_earlier_text_has_other_message_indexes() {
     let source = r#"syntax = "proto3"; message Order { map<string, string> tags = 1; message Paid { string by = 1; } }"#;
     // The map's entry comes before and after Paid.
     let entry_first = "CgdvLnByb3RvImgKBU9yZGVyEh4KBHRhZ3MYASADKAsyEC5PcmRlci5UYWdzRW50cnkaKwoJVGFnc0VudHJ5EgsKA2tleRgB\

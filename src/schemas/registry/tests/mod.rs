@@ -102,7 +102,7 @@ fn a_schema_has_one_id_wherever_it_is_registered() {
 }
 
 #[test]
-fn deletion_has_two_steps_and_keeps_what_others_mention() {
+fn deletion_has_two_steps_and_keeps_referenced_schemas() {
     let mut registry = Registry::default();
     registry.register("a", &record(&["x"]));
     let reference = json!([{"name": "R", "subject": "a", "version": 1}]);
@@ -165,7 +165,7 @@ fn contexts_count_ids_by_themselves() {
 }
 
 #[test]
-fn modes_say_who_may_write_and_with_which_id() {
+fn modes_decide_who_may_write_and_with_which_id() {
     let mut registry = Registry::default();
     registry.register("a", &record(&["x"]));
     let import = json!({"schema": record(&["i"]), "id": 77, "version": 5});

@@ -34,7 +34,7 @@ pub(crate) enum Exchange {
     },
     Bearer,
     /// The token was rejected, and the client must acknowledge the error.
-    BearerRefused(AuthenticationError),
+    BearerRejected(AuthenticationError),
 }
 
 /// The identity behind a SCRAM exchange.
@@ -73,7 +73,7 @@ impl Step {
 }
 
 /// The error message for the client. It is the same whatever the cause.
-pub(crate) fn told(mechanism: Mechanism, is_again: bool) -> String {
+pub(crate) fn failure_message(mechanism: Mechanism, is_again: bool) -> String {
     if mechanism == Mechanism::OAuthBearer {
         return String::from_utf8_lossy(INVALID_TOKEN).into_owned();
     }
@@ -120,8 +120,8 @@ impl Exchange {
             }
             Self::ScramChallenged { user, subject, server } => {
                 let checked = server.check(token);
-                let subject = subject.map_err(|refused| about(&user, &refused))?;
-                let signature = checked.map_err(|refused| about(&user, &refused))?;
+                let subject = subject.map_err(|rejected| about(&user, &rejected))?;
+                let signature = checked.map_err(|rejected| about(&user, &rejected))?;
                 Ok(proved(signature, subject.principal, subject.expires_ms))
             }
             Self::Bearer => {
@@ -130,10 +130,12 @@ impl Exchange {
                     Ok(accepted) => {
                         Ok(proved(Vec::new(), Principal::user(&accepted.subject), Some(accepted.expires_ms)))
                     }
-                    Err(refused) => Ok(Step::Challenge(INVALID_TOKEN.to_vec(), Self::BearerRefused(refused))),
+                    Err(rejected) => {
+                        Ok(Step::Challenge(INVALID_TOKEN.to_vec(), Self::BearerRejected(rejected)))
+                    }
                 }
             }
-            Self::BearerRefused(refused) => Err(refused),
+            Self::BearerRejected(rejected) => Err(rejected),
         }
     }
 }
@@ -142,9 +144,9 @@ fn proved(last: Vec<u8>, principal: Principal, expires_ms: Option<i64>) -> Step 
     Step::Authenticated { last, principal, expires_ms }
 }
 
-fn about(user: &str, refused: &AuthenticationError) -> AuthenticationError {
+fn about(user: &str, rejected: &AuthenticationError) -> AuthenticationError {
     let hint = if user == NODE_USER { NODE_PASSWORD_HINT } else { "" };
-    AuthenticationError::new(format!("{:?}: {refused}{hint}", shown(user)))
+    AuthenticationError::new(format!("{:?}: {rejected}{hint}", shown(user)))
 }
 
 /// An unknown user is compared against a dummy password, so that timing does not reveal who exists.
@@ -201,9 +203,9 @@ fn accept(bearer: &Bearer, check: &Check, now_ms: i64) -> Result<jwt::Accepted, 
     }?;
     if !bearer.authzid.is_empty() && bearer.authzid != accepted.subject {
         let user = shown(&accepted.subject);
-        let wanted = shown(&bearer.authzid);
+        let requested = shown(&bearer.authzid);
         return Err(AuthenticationError::new(format!(
-            "authorization id {wanted:?} differs from the token's subject {user:?}"
+            "authorization id {requested:?} differs from the token's subject {user:?}"
         )));
     }
     Ok(accepted)

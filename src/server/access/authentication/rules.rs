@@ -90,7 +90,7 @@ pub struct SaslConfig {
     /// `sasl.server.max.receive.size`
     pub(crate) receive_bytes_max: usize,
     /// `connection.failed.authentication.delay.ms`
-    pub(crate) refusal_delay: Duration,
+    pub(crate) rejection_delay: Duration,
 }
 
 /// The SASL configuration of one listener.
@@ -127,7 +127,7 @@ impl SaslConfig {
             listeners: listeners.collect::<Result<_, _>>()?,
             nodes: credential_of_nodes(config),
             receive_bytes_max: config.sasl_receive_bytes_max,
-            refusal_delay: Duration::from_millis(config.failed_authentication_delay_ms),
+            rejection_delay: Duration::from_millis(config.failed_authentication_delay_ms),
         })
     }
 

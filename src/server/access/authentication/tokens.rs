@@ -34,15 +34,15 @@ impl DelegationTokenCache {
             let why = "delegation tokens are disabled: delegation.token.secret.key is not set";
             return (Credential::mock(hash, id, None), Err(AuthenticationError::new(why)));
         };
-        let refused = |why: &str| (key.mock_credential(hash, id), Err(AuthenticationError::new(why)));
+        let rejected = |why: &str| (key.mock_credential(hash, id), Err(AuthenticationError::new(why)));
         let Some(token) = context.image.delegation_tokens().get(id) else {
-            return refused("unknown delegation token");
+            return rejected("unknown delegation token");
         };
         if is_expired(token, context.now_ms) {
-            return refused("the delegation token has expired");
+            return rejected("the delegation token has expired");
         }
         let Ok(owner) = token.owner.parse::<Principal>() else {
-            return refused("the delegation token has an invalid owner");
+            return rejected("the delegation token has an invalid owner");
         };
         let subject = Subject {
             principal: Principal { by_token: true, ..owner },
@@ -52,15 +52,15 @@ impl DelegationTokenCache {
     }
 
     fn credential(&self, key: &TokenKey, hash: Hash, id: &str, context: &ExchangeContext<'_>) -> Credential {
-        let place = (hash.id(), id.to_owned());
-        if let Some(known) = self.credentials.lock().get(&place) {
+        let cache_key = (hash.id(), id.to_owned());
+        if let Some(known) = self.credentials.lock().get(&cache_key) {
             return known.clone();
         }
         // Derive it without holding the lock.
         let credential = key.credential(hash, id);
         let mut credentials = self.credentials.lock();
         credentials.retain(|(_, id), _| context.image.delegation_tokens().contains_key(id));
-        credentials.insert(place, credential.clone());
+        credentials.insert(cache_key, credential.clone());
         credential
     }
 }

@@ -15,18 +15,18 @@ use klamm_security::authorization::{Operation, ResourceType};
 
 use crate::coordinators::{Outcome, PendingOutcome};
 use crate::groups::GroupCoordinator;
-use crate::handlers::coordinated::{answer_all, client_of, failure};
+use crate::handlers::coordinated::{client_of, failure, reply_with_all};
 use crate::request::call::{Call, text};
 
 /// DescribeGroups, versions 0 to 6.
 pub fn describe_groups(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeGroupsRequest = call.decode()?;
     let shows_operations = request.include_authorized_operations;
-    let asked = each(coordinator, &call, Operation::Describe, &request.groups, |group_id| {
+    let pending = each(coordinator, &call, Operation::Describe, &request.groups, |group_id| {
         Request::DescribeGroups(vec![group_id])
     });
     let authorization = call.authorization.clone();
-    Ok(answer_all(call, asked, move |outcomes| {
+    Ok(reply_with_all(call, pending, move |outcomes| {
         let groups = outcomes.into_iter().flat_map(|(group_id, outcome)| match outcome {
             Ok(Response::DescribeGroups(described)) => described,
             outcome => {
@@ -49,8 +49,8 @@ pub fn delete_groups(coordinator: &GroupCoordinator, call: Call) -> Result<Reply
     let mut request: DeleteGroupsRequest = call.decode()?;
     let mut seen = HashSet::new();
     request.groups_names.retain(|name| seen.insert(name.clone()));
-    let asked = each(coordinator, &call, Operation::Delete, &request.groups_names, Request::DeleteGroup);
-    Ok(answer_all(call, asked, |outcomes| {
+    let pending = each(coordinator, &call, Operation::Delete, &request.groups_names, Request::DeleteGroup);
+    Ok(reply_with_all(call, pending, |outcomes| {
         let results = outcomes.into_iter().map(|(group_id, outcome)| match outcome {
             Ok(Response::DeleteGroup(result)) => result,
             outcome => {
@@ -77,24 +77,24 @@ pub(super) fn each(
     request: impl Fn(Str) -> Request,
 ) -> Vec<(Str, PendingOutcome<Response>)> {
     let client = client_of(call);
-    let ask = |group_id: &Str| {
+    let submit = |group_id: &Str| {
         let allowed = call.authorization.group(operation, group_id);
-        let asking = coordinator.ask(allowed, client.clone(), call.version, request(group_id.clone()));
-        (group_id.detached(), asking)
+        let pending = coordinator.submit(allowed, client.clone(), call.version, request(group_id.clone()));
+        (group_id.detached(), pending)
     };
-    group_ids.iter().map(ask).collect()
+    group_ids.iter().map(submit).collect()
 }
 
 /// ListGroups, versions 0 to 5, over all shards on this broker.
 pub fn list_groups(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: ListGroupsRequest = call.decode()?;
-    let asked = coordinator.submit_to_all(call.version, || Request::ListGroups {
+    let pending = coordinator.submit_to_all(call.version, || Request::ListGroups {
         states: request.states_filter.clone(),
         types: request.types_filter.clone(),
     });
-    let asked = asked.into_iter().map(|asking| ((), asking)).collect();
+    let pending = pending.into_iter().map(|submitted| ((), submitted)).collect();
     let authorization = call.authorization.clone();
-    Ok(answer_all(call, asked, move |outcomes: Vec<((), Outcome<Response>)>| {
+    Ok(reply_with_all(call, pending, move |outcomes: Vec<((), Outcome<Response>)>| {
         let mut response = ListGroupsResponse::default();
         for (_, outcome) in outcomes {
             match outcome {

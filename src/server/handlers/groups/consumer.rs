@@ -19,7 +19,7 @@ use super::admin::each;
 use crate::coordinators::Outcome;
 use crate::core::Core;
 use crate::groups::GroupCoordinator;
-use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
+use crate::handlers::coordinated::{client_of, failure, reply_with, reply_with_all};
 use crate::request::call::{Call, text};
 
 pub(super) const HIDDEN_TOPICS: &str =
@@ -58,7 +58,7 @@ pub fn heartbeat(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, De
     let group_id = request.group_id.clone();
     let allowed = call.authorization.group(Operation::Read, &group_id);
     if allowed.is_ok()
-        && let Some(denied) = refused_subscription(&call.authorization, &request)
+        && let Some(denied) = rejected_subscription(&call.authorization, &request)
     {
         let error_code = ErrorCode::from(denied).code();
         return Ok(call.reply(&ConsumerGroupHeartbeatResponse {
@@ -67,8 +67,8 @@ pub fn heartbeat(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, De
         }));
     }
     let request = Request::ConsumerGroupHeartbeat(request);
-    let asking = coordinator.ask(allowed, client_of(&call), call.version, request);
-    Ok(answer(call, asking, |outcome: Outcome<Response>| match outcome {
+    let pending = coordinator.submit(allowed, client_of(&call), call.version, request);
+    Ok(reply_with(call, pending, |outcome: Outcome<Response>| match outcome {
         Ok(Response::ConsumerGroupHeartbeat(response)) => response,
         outcome => ConsumerGroupHeartbeatResponse {
             error_code: failure(&outcome),
@@ -78,7 +78,7 @@ pub fn heartbeat(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, De
 }
 
 /// The denial, if the member subscribes to a topic that it is not authorized to describe.
-fn refused_subscription(
+fn rejected_subscription(
     authorization: &Authorization,
     request: &ConsumerGroupHeartbeatRequest,
 ) -> Option<AuthorizationError> {
@@ -112,11 +112,11 @@ pub fn describe(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, Dec
         );
     }
     let shows_operations = request.include_authorized_operations;
-    let asked = each(coordinator, &call, Operation::Describe, &request.group_ids, |group_id| {
+    let submitted = each(coordinator, &call, Operation::Describe, &request.group_ids, |group_id| {
         Request::ConsumerGroupDescribe(vec![group_id])
     });
     let authorization = call.authorization.clone();
-    Ok(answer_all(call, asked, move |outcomes| {
+    Ok(reply_with_all(call, submitted, move |outcomes| {
         let groups = outcomes.into_iter().flat_map(|(group_id, outcome)| match outcome {
             Ok(Response::ConsumerGroupDescribe(described)) => described,
             outcome => {

@@ -15,20 +15,23 @@ use klamm_security::authorization::{Operation, ResourceType};
 use crate::share::SharePartitionManager;
 
 /// Describes each group once, so that a small request cannot cause a huge response.
-pub(super) fn answer(
+pub(super) fn describe(
     shares: &SharePartitionManager,
     authorization: &Authorization,
     request: &DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
     let mut seen = HashSet::new();
-    let groups = request.groups.iter().filter(|asked| seen.insert(&*asked.group_id)).map(|asked| {
-        let mut group = DescribedGroup { group_id: asked.group_id.clone(), ..Default::default() };
-        match authorization.group(Operation::Describe, &asked.group_id) {
-            Ok(allowed) => group.unknown_tags = encode(&partitions(shares, authorization, allowed.name())),
-            Err(denied) => group.error_code = ErrorCode::from(denied).code(),
-        }
-        group
-    });
+    let groups =
+        request.groups.iter().filter(|requested| seen.insert(&*requested.group_id)).map(|requested| {
+            let mut group = DescribedGroup { group_id: requested.group_id.clone(), ..Default::default() };
+            match authorization.group(Operation::Describe, &requested.group_id) {
+                Ok(allowed) => {
+                    group.unknown_tags = encode(&partitions(shares, authorization, allowed.name()))
+                }
+                Err(denied) => group.error_code = ErrorCode::from(denied).code(),
+            }
+            group
+        });
     DescribeShareGroupOffsetsResponse { groups: groups.collect(), ..Default::default() }
 }
 

@@ -15,7 +15,7 @@ use klamm_security::authorization::Operation;
 
 use crate::coordinators::Outcome;
 use crate::groups::GroupCoordinator;
-use crate::handlers::coordinated::{answer, client_of, failure};
+use crate::handlers::coordinated::{client_of, failure, reply_with};
 use crate::request::call::Call;
 
 /// The first LeaveGroup version with several members.
@@ -23,7 +23,7 @@ const LEAVE_MANY_FROM: i16 = 3;
 /// The first JoinGroup version whose protocol name is null, rather than empty, if there is none.
 const PROTOCOL_NULLABLE_FROM: i16 = 7;
 /// The first SyncGroup version with the protocol type and name.
-const PROTOCOL_SAID_FROM: i16 = 5;
+const PROTOCOL_NAMED_FROM: i16 = 5;
 
 /// JoinGroup, versions 0 to 9.
 pub fn join_group(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
@@ -32,8 +32,8 @@ pub fn join_group(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, D
     let member_id = request.member_id.detached();
     let version = call.version;
     let allowed = call.authorization.group(Operation::Read, &group_id);
-    let asking = coordinator.ask(allowed, client_of(&call), version, Request::JoinGroup(request));
-    Ok(answer(call, asking, move |outcome: Outcome<Response>| {
+    let pending = coordinator.submit(allowed, client_of(&call), version, Request::JoinGroup(request));
+    Ok(reply_with(call, pending, move |outcome: Outcome<Response>| {
         let mut response = match outcome {
             Ok(Response::JoinGroup(response)) => response,
             outcome => {
@@ -50,15 +50,15 @@ pub fn join_group(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, D
 /// SyncGroup, versions 0 to 5.
 pub fn sync_group(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: SyncGroupRequest = call.decode()?;
-    let is_told = request.protocol_type.is_some() && request.protocol_name.is_some();
-    if call.version >= PROTOCOL_SAID_FROM && !is_told {
+    let is_advertised = request.protocol_type.is_some() && request.protocol_name.is_some();
+    if call.version >= PROTOCOL_NAMED_FROM && !is_advertised {
         let error_code = ErrorCode::InconsistentGroupProtocol.code();
         return Ok(call.reply(&SyncGroupResponse { error_code, ..SyncGroupResponse::default() }));
     }
     let group_id = request.group_id.clone();
     let allowed = call.authorization.group(Operation::Read, &group_id);
-    let asking = coordinator.ask(allowed, client_of(&call), call.version, Request::SyncGroup(request));
-    Ok(answer(call, asking, |outcome: Outcome<Response>| match outcome {
+    let pending = coordinator.submit(allowed, client_of(&call), call.version, Request::SyncGroup(request));
+    Ok(reply_with(call, pending, |outcome: Outcome<Response>| match outcome {
         Ok(Response::SyncGroup(response)) => response,
         outcome => SyncGroupResponse { error_code: failure(&outcome), ..SyncGroupResponse::default() },
     }))
@@ -69,8 +69,8 @@ pub fn heartbeat(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, De
     let request: HeartbeatRequest = call.decode()?;
     let group_id = request.group_id.clone();
     let allowed = call.authorization.group(Operation::Read, &group_id);
-    let asking = coordinator.ask(allowed, client_of(&call), call.version, Request::Heartbeat(request));
-    Ok(answer(call, asking, |outcome: Outcome<Response>| match outcome {
+    let pending = coordinator.submit(allowed, client_of(&call), call.version, Request::Heartbeat(request));
+    Ok(reply_with(call, pending, |outcome: Outcome<Response>| match outcome {
         Ok(Response::Heartbeat(response)) => response,
         // The member's session timeout restarts when its group is loaded.
         Err(ErrorCode::CoordinatorLoadInProgress) => HeartbeatResponse::default(),
@@ -88,8 +88,8 @@ pub fn leave_group(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, 
     }
     let group_id = request.group_id.clone();
     let allowed = call.authorization.group(Operation::Read, &group_id);
-    let asking = coordinator.ask(allowed, client_of(&call), version, Request::LeaveGroup(request));
-    Ok(answer(call, asking, move |outcome: Outcome<Response>| {
+    let pending = coordinator.submit(allowed, client_of(&call), version, Request::LeaveGroup(request));
+    Ok(reply_with(call, pending, move |outcome: Outcome<Response>| {
         let mut response = match outcome {
             Ok(Response::LeaveGroup(response)) => response,
             outcome => LeaveGroupResponse { error_code: failure(&outcome), ..LeaveGroupResponse::default() },

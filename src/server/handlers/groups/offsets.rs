@@ -26,7 +26,7 @@ use klamm_security::authorization::{Operation, ResourceType};
 
 use crate::coordinators::{Outcome, PendingOutcome};
 use crate::groups::GroupCoordinator;
-use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
+use crate::handlers::coordinated::{client_of, failure, reply_with, reply_with_all};
 use crate::request::call::Call;
 
 /// The first version of OffsetCommit and OffsetFetch that names topics by id.
@@ -43,7 +43,7 @@ pub fn offset_commit(coordinator: &GroupCoordinator, call: Call) -> Result<Reply
     let allowed = match call.authorization.group(Operation::Read, &group_id) {
         Ok(allowed) => allowed,
         Err(denied) => {
-            let topics = refuse_commit(&request.topics, ErrorCode::from(denied).code());
+            let topics = reject_commit(&request.topics, ErrorCode::from(denied).code());
             return Ok(call.reply(&OffsetCommitResponse { topics, ..OffsetCommitResponse::default() }));
         }
     };
@@ -62,13 +62,14 @@ pub fn offset_commit(coordinator: &GroupCoordinator, call: Call) -> Result<Reply
         return Ok(call.reply(&response));
     }
     let names: Vec<OffsetCommitRequestTopic> = request.topics.clone();
-    let asking = coordinator.ask(Ok(allowed), client_of(&call), call.version, Request::OffsetCommit(request));
-    Ok(answer(call, asking, move |outcome: Outcome<Response>| {
-        let answered = match outcome {
-            Ok(Response::OffsetCommit(answered)) => answered.topics,
-            outcome => refuse_commit(&names, failure(&outcome)),
+    let pending =
+        coordinator.submit(Ok(allowed), client_of(&call), call.version, Request::OffsetCommit(request));
+    Ok(reply_with(call, pending, move |outcome: Outcome<Response>| {
+        let completed = match outcome {
+            Ok(Response::OffsetCommit(completed)) => completed.topics,
+            outcome => reject_commit(&names, failure(&outcome)),
         };
-        response.topics = merged(response.topics, answered);
+        response.topics = merged(response.topics, completed);
         response
     }))
 }
@@ -79,7 +80,7 @@ pub(super) fn split_commit(
     (authorization, by_id): (&Authorization, bool),
     topic: OffsetCommitRequestTopic,
     known: &mut Vec<OffsetCommitRequestTopic>,
-    refused: &mut Vec<OffsetCommitResponseTopic>,
+    rejected: &mut Vec<OffsetCommitResponseTopic>,
 ) {
     let missing = if by_id && topic.name.is_empty() {
         ErrorCode::UnknownTopicId
@@ -91,20 +92,20 @@ pub(super) fn split_commit(
     let found = image.topic(&topic.name).filter(|_| denied.is_none());
     let missing = denied.map_or(missing, ErrorCode::from);
     let OffsetCommitRequestTopic { name, topic_id, partitions, .. } = topic;
-    let (there, absent): (Vec<_>, Vec<_>) = partitions
-        .into_iter()
-        .partition(|asked| found.is_some_and(|found| found.partitions.contains_key(&asked.partition_index)));
+    let (there, absent): (Vec<_>, Vec<_>) = partitions.into_iter().partition(|requested| {
+        found.is_some_and(|found| found.partitions.contains_key(&requested.partition_index))
+    });
     // An unknown topic appears in the response even if the request lists no partitions for it.
     if !absent.is_empty() || found.is_none() {
-        let refuse = |index: i32| OffsetCommitResponsePartition {
+        let reject = |index: i32| OffsetCommitResponsePartition {
             partition_index: index,
             error_code: missing.code(),
             ..OffsetCommitResponsePartition::default()
         };
-        refused.push(OffsetCommitResponseTopic {
+        rejected.push(OffsetCommitResponseTopic {
             name: name.clone(),
             topic_id,
-            partitions: absent.iter().map(|asked| refuse(asked.partition_index)).collect(),
+            partitions: absent.iter().map(|requested| reject(requested.partition_index)).collect(),
             ..OffsetCommitResponseTopic::default()
         });
     }
@@ -118,45 +119,45 @@ pub(super) fn split_commit(
     }
 }
 
-pub(super) fn refuse_commit(
+pub(super) fn reject_commit(
     topics: &[OffsetCommitRequestTopic],
     error_code: i16,
 ) -> Vec<OffsetCommitResponseTopic> {
-    let refuse = |topic: &OffsetCommitRequestTopic| OffsetCommitResponseTopic {
+    let reject = |topic: &OffsetCommitRequestTopic| OffsetCommitResponseTopic {
         name: topic.name.clone(),
         topic_id: topic.topic_id,
         partitions: topic
             .partitions
             .iter()
-            .map(|asked| OffsetCommitResponsePartition {
-                partition_index: asked.partition_index,
+            .map(|requested| OffsetCommitResponsePartition {
+                partition_index: requested.partition_index,
                 error_code,
                 ..OffsetCommitResponsePartition::default()
             })
             .collect(),
         ..OffsetCommitResponseTopic::default()
     };
-    topics.iter().map(refuse).collect()
+    topics.iter().map(reject).collect()
 }
 
 /// Adds the partitions that were rejected up front to the coordinator's response.
 pub(super) fn merged(
-    refused: Vec<OffsetCommitResponseTopic>,
-    mut answered: Vec<OffsetCommitResponseTopic>,
+    rejected: Vec<OffsetCommitResponseTopic>,
+    mut completed: Vec<OffsetCommitResponseTopic>,
 ) -> Vec<OffsetCommitResponseTopic> {
-    if refused.is_empty() {
-        return answered;
+    if rejected.is_empty() {
+        return completed;
     }
     let index =
         |(index, topic): (usize, &OffsetCommitResponseTopic)| ((topic.name.clone(), topic.topic_id), index);
-    let known: HashMap<_, _> = answered.iter().enumerate().map(index).collect();
-    for topic in refused {
+    let known: HashMap<_, _> = completed.iter().enumerate().map(index).collect();
+    for topic in rejected {
         match known.get(&(topic.name.clone(), topic.topic_id)) {
-            Some(index) => answered[*index].partitions.extend(topic.partitions),
-            None => answered.push(topic),
+            Some(index) => completed[*index].partitions.extend(topic.partitions),
+            None => completed.push(topic),
         }
     }
-    answered
+    completed
 }
 
 /// OffsetFetch, versions 1 to 10.
@@ -170,7 +171,7 @@ pub fn offset_fetch(coordinator: &GroupCoordinator, call: Call) -> Result<Reply,
     let require_stable = request.require_stable;
     let client = client_of(&call);
     let authorization = call.authorization.clone();
-    let asked = request.groups.into_iter().map(|mut group| {
+    let requested = request.groups.into_iter().map(|mut group| {
         let group_id = group.group_id.clone();
         let allowed = authorization.group(Operation::Describe, &group_id);
         let mut unknown =
@@ -180,26 +181,26 @@ pub fn offset_fetch(coordinator: &GroupCoordinator, call: Call) -> Result<Reply,
         }
         let plain = group.clone();
         let has_none = group.topics.as_ref().is_some_and(Vec::is_empty) && !unknown.is_empty();
-        let asking = if has_none && allowed.is_ok() {
+        let pending = if has_none && allowed.is_ok() {
             PendingOutcome::Now(Ok(Response::OffsetFetch(fetched_nothing(&group, 0))))
         } else {
             let request = Request::OffsetFetch { group, require_stable };
-            coordinator.ask(allowed, client.clone(), version, request)
+            coordinator.submit(allowed, client.clone(), version, request)
         };
-        ((plain, unknown), asking)
+        ((plain, unknown), pending)
     });
-    let asked = asked.collect();
+    let requested = requested.collect();
     let authorization = call.authorization.clone();
-    Ok(answer_all(
+    Ok(reply_with_all(
         call,
-        asked,
+        requested,
         move |outcomes: Vec<((OffsetFetchRequestGroup, Vec<_>), Outcome<Response>)>| {
-            let groups = outcomes.into_iter().map(|((asked, unknown), outcome)| {
+            let groups = outcomes.into_iter().map(|((requested, unknown), outcome)| {
                 let mut group = match outcome {
                     Ok(Response::OffsetFetch(group)) => group,
-                    outcome => fetched_nothing(&asked, failure(&outcome)),
+                    outcome => fetched_nothing(&requested, failure(&outcome)),
                 };
-                if asked.topics.is_none() {
+                if requested.topics.is_none() {
                     let is_seen =
                         |name: &str| authorization.allows(Operation::Describe, (ResourceType::Topic, name));
                     group.topics.retain(|topic| is_seen(&topic.name));
@@ -257,17 +258,17 @@ fn name_topics(image: &Image, group: &mut OffsetFetchRequestGroup) -> Vec<Offset
     unknown
 }
 
-/// Removes the topics that the client is not authorized to describe, and adds their errors to `refused`.
+/// Removes the topics that the client is not authorized to describe, and adds their errors to `rejected`.
 fn hide_topics(
     authorization: &Authorization,
     group: &mut OffsetFetchRequestGroup,
-    refused: &mut Vec<OffsetFetchResponseTopics>,
+    rejected: &mut Vec<OffsetFetchResponseTopics>,
 ) {
     if let Some(topics) = &mut group.topics {
         topics.retain(|topic| {
             let denied = authorization.topic(Operation::Describe, &topic.name).err();
             let code = denied.map(|denied| ErrorCode::from(denied).code());
-            refused.extend(code.map(|code| nothing_of(topic, code)));
+            rejected.extend(code.map(|code| nothing_of(topic, code)));
             code.is_none()
         });
     }
@@ -306,10 +307,10 @@ fn nothing_of(topic: &OffsetFetchRequestTopics, error_code: i16) -> OffsetFetchR
 }
 
 /// The response for a failed group. It still lists the topics, because old versions have only per-partition errors.
-fn fetched_nothing(asked: &OffsetFetchRequestGroup, error_code: i16) -> OffsetFetchResponseGroup {
-    let topics = asked.topics.iter().flatten().map(|topic| nothing_of(topic, error_code));
+fn fetched_nothing(requested: &OffsetFetchRequestGroup, error_code: i16) -> OffsetFetchResponseGroup {
+    let topics = requested.topics.iter().flatten().map(|topic| nothing_of(topic, error_code));
     OffsetFetchResponseGroup {
-        group_id: asked.group_id.clone(),
+        group_id: requested.group_id.clone(),
         topics: topics.collect(),
         error_code,
         ..OffsetFetchResponseGroup::default()
@@ -344,7 +345,7 @@ fn as_single(groups: Vec<OffsetFetchResponseGroup>, version: i16) -> OffsetFetch
 pub fn delete(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetDeleteRequest = call.decode()?;
     let image = coordinator.core.image();
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     let mut known = Vec::new();
     let group_id = request.group_id.clone();
     let allowed = call.authorization.group(Operation::Delete, &group_id);
@@ -353,26 +354,27 @@ pub fn delete(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, Decod
         let found = image.topic(&topic.name).filter(|_| denied.is_none());
         let missing = denied.map_or(ErrorCode::UnknownTopicOrPartition, ErrorCode::from);
         let mut absent = Vec::new();
-        topic.partitions.retain(|asked| {
-            let is_there = found.is_some_and(|found| found.partitions.contains_key(&asked.partition_index));
+        topic.partitions.retain(|requested| {
+            let is_there =
+                found.is_some_and(|found| found.partitions.contains_key(&requested.partition_index));
             if !is_there {
                 absent.push(OffsetDeleteResponsePartition {
-                    partition_index: asked.partition_index,
+                    partition_index: requested.partition_index,
                     error_code: missing.code(),
                 });
             }
             is_there
         });
         if !absent.is_empty() {
-            refused.push(OffsetDeleteResponseTopic { name: topic.name.clone(), partitions: absent });
+            rejected.push(OffsetDeleteResponseTopic { name: topic.name.clone(), partitions: absent });
         }
         if !topic.partitions.is_empty() || found.is_some() {
             known.push(OffsetDeleteRequestTopic { name: topic.name, partitions: topic.partitions });
         }
     }
     request.topics = known;
-    let asking = coordinator.ask(allowed, client_of(&call), call.version, Request::OffsetDelete(request));
-    Ok(answer(call, asking, move |outcome: Outcome<Response>| {
+    let pending = coordinator.submit(allowed, client_of(&call), call.version, Request::OffsetDelete(request));
+    Ok(reply_with(call, pending, move |outcome: Outcome<Response>| {
         let mut response = match outcome {
             Ok(Response::OffsetDelete(response)) => response,
             outcome => {
@@ -383,7 +385,7 @@ pub fn delete(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, Decod
             let topics = &mut response.topics;
             let known: HashMap<_, _> =
                 topics.iter().enumerate().map(|(index, topic)| (topic.name.clone(), index)).collect();
-            for topic in refused {
+            for topic in rejected {
                 match known.get(&topic.name) {
                     Some(index) => topics[*index].partitions.extend(topic.partitions),
                     None => topics.push(topic),

@@ -20,7 +20,7 @@ use super::consumer::{HIDDEN_TOPICS, hides_any};
 use crate::coordinators::{Outcome, PendingOutcome};
 use crate::core::Core;
 use crate::groups::GroupCoordinator;
-use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
+use crate::handlers::coordinated::{client_of, failure, reply_with, reply_with_all};
 use crate::request::call::{Call, text};
 use crate::share::{DISABLED_MESSAGE, is_enabled};
 
@@ -34,11 +34,11 @@ pub fn share_group_heartbeat(coordinator: &GroupCoordinator, call: Call) -> Resu
             .try_for_each(|name| call.authorization.topic(Operation::Describe, name).map(drop))
             .map(|()| allowed)
     });
-    let asking = ask(coordinator, &call, allowed, Request::ShareGroupHeartbeat(request));
-    Ok(answer(call, asking, |outcome| match outcome {
+    let pending = submit(coordinator, &call, allowed, Request::ShareGroupHeartbeat(request));
+    Ok(reply_with(call, pending, |outcome| match outcome {
         Ok(Response::ShareGroupHeartbeat(response)) => response,
         outcome => {
-            let (error_code, error_message) = refusal(&outcome);
+            let (error_code, error_message) = rejection(&outcome);
             ShareGroupHeartbeatResponse { error_code, error_message, ..Default::default() }
         }
     }))
@@ -47,13 +47,13 @@ pub fn share_group_heartbeat(coordinator: &GroupCoordinator, call: Call) -> Resu
 /// ShareGroupDescribe, version 1. A group with a topic that the client may not describe gets an error instead.
 pub fn share_group_describe(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let ShareGroupDescribeRequest { group_ids, include_authorized_operations, .. } = call.decode()?;
-    let asked = group_ids.iter().map(|id| {
+    let submitted = group_ids.iter().map(|id| {
         let allowed = call.authorization.group(Operation::Describe, id);
-        (id.detached(), ask(coordinator, &call, allowed, Request::ShareGroupDescribe(id.detached())))
+        (id.detached(), submit(coordinator, &call, allowed, Request::ShareGroupDescribe(id.detached())))
     });
-    let asked = asked.collect();
+    let submitted = submitted.collect();
     let authorization = call.authorization.clone();
-    Ok(answer_all(call, asked, move |outcomes| {
+    Ok(reply_with_all(call, submitted, move |outcomes| {
         let groups = outcomes.into_iter().map(|(group_id, outcome)| {
             let mut group = described(&authorization, group_id, outcome);
             if include_authorized_operations && group.error_code == 0 {
@@ -74,7 +74,7 @@ fn described(authorization: &Authorization, group_id: Str, outcome: Outcome<Resp
             }
             (ErrorCode::TopicAuthorizationFailed.code(), text(HIDDEN_TOPICS))
         }
-        outcome => refusal(&outcome),
+        outcome => rejection(&outcome),
     };
     DescribedGroup { group_id, error_code, error_message, ..Default::default() }
 }
@@ -84,11 +84,11 @@ pub fn alter_share_group_offsets(coordinator: &GroupCoordinator, call: Call) -> 
     let request: AlterShareGroupOffsetsRequest = call.decode()?;
     let group_id = request.group_id.clone();
     let allowed = call.authorization.group(Operation::Read, &group_id);
-    let asking = ask(coordinator, &call, allowed, Request::AlterShareGroupOffsets(request));
-    Ok(answer(call, asking, |outcome| match outcome {
+    let pending = submit(coordinator, &call, allowed, Request::AlterShareGroupOffsets(request));
+    Ok(reply_with(call, pending, |outcome| match outcome {
         Ok(Response::AlterShareGroupOffsets(response)) => response,
         outcome => {
-            let (error_code, error_message) = refusal(&outcome);
+            let (error_code, error_message) = rejection(&outcome);
             AlterShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
         }
     }))
@@ -99,11 +99,11 @@ pub fn delete_share_group_offsets(coordinator: &GroupCoordinator, call: Call) ->
     let request: DeleteShareGroupOffsetsRequest = call.decode()?;
     let group_id = request.group_id.clone();
     let allowed = call.authorization.group(Operation::Delete, &group_id);
-    let asking = ask(coordinator, &call, allowed, Request::DeleteShareGroupOffsets(request));
-    Ok(answer(call, asking, |outcome| match outcome {
+    let pending = submit(coordinator, &call, allowed, Request::DeleteShareGroupOffsets(request));
+    Ok(reply_with(call, pending, |outcome| match outcome {
         Ok(Response::DeleteShareGroupOffsets(response)) => response,
         outcome => {
-            let (error_code, error_message) = refusal(&outcome);
+            let (error_code, error_message) = rejection(&outcome);
             DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
         }
     }))
@@ -114,20 +114,20 @@ pub(super) fn check_served(core: &Core) -> Outcome<()> {
     if is_enabled(core) { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
 }
 
-fn ask(
+fn submit(
     coordinator: &GroupCoordinator,
     call: &Call,
     allowed: Result<AuthorizedGroup<'_>, AuthorizationError>,
     request: Request,
 ) -> PendingOutcome<Response> {
     match check_served(&coordinator.core) {
-        Ok(()) => coordinator.ask(allowed, client_of(call), call.version, request),
+        Ok(()) => coordinator.submit(allowed, client_of(call), call.version, request),
         Err(code) => PendingOutcome::Now(Err(code)),
     }
 }
 
 /// The error code and message for an outcome that is not the expected response.
-pub(super) fn refusal<A>(outcome: &Outcome<A>) -> (i16, Option<Str>) {
+pub(super) fn rejection<A>(outcome: &Outcome<A>) -> (i16, Option<Str>) {
     let code = ErrorCode::from_wire(failure(outcome));
     let message = match code {
         ErrorCode::UnsupportedVersion => DISABLED_MESSAGE,

@@ -9,7 +9,7 @@ use klamm_coordinator::{Client, Request, Response};
 use klamm_metadata::{Authorization, Topic};
 use klamm_net::Reply;
 use klamm_protocol::messages::describe_share_group_offsets_request::{
-    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as AskedGroup,
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as RequestedGroup,
 };
 use klamm_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as DescribedGroup,
@@ -20,7 +20,7 @@ use klamm_protocol::{DecodeError, ErrorCode, Str, in_flight};
 use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::Uuid;
 
-use super::share::{check_served, refusal};
+use super::share::{check_served, rejection};
 use crate::broker::Broker;
 use crate::coordinators::Outcome;
 use crate::request::call::Call;
@@ -44,48 +44,48 @@ struct RequestedTopic {
 pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeShareGroupOffsetsRequest = call.decode()?;
     if in_flight::is_requested(&request) {
-        return Ok(call.reply(&super::in_flight::answer(&broker.shares, &call.authorization, &request)));
+        return Ok(call.reply(&super::in_flight::describe(&broker.shares, &call.authorization, &request)));
     }
     let broker = Arc::clone(broker);
     let authorization = call.authorization.clone();
     let version = call.version;
     Ok(Reply::Later(Box::pin(async move {
         let mut response = DescribeShareGroupOffsetsResponse::default();
-        for asked in request.groups {
-            let mut group = DescribedGroup { group_id: asked.group_id.clone(), ..Default::default() };
-            match wanted(&broker, &authorization, asked).await {
-                Ok(wanted) => {
-                    group.topics = describe_topics(&broker, &group.group_id, &wanted, version).await;
+        for requested in request.groups {
+            let mut group = DescribedGroup { group_id: requested.group_id.clone(), ..Default::default() };
+            match requested_topics(&broker, &authorization, requested).await {
+                Ok(topics) => {
+                    group.topics = describe_topics(&broker, &group.group_id, &topics, version).await;
                 }
-                refused => (group.error_code, group.error_message) = refusal(&refused),
+                rejected => (group.error_code, group.error_message) = rejection(&rejected),
             }
             response.groups.push(group);
         }
-        call.answer(&response)
+        call.respond(&response)
     })))
 }
 
 /// The requested partitions, or else all of the group's that the client is authorized to describe.
-async fn wanted(
+async fn requested_topics(
     broker: &Arc<Broker>,
     authorization: &Authorization,
-    asked: AskedGroup,
+    requested: RequestedGroup,
 ) -> Outcome<Vec<RequestedTopic>> {
     check_served(&broker.core)?;
-    let allowed = authorization.group(Operation::Describe, &asked.group_id)?;
+    let allowed = authorization.group(Operation::Describe, &requested.group_id)?;
     let image = broker.core.image();
-    if let Some(topics) = asked.topics {
-        let named = topics.into_iter().map(|asked| {
+    if let Some(topics) = requested.topics {
+        let named = topics.into_iter().map(|requested| {
             let allowed =
-                authorization.topic(Operation::Describe, &asked.topic_name).map_err(ErrorCode::from);
+                authorization.topic(Operation::Describe, &requested.topic_name).map_err(ErrorCode::from);
             let topic = allowed.map(|allowed| image.topic(allowed.name()).cloned());
-            RequestedTopic { name: asked.topic_name, topic, partitions: asked.partitions }
+            RequestedTopic { name: requested.topic_name, topic, partitions: requested.partitions }
         });
         return Ok(named.collect());
     }
-    let request = Request::SharePartitions(asked.group_id.clone());
-    let asking = broker.groups.ask(Ok(allowed), Client::default(), 0, request);
-    let Response::SharePartitions(all) = asking.outcome().await? else {
+    let request = Request::SharePartitions(requested.group_id.clone());
+    let pending = broker.groups.submit(Ok(allowed), Client::default(), 0, request);
+    let Response::SharePartitions(all) = pending.outcome().await? else {
         return Err(ErrorCode::UnknownServerError);
     };
     let seen = all.iter().filter_map(|(topic_id, partitions)| {
@@ -104,11 +104,11 @@ async fn wanted(
 async fn describe_topics(
     broker: &Arc<Broker>,
     group_id: &str,
-    wanted: &[RequestedTopic],
+    requested: &[RequestedTopic],
     version: i16,
 ) -> Vec<DescribedTopic> {
     let group: Arc<str> = group_id.into();
-    let keys = wanted
+    let keys = requested
         .iter()
         .flat_map(|it| it.partitions.iter().filter_map(|index| it.key(&group, *index)))
         .collect();
@@ -116,10 +116,14 @@ async fn describe_topics(
     if version >= LAG_FROM {
         offsets = offsets.with_lags(&broker.core, &broker.leaders).await;
     }
-    let topics = wanted.iter().map(|wanted| DescribedTopic {
-        topic_name: wanted.name.clone(),
-        topic_id: wanted.known().map_or(Uuid::ZERO, |topic| topic.id),
-        partitions: wanted.partitions.iter().map(|index| wanted.describe(&group, *index, &offsets)).collect(),
+    let topics = requested.iter().map(|requested| DescribedTopic {
+        topic_name: requested.name.clone(),
+        topic_id: requested.known().map_or(Uuid::ZERO, |topic| topic.id),
+        partitions: requested
+            .partitions
+            .iter()
+            .map(|index| requested.describe(&group, *index, &offsets))
+            .collect(),
         ..Default::default()
     });
     topics.collect()
@@ -139,7 +143,7 @@ impl RequestedTopic {
         let mut described =
             DescribedPartition { partition_index, start_offset: NO_OFFSET, ..Default::default() };
         if self.topic.is_err() {
-            (described.error_code, described.error_message) = refusal(&self.topic);
+            (described.error_code, described.error_message) = rejection(&self.topic);
         }
         let Some(key) = self.key(group, partition_index) else { return described };
         match offsets.summary(&key) {
@@ -147,7 +151,7 @@ impl RequestedTopic {
                 described.start_offset = summary.start_offset;
                 described.leader_epoch = summary.leader_epoch;
             }
-            failed => (described.error_code, described.error_message) = refusal(&failed),
+            failed => (described.error_code, described.error_message) = rejection(&failed),
         }
         described.lag = offsets.lag(&key).unwrap_or(-1);
         described

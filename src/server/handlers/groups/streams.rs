@@ -25,7 +25,7 @@ use super::consumer::{HIDDEN_TOPICS, check_protocol, hides_any};
 use crate::coordinators::Outcome;
 use crate::core::Core;
 use crate::groups::{GroupCoordinator, InternalTopics};
-use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
+use crate::handlers::coordinated::{client_of, failure, reply_with, reply_with_all};
 use crate::request::call::{Call, text};
 
 /// The TopologyDescriptionStatus of a group whose description was asked for, but is not stored.
@@ -60,18 +60,22 @@ pub fn heartbeat(
             }));
         }
     };
-    let asking =
-        coordinator.ask(Ok(allowed), client_of(&call), call.version, Request::StreamsGroupHeartbeat(request));
+    let pending = coordinator.submit(
+        Ok(allowed),
+        client_of(&call),
+        call.version,
+        Request::StreamsGroupHeartbeat(request),
+    );
     let core = Arc::clone(&coordinator.core);
     let internal_topics = Arc::clone(internal_topics);
     let authorization = call.authorization.clone();
     let controller = call.controller(&core.controller);
-    Ok(answer(call, asking, move |outcome| match outcome {
+    Ok(reply_with(call, pending, move |outcome| match outcome {
         Ok(Response::StreamsGroupHeartbeat { mut response, missing_topics }) => {
             let retry_after_ms = RETRY_AFTER_HEARTBEATS * i64::from(response.heartbeat_interval_ms);
             let mut statuses = response.status.iter_mut().flatten();
             if let Some(status) = statuses.find(|status| status.status_code == MISSING_INTERNAL_TOPICS) {
-                let obstacle = refused_creation(&authorization, &missing_topics).or_else(|| {
+                let obstacle = rejected_creation(&authorization, &missing_topics).or_else(|| {
                     let failures = internal_topics.create(&core, controller, missing_topics, retry_after_ms);
                     (!failures.is_empty()).then(|| format!("creation failed: {}", summarize(failures.iter())))
                 });
@@ -112,15 +116,15 @@ fn check_topics(
 }
 
 /// Why none of the topics is created, if the client lacks the permission for one.
-fn refused_creation(authorization: &Authorization, topics: &[CreatableTopic]) -> Option<String> {
+fn rejected_creation(authorization: &Authorization, topics: &[CreatableTopic]) -> Option<String> {
     if authorization.allows_on_cluster(Operation::Create) {
         return None;
     }
     let names = topics.iter().map(|topic| &topic.name);
-    let refused: Vec<&Str> =
+    let rejected: Vec<&Str> =
         names.filter(|name| authorization.topic(Operation::Create, name).is_err()).collect();
-    (!refused.is_empty())
-        .then(|| format!("the client is not authorized to CREATE {}", summarize(refused.iter())))
+    (!rejected.is_empty())
+        .then(|| format!("the client is not authorized to CREATE {}", summarize(rejected.iter())))
 }
 
 /// StreamsGroupDescribe, versions 0 and 1. A group with a topic that the client may not describe gets an error instead.
@@ -132,12 +136,12 @@ pub fn describe(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, Dec
         ..
     } = call.decode()?;
     if let Err(error) = check_served(&coordinator.core) {
-        let groups = group_ids.into_iter().map(|group_id| refused(group_id, error.fields())).collect();
+        let groups = group_ids.into_iter().map(|group_id| rejected(group_id, error.fields())).collect();
         return Ok(call.reply(&StreamsGroupDescribeResponse { groups, ..Default::default() }));
     }
-    let asked = each(coordinator, &call, Operation::Describe, &group_ids, Request::StreamsGroupDescribe);
+    let submitted = each(coordinator, &call, Operation::Describe, &group_ids, Request::StreamsGroupDescribe);
     let authorization = call.authorization.clone();
-    Ok(answer_all(call, asked, move |outcomes| {
+    Ok(reply_with_all(call, submitted, move |outcomes| {
         let groups =
             outcomes.into_iter().map(|(group_id, outcome)| described(&authorization, group_id, outcome));
         let mut groups: Vec<DescribedGroup> = groups.collect();
@@ -156,7 +160,7 @@ pub fn describe(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, Dec
 fn described(authorization: &Authorization, group_id: Str, outcome: Outcome<Response>) -> DescribedGroup {
     let group = match outcome {
         Ok(Response::StreamsGroupDescribe(group)) => group,
-        outcome => return refused(group_id, (failure(&outcome), None)),
+        outcome => return rejected(group_id, (failure(&outcome), None)),
     };
     let subtopologies = group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
     let names = subtopologies.flat_map(|it| {
@@ -164,12 +168,12 @@ fn described(authorization: &Authorization, group_id: Str, outcome: Outcome<Resp
         it.source_topics.iter().chain(&it.repartition_sink_topics).chain(internal.map(|topic| &topic.name))
     });
     if hides_any(authorization, names) {
-        return refused(group_id, (ErrorCode::TopicAuthorizationFailed.code(), text(HIDDEN_TOPICS)));
+        return rejected(group_id, (ErrorCode::TopicAuthorizationFailed.code(), text(HIDDEN_TOPICS)));
     }
     group
 }
 
-fn refused(group_id: Str, (error_code, error_message): (i16, Option<Str>)) -> DescribedGroup {
+fn rejected(group_id: Str, (error_code, error_message): (i16, Option<Str>)) -> DescribedGroup {
     DescribedGroup { group_id, error_code, error_message, ..Default::default() }
 }
 

@@ -24,11 +24,11 @@ use klamm_security::authorization::Operation;
 use klamm_storage::{VerificationGuard, VerificationRequest};
 use klamm_types::{ProducerEpoch, ProducerId};
 
-use super::offsets::{merged, refuse_commit, split_commit};
+use super::offsets::{merged, reject_commit, split_commit};
 use crate::broker::Broker;
 use crate::coordinators::{Outcome, PendingOutcome, code_for_clients};
 use crate::groups::OFFSETS_TOPIC;
-use crate::handlers::coordinated::{answer, client_of, failure};
+use crate::handlers::coordinated::{client_of, failure, reply_with};
 use crate::request::call::Call;
 use crate::transactions::verifier::{TransactionSupport, VerificationQuery};
 
@@ -43,17 +43,18 @@ pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError
     let allowed = call.authorization.transactional_id(Operation::Write, &request.transactional_id);
     if let Err(denied) = allowed.and_then(|_| call.authorization.group(Operation::Read, &request.group_id)) {
         let topics: Vec<_> = request.topics.into_iter().map(plain).collect();
-        let refused = refuse_commit(&topics, ErrorCode::from(denied).code());
-        return Ok(call.reply(&respond(refused, version)));
+        let rejected = reject_commit(&topics, ErrorCode::from(denied).code());
+        return Ok(call.reply(&respond(rejected, version)));
     }
-    let (transactional_id, commit, refused) = to_offset_commit(broker, &call.authorization, request, version);
+    let (transactional_id, commit, rejected) =
+        to_offset_commit(broker, &call.authorization, request, version);
     let names = commit.request.topics.clone();
     let finish = move |outcome: Outcome<Response>| {
-        let answered = match outcome {
-            Ok(Response::OffsetCommit(answered)) => answered.topics,
-            outcome => refuse_commit(&names, failure(&outcome)),
+        let completed = match outcome {
+            Ok(Response::OffsetCommit(completed)) => completed.topics,
+            outcome => reject_commit(&names, failure(&outcome)),
         };
-        respond(merged(refused, answered), version)
+        respond(merged(rejected, completed), version)
     };
     if commit.request.topics.is_empty() {
         return Ok(call.reply(&finish(Ok(Response::OffsetCommit(Default::default())))));
@@ -65,14 +66,14 @@ pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError
     };
     let Verification::Due(query, guard) = query else {
         let guard = (query == Verification::Open).then_some(None);
-        let asking = broker.groups.commit_transactional_offsets((client, version), commit, guard);
-        return Ok(answer(call, asking, finish));
+        let pending = broker.groups.commit_transactional_offsets((client, version), commit, guard);
+        return Ok(reply_with(call, pending, finish));
     };
     call.forget_frame();
     let broker = Arc::clone(broker);
     Ok(Reply::Later(Box::pin(async move {
-        let said = broker.verifier.verify(&query).await;
-        let asking = match said.first().copied().unwrap_or(ErrorCode::NetworkException) {
+        let codes = broker.verifier.verify(&query).await;
+        let pending = match codes.first().copied().unwrap_or(ErrorCode::NetworkException) {
             ErrorCode::None => {
                 broker.groups.commit_transactional_offsets((client, version), commit, Some(Some(guard)))
             }
@@ -80,7 +81,7 @@ pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError
             ErrorCode::NetworkException => PendingOutcome::Now(Err(ErrorCode::CoordinatorLoadInProgress)),
             code => PendingOutcome::Now(Err(code)),
         };
-        call.answer(&finish(asking.outcome().await))
+        call.respond(&finish(pending.outcome().await))
     })))
 }
 
@@ -94,7 +95,7 @@ fn to_offset_commit(
     let image = broker.groups.newest_image();
     let by_id = version >= TOPIC_IDS_FROM;
     let mut known = Vec::with_capacity(request.topics.len());
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     for topic in request.topics {
         let mut topic = plain(topic);
         if by_id {
@@ -103,7 +104,7 @@ fn to_offset_commit(
         } else {
             topic.topic_id = image.topic(&topic.name).map(|found| found.id).unwrap_or_default();
         }
-        split_commit(&image, (authorization, by_id), topic, &mut known, &mut refused);
+        split_commit(&image, (authorization, by_id), topic, &mut known, &mut rejected);
     }
     let commit = TransactionalCommit {
         producer_id: ProducerId(request.producer_id),
@@ -118,7 +119,7 @@ fn to_offset_commit(
             ..OffsetCommitRequest::default()
         },
     };
-    (request.transactional_id.detached(), commit, refused)
+    (request.transactional_id.detached(), commit, rejected)
 }
 
 fn plain(topic: TxnOffsetCommitRequestTopic) -> OffsetCommitRequestTopic {

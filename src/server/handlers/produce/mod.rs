@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_metadata::Authorization;
-use klamm_net::{Answer, Reply};
+use klamm_net::{Reply, RequestOutcome};
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klamm_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceResponse,
@@ -72,7 +72,7 @@ fn handle_decoded(broker: &Arc<Broker>, session: &Session, call: Call, request: 
         }
     };
     let broker = Arc::clone(broker);
-    Reply::Later(Box::pin(async move { job.append_in_turn(&broker, turn).await.answered().await }))
+    Reply::Later(Box::pin(async move { job.append_in_turn(&broker, turn).await.outcome().await }))
 }
 
 /// A requested topic that the client is authorized to write to.
@@ -101,7 +101,7 @@ struct Part {
 }
 
 enum State {
-    Refused(ProduceError),
+    Rejected(ProduceError),
     /// Assigned to this broker, but its log is still being created.
     Expected(Bytes),
     Ready(Batch),
@@ -122,7 +122,7 @@ struct Batch {
 
 impl Job {
     fn new(broker: &Arc<Broker>, call: Call, request: &ProduceRequest) -> Self {
-        let refused = refuse_whole(request, &call.authorization);
+        let rejected = reject_whole(request, &call.authorization);
         let mut job = Self {
             transactional_id: request.transactional_id.as_ref().map(Str::detached),
             acks: request.acks,
@@ -132,19 +132,19 @@ impl Job {
             call,
         };
         for data in &request.topic_data {
-            job.take_topic(broker, data, refused.as_ref());
+            job.take_topic(broker, data, rejected.as_ref());
         }
         job
     }
 
-    fn take_topic(&mut self, broker: &Broker, data: &TopicProduceData, refused: Option<&ProduceError>) {
+    fn take_topic(&mut self, broker: &Broker, data: &TopicProduceData, rejected: Option<&ProduceError>) {
         let topic = self.find_topic(broker, data);
         let name = topic.as_ref().map_or_else(|_| data.name.detached(), |topic| topic.name.clone());
         let at = self.topics.len();
         self.topics.push((name, data.topic_id));
         for partition in &data.partition_data {
-            let state = match (&topic, refused) {
-                (_, Some(failure)) | (Err(failure), None) => State::Refused(failure.clone()),
+            let state = match (&topic, rejected) {
+                (_, Some(failure)) | (Err(failure), None) => State::Rejected(failure.clone()),
                 (Ok(topic), None) => self.take_partition(broker, topic, partition),
             };
             self.parts.push(Part { topic: at, index: partition.index, state });
@@ -178,7 +178,7 @@ impl Job {
 
     fn take_partition(&self, broker: &Broker, topic: &TopicLookup, data: &PartitionProduceData) -> State {
         let Some(Records::Inline(batch)) = &data.records else {
-            return State::Refused(ProduceError::new(
+            return State::Rejected(ProduceError::new(
                 ErrorCode::InvalidRecord,
                 "the request has no batch for the partition",
             ));
@@ -188,9 +188,9 @@ impl Job {
         }
         match broker.core.absence(topic.here.as_deref(), &topic.name, data.index) {
             Absence::Expected => State::Expected(batch.clone()),
-            Absence::Offline => State::Refused(ErrorCode::KafkaStorageError.into()),
-            Absence::Elsewhere => State::Refused(ErrorCode::NotLeaderOrFollower.into()),
-            Absence::Unknown => State::Refused(ErrorCode::UnknownTopicOrPartition.into()),
+            Absence::Offline => State::Rejected(ErrorCode::KafkaStorageError.into()),
+            Absence::Elsewhere => State::Rejected(ErrorCode::NotLeaderOrFollower.into()),
+            Absence::Unknown => State::Rejected(ErrorCode::UnknownTopicOrPartition.into()),
         }
     }
 
@@ -199,7 +199,7 @@ impl Job {
         let (bytes, header) = match check.batch(batch) {
             Ok((Cow::Borrowed(bytes), header)) => (batch.slice_ref(bytes), header),
             Ok((Cow::Owned(bytes), header)) => (bytes.into(), header),
-            Err(failure) => return State::Refused(failure),
+            Err(failure) => return State::Rejected(failure),
         };
         let opening = verification::opening(self.call.version, &header);
         State::Ready(Batch { partition: Arc::clone(partition), bytes, opening, guard: None })
@@ -208,7 +208,7 @@ impl Job {
     /// The ordering keys of the `chosen` parts.
     fn partition_keys(&self, chosen: impl Fn(&Part) -> bool) -> Vec<PartitionKey> {
         let parts = self.parts.iter().filter(|part| chosen(part));
-        parts.map(|part| place(&self.topics[part.topic], part.index)).collect()
+        parts.map(|part| partition(&self.topics[part.topic], part.index)).collect()
     }
 
     /// The request's position in the connection's queue, if it has to wait.
@@ -235,7 +235,7 @@ impl Job {
                 let partition = name.and_then(|name| broker.core.partition(name, self.parts[at].index));
                 self.parts[at].state = match partition {
                     Ok(partition) => self.walk(broker, &partition, batch),
-                    Err(code) => State::Refused(code.into()),
+                    Err(code) => State::Rejected(code.into()),
                 };
             }
         }
@@ -267,7 +267,7 @@ impl Job {
             _ => false,
         };
         if self.acks == 0 || !self.parts.iter().any(is_waiting) {
-            return Reply::Now(self.answer(broker));
+            return Reply::Now(self.outcome(broker));
         }
         let broker = Arc::clone(broker);
         Reply::Later(Box::pin(async move {
@@ -277,18 +277,18 @@ impl Job {
                     && let Err(failure) =
                         until_safe(&broker.core, partition, &accepted.durability, deadline).await
                 {
-                    part.state = State::Refused(failure.into());
+                    part.state = State::Rejected(failure.into());
                 }
             }
-            self.answer(&broker)
+            self.outcome(&broker)
         }))
     }
 
-    fn answer(&self, broker: &Broker) -> Answer {
+    fn outcome(&self, broker: &Broker) -> RequestOutcome {
         if self.acks == 0 {
             return match self.parts.iter().find_map(|part| part.failure()) {
                 None => self.call.silence(),
-                Some(failure) => Answer::Close {
+                Some(failure) => RequestOutcome::Close {
                     reason: format!("a produce request with acks=0 failed: {}", failure.error),
                 },
             };
@@ -318,13 +318,13 @@ impl Job {
             rack,
             ..NodeEndpoint::default()
         });
-        self.call.answer(&ProduceResponse { responses, node_endpoints, ..ProduceResponse::default() })
+        self.call.respond(&ProduceResponse { responses, node_endpoints, ..ProduceResponse::default() })
     }
 }
 
 impl Part {
     fn failure(&self) -> Option<&ProduceError> {
-        if let State::Refused(failure) = &self.state { Some(failure) } else { None }
+        if let State::Rejected(failure) = &self.state { Some(failure) } else { None }
     }
 
     fn response(&self) -> PartitionProduceResponse {
@@ -336,7 +336,7 @@ impl Part {
                 response.log_append_time_ms = accepted.log_append_time_ms.unwrap_or(-1);
                 response.log_start_offset = accepted.log_start_offset.0;
             }
-            State::Refused(failure) => {
+            State::Rejected(failure) => {
                 response.error_code = failure.error.code.code();
                 response.base_offset = -1;
                 response.error_message = failure.error.message.clone();
@@ -390,13 +390,13 @@ fn append_one(broker: &Broker, batch: &Batch, version: i16, acks: Acks) -> State
         }
         Err(error) => {
             broker.core.note_failure(partition, &error);
-            State::Refused(counted(partition, error.into()))
+            State::Rejected(counted(partition, error.into()))
         }
     }
 }
 
 /// The error for a request that is rejected as a whole.
-fn refuse_whole(request: &ProduceRequest, authorization: &Authorization) -> Option<ProduceError> {
+fn reject_whole(request: &ProduceRequest, authorization: &Authorization) -> Option<ProduceError> {
     // The batch's own transactional flag decides, not the request's transactional id.
     let is_transactional = |data: &PartitionProduceData| match &data.records {
         Some(Records::Inline(batch)) => BatchHeader::parse(batch).is_ok_and(|it| it.is_transactional()),
@@ -422,7 +422,7 @@ fn is_internal(name: &str) -> bool {
 }
 
 /// A partition's ordering key within a connection.
-fn place(topic: &(Str, Uuid), index: i32) -> PartitionKey {
+fn partition(topic: &(Str, Uuid), index: i32) -> PartitionKey {
     use std::hash::{DefaultHasher, Hash as _, Hasher as _};
     let mut hasher = DefaultHasher::new();
     (topic.0.as_str(), index).hash(&mut hasher);

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klamm_metadata::Authorization;
 use klamm_net::frames::Frames;
-use klamm_net::{Answer, Peer, Reply, Served};
+use klamm_net::{Peer, Reply, RequestOutcome, Served};
 use klamm_protocol::frame::RequestHeader;
 use klamm_protocol::messages::produce_request::ProduceRequest;
 use klamm_protocol::{ApiKey, Decoder, ErrorCode, Message as _, Str};
@@ -80,8 +80,8 @@ pub fn serve(broker: &Arc<Broker>, session: &mut Session, mut frames: Frames) ->
         let mut run = match Run::begin(&call, topic, &first.target) {
             Ok(run) => run,
             Err(failure) => {
-                let answer = first.target.job(call, State::Refused(failure)).answer(broker);
-                served.push(Served { frames: 1, reply: Reply::Now(answer) });
+                let response = first.target.job(call, State::Rejected(failure)).outcome(broker);
+                served.push(Served { frames: 1, reply: Reply::Now(response) });
                 break;
             }
         };
@@ -180,7 +180,7 @@ impl Run {
         let now_ms = broker.core.clock.now_ms();
         let check = Check::new(&broker.schemas, &self.partition, self.target.version, now_ms);
         let mut batches = Vec::with_capacity(requests.len());
-        let refusal = requests.iter().try_for_each(|request| {
+        let rejection = requests.iter().try_for_each(|request| {
             if !batches.is_empty() {
                 // The audit log has an entry for each request.
                 authorization.topic(Operation::Write, &self.target.topic)?;
@@ -188,7 +188,7 @@ impl Run {
             batches.push(check.batch(&request.batch)?.0);
             Ok::<_, ProduceError>(())
         });
-        let outcomes = self.append(broker, &batches, now_ms).into_iter().chain(refusal.err().map(Err));
+        let outcomes = self.append(broker, &batches, now_ms).into_iter().chain(rejection.err().map(Err));
         self.outcomes = requests.iter().map(|request| request.correlation_id).zip(outcomes).collect();
     }
 
@@ -237,7 +237,7 @@ impl Run {
     /// Responds once the appends are flushed and replicated as required.
     fn acknowledge(mut self, broker: &Arc<Broker>) -> Reply {
         if self.target.acks == 0 || self.durabilities().all(Durability::is_immediate) {
-            return Reply::Now(self.answer(broker));
+            return Reply::Now(self.outcome(broker));
         }
         let broker = Arc::clone(broker);
         Reply::Later(Box::pin(async move {
@@ -254,26 +254,26 @@ impl Run {
                     Err(failure) => *outcome = Err(failure.into()),
                 }
             }
-            self.answer(&broker)
+            self.outcome(&broker)
         }))
     }
 
-    fn answer(&self, broker: &Broker) -> Answer {
+    fn outcome(&self, broker: &Broker) -> RequestOutcome {
         let mut pieces = Vec::with_capacity(self.outcomes.len());
         for (correlation_id, outcome) in &self.outcomes {
-            match self.job(*correlation_id, outcome).answer(broker) {
-                Answer::Send(response) => pieces.extend(response),
-                Answer::Silence => {}
+            match self.job(*correlation_id, outcome).outcome(broker) {
+                RequestOutcome::Send(response) => pieces.extend(response),
+                RequestOutcome::Silence => {}
                 end => return end,
             }
         }
-        if pieces.is_empty() { Answer::Silence } else { Answer::Send(pieces) }
+        if pieces.is_empty() { RequestOutcome::Silence } else { RequestOutcome::Send(pieces) }
     }
 
     fn job(&self, correlation_id: i32, outcome: &Result<Accepted, ProduceError>) -> Job {
         let state = match outcome {
             Ok(accepted) => State::Appended(Arc::clone(&self.partition), *accepted),
-            Err(failure) => State::Refused(failure.clone()),
+            Err(failure) => State::Rejected(failure.clone()),
         };
         self.target
             .job(Call::without_frame(ApiKey::Produce, self.target.version, correlation_id, &self.peer), state)

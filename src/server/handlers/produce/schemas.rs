@@ -14,7 +14,7 @@ const HEADERS: [&[u8]; 2] = [b"__key_schema_id", b"__value_schema_id"];
 pub(super) fn check(
     schemas: &SchemaCheck,
     partition: &Partition,
-    wanted: [bool; 2],
+    requested: [bool; 2],
     batch: &[u8],
     scratch: &mut Scratch,
 ) -> Option<ProduceError> {
@@ -31,9 +31,9 @@ pub(super) fn check(
     };
     let topic = partition.id().topic.as_str();
     let objection = |record: &RecordRef<'_>| {
-        [(true, record.key), (false, record.value)].into_iter().zip(wanted).find_map(
-            |((is_key, bytes), is_wanted)| {
-                let bytes = bytes.filter(|_| is_wanted)?;
+        [(true, record.key), (false, record.value)].into_iter().zip(requested).find_map(
+            |((is_key, bytes), is_requested)| {
+                let bytes = bytes.filter(|_| is_requested)?;
                 let header = record.headers.iter().find(|header| header.key == HEADERS[usize::from(!is_key)]);
                 known.objection(&NamedSchema {
                     topic,

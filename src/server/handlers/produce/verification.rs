@@ -34,7 +34,7 @@ impl Job {
         let message = "the request has transactional batches of more than one producer";
         let failure = ProduceError::new(ErrorCode::InvalidProducerIdMapping, message);
         for part in &mut self.parts {
-            part.state = State::Refused(failure.clone());
+            part.state = State::Rejected(failure.clone());
         }
     }
 
@@ -44,7 +44,7 @@ impl Job {
         let config = broker.core.config();
         let patience_ms = config.verification.retry_backoff_max_ms.min(config.request_timeout_ms);
         let deadline = broker.core.clock.elapsed() + duration_of_ms(patience_ms);
-        while let Some((query, asked)) = self.begin_verification(broker, support) {
+        while let Some((query, pending)) = self.begin_verification(broker, support) {
             let codes = broker.verifier.verify(&query).await;
             // The previous transaction is still completing. That is brief, so retry here and spare the producer a
             // resend.
@@ -55,11 +55,11 @@ impl Job {
                 broker.core.clock.wait(duration_of_ms(config.verification.retry_backoff_ms)).await;
                 continue;
             }
-            for (at, code) in asked.into_iter().zip(codes) {
+            for (at, code) in pending.into_iter().zip(codes) {
                 let part = &mut self.parts[at];
-                part.state = match std::mem::replace(&mut part.state, State::Refused(code.into())) {
+                part.state = match std::mem::replace(&mut part.state, State::Rejected(code.into())) {
                     State::Unverified(batch) if code == ErrorCode::None => State::Ready(batch),
-                    _ => State::Refused(refusal(code, support)),
+                    _ => State::Rejected(rejection(code, support)),
                 };
             }
             break;
@@ -76,7 +76,7 @@ impl Job {
         let now_ms = broker.core.clock.now_ms();
         let mut producer = None;
         let mut partitions = Vec::new();
-        let mut asked = Vec::new();
+        let mut pending = Vec::new();
         for (at, part) in self.parts.iter_mut().enumerate() {
             let State::Unverified(batch) = &mut part.state else { continue };
             let Some(opening) = batch.opening else { continue };
@@ -85,16 +85,16 @@ impl Job {
                     batch.guard = Some(guard);
                     producer = Some((opening.producer_id, opening.epoch));
                     partitions.push((self.topics[part.topic].0.clone(), part.index));
-                    asked.push(at);
+                    pending.push(at);
                 }
                 Ok(None) => part.state = State::Ready(batch.clone()),
-                Err(error) => part.state = State::Refused(error.into()),
+                Err(error) => part.state = State::Rejected(error.into()),
             }
         }
         let (producer_id, producer_epoch) = producer?;
         let transactional_id = self.transactional_id.clone().unwrap_or_else(Str::empty);
         let query = VerificationQuery { transactional_id, producer_id, producer_epoch, partitions, support };
-        Some((query, asked))
+        Some((query, pending))
     }
 }
 
@@ -115,7 +115,7 @@ pub(super) fn is_due(broker: &Broker, version: i16) -> bool {
 
 /// The error for the producer. Old producers do not retry a Produce after coordinator errors, but they do after
 /// NOT_ENOUGH_REPLICAS.
-fn refusal(code: ErrorCode, support: TransactionSupport) -> ProduceError {
+fn rejection(code: ErrorCode, support: TransactionSupport) -> ProduceError {
     let is_passing = match code {
         ErrorCode::NetworkException
         | ErrorCode::CoordinatorLoadInProgress
@@ -124,7 +124,7 @@ fn refusal(code: ErrorCode, support: TransactionSupport) -> ProduceError {
         ErrorCode::ConcurrentTransactions => !support.adds(),
         _ => false,
     };
-    let told = if is_passing { ErrorCode::NotEnoughReplicas } else { code };
+    let reported = if is_passing { ErrorCode::NotEnoughReplicas } else { code };
     let message = format!("the transaction coordinator did not verify the partition: {}", code.name());
-    ProduceError::new(told, message)
+    ProduceError::new(reported, message)
 }

@@ -34,7 +34,7 @@ pub fn acknowledge(shares: &Arc<SharePartitionManager>, mut call: Call) -> Resul
     let shares = Arc::clone(shares);
     Ok(Reply::Later(Box::pin(async move {
         let outcomes = settled.await;
-        call.answer(&response(&shares, &call, &turn, outcomes))
+        call.respond(&response(&shares, &call, &turn, outcomes))
     })))
 }
 

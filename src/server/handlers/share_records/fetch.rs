@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_coordinator::share::{Acknowledgement, AcquireRequest, Acquired};
-use klamm_net::{Answer, Reply};
+use klamm_net::{Reply, RequestOutcome};
 use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
 use klamm_protocol::messages::share_fetch_response::{
     AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchResponse,
@@ -45,22 +45,22 @@ pub fn fetch(
     let acknowledgements = acknowledgements_of(&request);
     let mut fetch = match Fetch::begin(&shares, session, &call, &request, !acknowledgements.is_empty()) {
         Ok(fetch) => fetch,
-        Err(failure) => return Ok(Reply::Later(Box::pin(refuse(shares, call, failure, deadline)))),
+        Err(failure) => return Ok(Reply::Later(Box::pin(reject(shares, call, failure, deadline)))),
     };
     let settled = settle(&shares, &call, (&fetch.turn, request.share_session_epoch), acknowledgements);
     Ok(Reply::Later(Box::pin(async move {
         let acknowledged = settled.await;
         fetch.wait_for_records(&shares, deadline).await;
-        fetch.answer(&shares, &call, acknowledged)
+        fetch.respond(&shares, &call, acknowledged)
     })))
 }
 
-async fn refuse(
+async fn reject(
     shares: Arc<SharePartitionManager>,
     call: Call,
     failure: ApiError,
     deadline: Duration,
-) -> Answer {
+) -> RequestOutcome {
     if failure.code == ErrorCode::ShareSessionLimitReached {
         // Clients retry immediately, so delay the response.
         tokio::select! {
@@ -69,7 +69,7 @@ async fn refuse(
         }
     }
     let (error_code, error_message) = code_and_message(Some(failure));
-    call.answer(&ShareFetchResponse { error_code, error_message, ..Default::default() })
+    call.respond(&ShareFetchResponse { error_code, error_message, ..Default::default() })
 }
 
 fn acknowledgements_of(request: &ShareFetchRequest) -> Vec<PartitionAcknowledgements> {
@@ -236,8 +236,8 @@ impl Fetch {
             if self.records_max <= 0 {
                 return true;
             }
-            let wanted = AcquireRequest { member, records_max: self.records_max, batch_size, is_strict };
-            match slot.acquire(&self.turn, wanted, self.room) {
+            let requested = AcquireRequest { member, records_max: self.records_max, batch_size, is_strict };
+            match slot.acquire(&self.turn, requested, self.room) {
                 Ok((acquisition, _)) if acquisition.records.is_empty() => {
                     again_after_ms = again_after_ms.into_iter().chain(acquisition.again_after_ms).min();
                 }
@@ -258,7 +258,12 @@ impl Fetch {
         again_after_ms.map(|after_ms| Duration::from_millis(after_ms.unsigned_abs()))
     }
 
-    fn answer(mut self, shares: &SharePartitionManager, call: &Call, acknowledged: Outcomes) -> Answer {
+    fn respond(
+        mut self,
+        shares: &SharePartitionManager,
+        call: &Call,
+        acknowledged: Outcomes,
+    ) -> RequestOutcome {
         for (id, outcome) in acknowledged {
             self.parts.entry(id).or_default().acknowledge_failure = outcome.err();
         }
@@ -291,7 +296,7 @@ impl Fetch {
             node_endpoints,
             ..Default::default()
         };
-        call.answer_in_version(call.version, &response, regions)
+        call.response_in_version(call.version, &response, regions)
     }
 }
 

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn topics_are_refused_with_kafkas_codes() {
+async fn topics_are_rejected_with_kafkas_codes() {
     let directory = tempfile::tempdir().unwrap();
     let controller = start(directory.path());
     create(&controller, vec![topic("a.b", 1, &[]), topic("there", 1, &[])]).await;
@@ -58,7 +58,7 @@ async fn topics_are_refused_with_kafkas_codes() {
 }
 
 #[tokio::test]
-async fn topic_names_that_could_reach_beyond_their_directory_are_refused() {
+async fn topic_names_that_could_reach_beyond_their_directory_are_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let controller = start(directory.path());
     let long = "x".repeat(250);
@@ -211,7 +211,7 @@ async fn settings_change_key_by_key() {
 }
 
 #[tokio::test]
-async fn settings_are_refused_with_kafkas_codes() {
+async fn settings_are_rejected_with_kafkas_codes() {
     let directory = tempfile::tempdir().unwrap();
     let controller = start(directory.path());
     create(&controller, vec![topic("t", 1, &[])]).await;

@@ -19,7 +19,7 @@ fn contents(directory: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 /// Starts on a directory that must be refused and stay as it is; returns the message.
-fn refused(options: ControllerOptions) -> String {
+fn rejected(options: ControllerOptions) -> String {
     let directory = options.metadata_dir.clone();
     let before = contents(&directory);
     let error = Controller::start(options).expect_err("the directory is refused");
@@ -34,21 +34,21 @@ fn append_batch(file: &Path, batch: &Bytes) {
 }
 
 #[tokio::test]
-async fn a_directory_of_another_quorum_is_refused_untouched() {
+async fn a_directory_of_another_quorum_is_rejected_untouched() {
     let directory = tempfile::tempdir().unwrap();
     start(directory.path()).shutdown().await.unwrap();
     let log = directory.path().join(FIRST_LOG);
     let other_directory = ControllerOptions { metadata_dir_id: Uuid([8; 16]), ..options(directory.path()) };
-    assert!(refused(other_directory).contains("has the directory"));
+    assert!(rejected(other_directory).contains("has the directory"));
     let other_node = ControllerOptions { node_id: 2, ..options(directory.path()) };
-    assert!(refused(other_node).contains("voters [1]"));
+    assert!(rejected(other_node).contains("voters [1]"));
 
     let voter = |voter_id| Voter { voter_id, ..Default::default() };
     let voters = VotersRecord { voters: vec![voter(1), voter(2), voter(3)], ..Default::default() };
     let mut batch = BatchBuilder::new(Compression::NONE).control().at(Offset(16), LeaderEpoch(1));
     batch.append_control(NOW_MS, ControlType::KRaftVoters, &encode_to_bytes(&voters, 0).unwrap());
     append_batch(&log, &batch.build().unwrap());
-    let error = refused(options(directory.path()));
+    let error = rejected(options(directory.path()));
     assert!(error.contains("voters [1, 2, 3]") && error.contains(".log"), "{error}");
 }
 
@@ -63,7 +63,7 @@ async fn static_voters_are_read_from_quorum_state() {
         )
     };
     fs::write(subdirectory.join("quorum-state"), state(r#"{"voterId":1},{"voterId":2}"#)).unwrap();
-    let error = refused(options(directory.path()));
+    let error = rejected(options(directory.path()));
     assert!(error.contains("voters [1, 2]") && error.contains("quorum-state"), "{error}");
     fs::write(subdirectory.join("quorum-state"), state(r#"{"voterId":1}"#)).unwrap();
     let controller = start(directory.path());
@@ -75,7 +75,7 @@ async fn static_voters_are_read_from_quorum_state() {
 }
 
 #[tokio::test]
-async fn a_newer_format_is_refused_untouched() {
+async fn a_newer_format_is_rejected_untouched() {
     let directory = tempfile::tempdir().unwrap();
     start(directory.path()).shutdown().await.unwrap();
     let log = directory.path().join(FIRST_LOG);
@@ -86,14 +86,14 @@ async fn a_newer_format_is_refused_untouched() {
         batch.build().unwrap()
     };
     append_batch(&log, &value(b"\x01\x0c\x00\x11metadata.version\x00\x63\x00"));
-    assert!(refused(options(directory.path())).contains("metadata.version is 99"));
+    assert!(rejected(options(directory.path())).contains("metadata.version is 99"));
     fs::write(&log, &original).unwrap();
     append_batch(&log, &value(b"\x01\x70\x00"));
-    assert!(refused(options(directory.path())).contains("type 112"));
+    assert!(rejected(options(directory.path())).contains("type 112"));
     fs::write(&log, &original).unwrap();
     let state = directory.path().join(METADATA).join("quorum-state");
     fs::write(&state, r#"{"data_version":2}"#).unwrap();
-    assert!(refused(options(directory.path())).contains("data_version 2"));
+    assert!(rejected(options(directory.path())).contains("data_version 2"));
 }
 
 #[tokio::test]

@@ -291,7 +291,7 @@ async fn changes_are_announced() {
 }
 
 #[tokio::test]
-async fn after_the_disk_has_failed_everything_is_refused() {
+async fn after_the_disk_has_failed_everything_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let guarded = GuardedDisk::new(RealDisk::new(), directory.path());
     let controller = Controller::start(options_on(guarded.clone(), directory.path())).unwrap();
@@ -305,7 +305,7 @@ async fn after_the_disk_has_failed_everything_is_refused() {
 }
 
 #[tokio::test]
-async fn after_shutdown_everything_is_refused() {
+async fn after_shutdown_everything_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let controller = start(directory.path());
     controller.shutdown().await.unwrap();

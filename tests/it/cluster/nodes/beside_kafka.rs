@@ -57,11 +57,11 @@ fn voter_without_pre_vote(mut request: MockRequest) -> MockResponse {
         |key: ApiKey, max_version| ApiVersion { api_key: key as i16, max_version, ..Default::default() };
     if request.key() == ApiKey::ApiVersions {
         let api_keys = vec![api(ApiKey::ApiVersions, 4), api(ApiKey::Vote, 1)];
-        return request.answer(&ApiVersionsResponse { api_keys, ..Default::default() });
+        return request.respond(&ApiVersionsResponse { api_keys, ..Default::default() });
     }
-    let vote = wire::vote::asked(&request.read::<VoteRequest>()).unwrap();
+    let vote = wire::vote::from_request(&request.read::<VoteRequest>()).unwrap();
     let leadership = Leadership { epoch: vote.epoch, ..Default::default() };
-    request.answer(&wire::vote::response(ErrorCode::None, &leadership, true))
+    request.respond(&wire::vote::response(ErrorCode::None, &leadership, true))
 }
 
 #[tokio::test(flavor = "multi_thread")]

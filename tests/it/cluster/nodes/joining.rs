@@ -85,7 +85,7 @@ fn a_controller_that_still_waits_for_its_cluster_stops_in_order() {
 }
 
 #[test]
-fn a_wrong_cluster_id_is_refused_with_the_right_one_and_not_written() {
+fn a_wrong_cluster_id_is_rejected_with_the_right_one_and_not_written() {
     let mut nodes = named_cluster();
     let index = nodes.add(4, &["--cluster-id", "NF0d-Nm7LYEi49XGc2fHYQ"]);
     let log = nodes.fails(index).err;

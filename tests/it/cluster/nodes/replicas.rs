@@ -78,12 +78,12 @@ async fn a_committed_batch_is_acknowledged_while_the_one_sent_with_it_waits_for_
         request.timeout_ms = i32::MAX;
         client.start(&request, 12, Duration::from_secs(60)).unwrap()
     };
-    send(0).answer().await.unwrap();
+    send(0).response().await.unwrap();
     nodes.signal((leader + 1) % 3, Signal::SIGSTOP);
     // The client shares this thread, and writes both at once.
     let repeat = send(0);
     let _waiting = send(1);
-    let response = repeat.answer().await;
+    let response = repeat.response().await;
     nodes.signal((leader + 1) % 3, Signal::SIGCONT);
     let reply = &response.unwrap().responses[0].partition_responses[0];
     assert_eq!((name_of(reply.error_code), reply.base_offset), ("NONE", 1));

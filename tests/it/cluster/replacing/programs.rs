@@ -62,7 +62,7 @@ async fn others_are(nodes: &Nodes, expected: &[i32]) {
 }
 
 #[tokio::test]
-async fn klamms_own_topic_keys_are_refused_while_kafka_is_registered() {
+async fn klamms_own_topic_keys_are_rejected_while_kafka_is_registered() {
     let nodes = Nodes::start();
     let on = format!("{DELAY}=true");
     nodes.output_of(&["topics", "create", "before", "--config", &on], "");
@@ -104,8 +104,8 @@ async fn klamms_own_topic_keys_are_refused_while_kafka_is_registered() {
         assert_eq!(name_of(response.unwrap().responses[0].error_code), name_of(expected), "{name}");
     }
     let validate = ["configs", "set", "topic:off", "confluent.value.schema.validation=true"];
-    let refused = nodes.klamm(&validate, "").err;
-    assert!(refused.contains("would be lost"), "{refused}");
+    let rejected = nodes.klamm(&validate, "").err;
+    assert!(rejected.contains("would be lost"), "{rejected}");
     nodes.output_of(&["configs", "unset", "topic:before", DELAY], "");
 
     nodes.output_of(&["cluster", "unregister", "9", "--execute"], "");

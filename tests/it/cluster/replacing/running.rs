@@ -99,7 +99,7 @@ fn a_file_that_differs_from_the_running_node_is_found_out() {
 }
 
 #[test]
-fn what_kafka_would_refuse_or_lose_blocks_a_replacement_but_what_only_klamm_refuses_does_not() {
+fn what_kafka_would_reject_or_lose_blocks_a_replacement_but_what_only_klamm_rejects_does_not() {
     let nodes = secured_nodes();
     let found = |change| obstacles(&check(&nodes, change, "kafka")).join("\n");
     let with = |line| ("num.partitions=4\n", line);

@@ -68,7 +68,7 @@ fn a_follower_reports_a_failing_condition_after_a_value_that_is_not_json() {
 }
 
 #[test]
-fn a_condition_that_can_never_run_is_refused_before_anything_is_committed() {
+fn a_condition_that_can_never_run_is_rejected_before_anything_is_committed() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
     let record = "{\"level\":\"error\"}\n";
@@ -149,7 +149,7 @@ fn values_that_are_no_json_are_counted_once_each() {
 }
 
 #[test]
-fn dates_without_separators_are_dates_and_what_is_no_time_is_refused_with_the_forms() {
+fn dates_without_separators_are_dates_and_what_is_no_time_is_rejected_with_the_forms() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
     target.produce(&["t", "--timestamp", "2020-06-01"], "old\n");

@@ -98,7 +98,7 @@ fn what_a_spreadsheet_saves_is_read() {
 }
 
 #[test]
-fn a_wrong_file_is_refused_with_its_line_and_the_cause_and_without_the_usage() {
+fn a_wrong_file_is_rejected_with_its_line_and_the_cause_and_without_the_usage() {
     let cwd = WorkingDir::new();
     for (file, cause) in [
         ("t,0,\"1,200\"\n", "line 1: \"1,200\" is not a plain number"),

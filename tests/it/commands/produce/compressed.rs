@@ -46,7 +46,7 @@ fn a_truncated_file_is_an_error_and_its_unfinished_line_is_not_sent() {
 }
 
 #[test]
-fn another_format_is_refused_before_anything_is_sent() {
+fn another_format_is_rejected_before_anything_is_sent() {
     let dir = LogDir::new();
     let root = tempfile::tempdir().unwrap();
     let [gzip, xz] = files(&root, [GZIP, b"\xfd7zXZ\0..."]);

@@ -24,7 +24,7 @@ fn json_lines_that_are_no_records_get_one_hint_and_no_topic() {
 }
 
 #[test]
-fn records_that_the_topic_refuses_for_one_reason_get_one_error() {
+fn records_that_the_topic_rejects_for_one_reason_get_one_error() {
     let dir = LogDir::new();
     dir.klamm(&["topics", "create", "keyed", "--config", "cleanup.policy=compact"], b"").succeeded();
     for (arguments, input, words) in [

@@ -201,9 +201,9 @@ fn every_command_that_lists_a_directory_takes_one() {
     leaves(&klamm_cli::command(), "", &mut found);
     // These run until they are stopped.
     found.retain(|(line, _)| !line.starts_with("bench") && line != "registry");
-    let is_refused = |line: &str| dir.run(line, "").err.contains("requires a running broker");
-    let refused: BTreeSet<_> = found.iter().filter(|(line, _)| is_refused(line)).collect();
-    assert!(refused.len() > 5 && refused.iter().all(|(_, is_listed)| !is_listed), "{refused:?}");
+    let is_rejected = |line: &str| dir.run(line, "").err.contains("requires a running broker");
+    let rejected: BTreeSet<_> = found.iter().filter(|(line, _)| is_rejected(line)).collect();
+    assert!(rejected.len() > 5 && rejected.iter().all(|(_, is_listed)| !is_listed), "{rejected:?}");
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn groups_report_which_transaction_they_wait_for() {
 }
 
 #[test]
-fn a_worker_that_should_end_says_that_it_waits_for_an_open_transaction() {
+fn a_worker_that_should_end_reports_that_it_waits_for_an_open_transaction() {
     let dir = blocked();
     let mut command = klamm();
     command.args(["work", "t", "-g", "w", "-e", "-d"]).arg(&dir.path).args(["--", "cat"]);

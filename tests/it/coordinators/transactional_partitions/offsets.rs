@@ -127,7 +127,7 @@ async fn pending_offsets_are_still_pending_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_commit_whose_transaction_is_over_is_refused_and_the_group_goes_on() {
+async fn a_commit_whose_transaction_is_over_is_rejected_and_the_group_goes_on() {
     let (broker, mut client, script, id) = with_groups().await;
     let mut coordinator = broker.connect();
     script.close();

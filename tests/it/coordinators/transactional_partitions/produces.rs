@@ -133,7 +133,7 @@ async fn kafka_14402_a_batch_that_its_transactions_marker_overtakes_opens_no_oth
 }
 
 #[tokio::test]
-async fn a_request_has_transactional_batches_of_one_producer_or_is_refused_whole() {
+async fn a_request_has_transactional_batches_of_one_producer_or_is_rejected_whole() {
     let (_broker, mut client, script) = start(&[]).await;
     let mut request = in_transaction(0, transactional((7, 0), 0, "x"));
     for other in [(8, 0), (7, 1)] {
@@ -149,8 +149,8 @@ async fn a_request_has_transactional_batches_of_one_producer_or_is_refused_whole
     let mut nameless = in_transaction(0, transactional((7, 0), 0, "x"));
     nameless.transactional_id = None;
     let response = client.call(12, &nameless).await;
-    let refused = &response.responses[0].partition_responses[0];
-    assert_eq!(code(refused), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED");
+    let rejected = &response.responses[0].partition_responses[0];
+    assert_eq!(code(rejected), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED");
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use super::*;
 use crate::support::{Server, eventually_blocking};
 
 #[test]
-fn a_mirror_has_the_offsets_settings_and_groups_of_its_source_and_refuses_producers() {
+fn a_mirror_has_the_offsets_settings_and_groups_of_its_source_and_rejects_producers() {
     let source = broker();
     let target = broker();
     run_line(&source, "topics create t -p 3 --config retention.ms=-1 --config min.insync.replicas=1")

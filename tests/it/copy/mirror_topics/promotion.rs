@@ -28,7 +28,7 @@ async fn produce(nodes: &Nodes, batch: Bytes) -> i64 {
     eventually("the leader takes the batch", || async {
         let connection = nodes.client(leader_of(nodes, 0).await).await;
         let response =
-            connection.start(&request, 12, std::time::Duration::from_secs(60)).unwrap().answer().await;
+            connection.start(&request, 12, std::time::Duration::from_secs(60)).unwrap().response().await;
         let result = response.unwrap().responses.remove(0).partition_responses.remove(0);
         let code = ErrorCode::from_wire(result.error_code);
         assert!(code == ErrorCode::None || code.is_retriable(), "{result:?}");
@@ -111,8 +111,8 @@ async fn an_interrupted_promotion_is_completed_and_lists_the_transactions_that_i
     nodes.start_all();
     nodes.all_in_sync(TOPIC, 3).await;
     assert_eq!(copy.try_write(4, &[], None).await.unwrap_err().code(), Some(ErrorCode::PolicyViolation));
-    let refused = nodes.klamm(&["produce", TOPIC], "early\n");
-    assert!(refused.err.contains("is being promoted"), "{refused:?}");
+    let rejected = nodes.klamm(&["produce", TOPIC], "early\n");
+    assert!(rejected.err.contains("is being promoted"), "{rejected:?}");
 
     let promoted = copy.mirrors.promote(&copy.topic.name, ID).await.unwrap();
     assert_eq!((promoted.topic.state, &promoted.aborted[..]), (MirrorState::Promoted, &open[..]));

@@ -24,9 +24,9 @@ async fn the_state_survives_a_restart_and_a_replacement_of_all_configs() {
         broker.connect().call_latest(&AlterConfigsRequest { resources, ..Default::default() }).await;
     assert_eq!(replaced.responses[0].error_code, 0);
     broker.restart().await;
-    let refused = broker.connect().produce(TOPIC, 0, batch([&b"x"[..]])).await;
-    assert!(!ErrorCode::from_wire(refused.error_code).is_retriable());
-    assert!(refused.error_message.unwrap().contains("klamm mirror promote"));
+    let rejected = broker.connect().produce(TOPIC, 0, batch([&b"x"[..]])).await;
+    assert!(!ErrorCode::from_wire(rejected.error_code).is_retriable());
+    assert!(rejected.error_message.unwrap().contains("klamm mirror promote"));
     let copy = Copy::connect(&address_of(&broker), 1, &[]).await;
     assert_eq!(copy.mirrors.describe(None).await.unwrap()[0].source, before[0].source);
 }
@@ -95,7 +95,7 @@ async fn register_kafka(nodes: &Nodes) -> ErrorCode {
 }
 
 #[tokio::test]
-async fn a_copy_refuses_changes_by_others_and_excludes_kafka_nodes() {
+async fn a_copy_rejects_changes_by_others_and_excludes_kafka_nodes() {
     let nodes = Nodes::start();
     let copy = Copy::create(&nodes, &[]).await;
     copy.write(0, &[stored(0, 0, &["a"])]).await;

@@ -5,7 +5,7 @@ use klamm_schemas::avro::{self, Document, parse::parse};
 use klamm_schemas::{Kind, Parsed, Referenced, Unreadable, Unwritable};
 use serde_json::{Value, json};
 
-use super::{assert_refused, differences, joined, nested, on_deep_stack, read};
+use super::{assert_rejected, differences, joined, nested, on_deep_stack, read};
 
 pub(super) const ENDLESS: &str =
     r#"{"type":"record","name":"Node","fields":[{"name":"next","type":["null","Node"],"default":{}}]}"#;
@@ -46,7 +46,7 @@ fn document(parsed: Parsed) -> Document {
 }
 
 #[test]
-fn a_default_that_contains_itself_is_refused_and_one_that_is_stored_writes_no_record() {
+fn a_default_that_contains_itself_is_rejected_and_one_that_is_stored_writes_no_record() {
     let mutual = record(
         "A",
         &format!(
@@ -56,19 +56,19 @@ fn a_default_that_contains_itself_is_refused_and_one_that_is_stored_writes_no_re
     );
     let in_array = record("T", r#"{"name":"children","type":{"type":"array","items":"T"},"default":[{}]}"#);
     for text in [ENDLESS, &mutual, &in_array] {
-        assert_refused(read(Kind::Avro, text), "contains itself");
-        assert_refused(encode(&parse(text, &[], false).unwrap(), &json!({})), "limit of 300 levels");
+        assert_rejected(read(Kind::Avro, text), "contains itself");
+        assert_rejected(encode(&parse(text, &[], false).unwrap(), &json!({})), "limit of 300 levels");
     }
     let finite = record("Node", r#"{"name":"next","type":["null","Node"],"default":{"next":{"next":null}}}"#);
     assert_eq!(encode(&document(read(Kind::Avro, &finite).unwrap()), &json!({})).unwrap(), [2, 2, 0]);
 }
 
 #[test]
-fn types_that_double_at_each_level_are_read_but_their_records_are_refused() {
+fn types_that_double_at_each_level_are_read_but_their_records_are_rejected() {
     assert!(read(Kind::Avro, &chain(100, 2)).is_ok());
     let document = document(end_of_chain(100, 2));
-    assert_refused(encode(&document, &json!({})), "steps");
-    assert_refused(decode(&document, &[]), "limit of 64 MiB");
+    assert_rejected(encode(&document, &json!({})), "steps");
+    assert_rejected(decode(&document, &[]), "limit of 64 MiB");
 }
 
 #[test]
@@ -78,9 +78,9 @@ fn a_chain_of_named_types_is_compared_and_resolved_up_to_the_limit() {
     assert!(on_deep_stack(|| long.formatted("resolved")).unwrap().unwrap().contains(r#""name":"R0""#));
     let longer = end_of_chain(20_000, 1);
     assert!(differences(&longer, &longer)[0].contains("limit of 5000 levels"));
-    assert_refused(on_deep_stack(|| longer.formatted("resolved")), "limit of 5000 levels");
-    assert_refused(decode(&document(longer), &[]), "limit of 300 levels");
-    assert_refused(
+    assert_rejected(on_deep_stack(|| longer.formatted("resolved")), "limit of 5000 levels");
+    assert_rejected(decode(&document(longer), &[]), "limit of 300 levels");
+    assert_rejected(
         read(Kind::Avro, &nested(100_000, r#"{"type":"array","items":"#, r#""int""#, "}")),
         "limit",
     );
@@ -95,8 +95,8 @@ fn types_that_are_used_before_their_definition_are_limited_by_the_depth_of_the_s
     };
     let stored = on_deep_stack(|| forward(300).unwrap().canonical());
     assert!(read(Kind::Avro, &stored).is_ok());
-    assert_refused(forward(400), "limit of 1000 levels");
-    assert_refused(forward(40_000), "limit of 1000 levels");
+    assert_rejected(forward(400), "limit of 1000 levels");
+    assert_rejected(forward(40_000), "limit of 1000 levels");
 }
 
 #[test]
@@ -117,15 +117,15 @@ fn a_long_namespace_is_not_repeated_without_limit() {
     let aliases = joined(100_000, ",", |_| r#""a""#.to_owned());
     let text =
         format!(r#"{{"type":"fixed","name":"{}.F","size":1,"aliases":[{aliases}]}}"#, "n".repeat(1 << 20));
-    assert_refused(read(Kind::Avro, &text), "limit of 64 MiB");
+    assert_rejected(read(Kind::Avro, &text), "limit of 64 MiB");
 }
 
 #[test]
-fn the_deepest_json_is_written_and_read_and_deeper_records_are_refused() {
+fn the_deepest_json_is_written_and_read_and_deeper_records_are_rejected() {
     let document = parse(LIST, &[], true).unwrap();
     let value: Value = serde_json::from_str(&nested(127, r#"{"next":"#, "null", "}")).unwrap();
     assert_eq!(decode(&document, &encode(&document, &value).unwrap()).unwrap(), value);
-    assert_refused(decode(&document, &[2; 100_000]), "limit of 300 levels");
+    assert_rejected(decode(&document, &[2; 100_000]), "limit of 300 levels");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn values_without_bytes_are_counted_over_the_whole_record() {
         decode(&document, &[&[2], &million[..], &[0]].concat()).unwrap()[0].as_array().unwrap().len(),
         1_000_000
     );
-    assert_refused(decode(&document, &[&[20], &million.repeat(10)[..], &[0]].concat()), "limit of 64 MiB");
+    assert_rejected(decode(&document, &[&[20], &million.repeat(10)[..], &[0]].concat()), "limit of 64 MiB");
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn unions_of_similar_records_are_not_tried_in_every_combination() {
         serde_json::from_str::<Value>(&text).unwrap()
     };
     assert_eq!(decode(&document, &encode(&document, &value("null")).unwrap()).unwrap(), value("null"));
-    assert_refused(encode(&document, &value("7")), "null or A or B is expected, not 7");
+    assert_rejected(encode(&document, &value("7")), "null or A or B is expected, not 7");
 }
 
 #[test]
@@ -160,5 +160,5 @@ fn a_decimal_is_not_padded_to_a_terabyte() {
     let document =
         parse(r#"{"type":"fixed","name":"F","size":1099511627776,"logicalType":"decimal"}"#, &[], true)
             .unwrap();
-    assert_refused(encode(&document, &json!(1)), "1099511627776 bytes");
+    assert_rejected(encode(&document, &json!(1)), "1099511627776 bytes");
 }

@@ -3,7 +3,7 @@
 use klamm_schemas::exact::Json;
 use klamm_schemas::{Kind, Parsed, VALUE_DEPTH_MAX};
 
-use super::{assert_refused, differences, joined, nested, on_deep_stack, read};
+use super::{assert_rejected, differences, joined, nested, on_deep_stack, read};
 
 /// A schema that is the first of `count` definitions. In `link`, NEXT stands for a reference to the next one; `last` is behind them.
 pub(super) fn chain(count: usize, link: &str, last: &str) -> String {
@@ -25,12 +25,12 @@ fn check(schema: &str, record: &str) -> Result<(), String> {
 fn chains_of_references_work_up_to_the_limit() {
     let schema = read(Kind::Json, &chain(900, "NEXT", r#"{"type":"integer"}"#)).unwrap();
     assert_eq!(differences(&schema, &schema), [""; 0]);
-    assert_refused(check(&schema.canonical(), "true"), "integer");
+    assert_rejected(check(&schema.canonical(), "true"), "integer");
     for link in ["NEXT", r#"{"if":NEXT,"then":false}"#] {
-        assert_refused(check(&chain(30_000, link, "{}"), "1"), "limit of 2000");
+        assert_rejected(check(&chain(30_000, link, "{}"), "1"), "limit of 2000");
     }
-    assert_refused(read(Kind::Json, &chain(30_000, "NEXT", "{}")), "limit of 5000 levels");
-    assert_refused(read(Kind::Json, &nested(100_000, r#"{"not":"#, "{}", "}")), "limit");
+    assert_rejected(read(Kind::Json, &chain(30_000, "NEXT", "{}")), "limit of 5000 levels");
+    assert_rejected(read(Kind::Json, &nested(100_000, r#"{"not":"#, "{}", "}")), "limit");
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn a_cycle_of_references_takes_anything_unless_it_branches_too_often() {
     let cycle = chain(500, "NEXT", r##"{"$ref":"#/definitions/d0"}"##);
     let schema = read(Kind::Json, &cycle).unwrap();
     assert_eq!((differences(&schema, &schema), check(&cycle, "1")), (vec![], Ok(())));
-    assert_refused(check(&chain(60, r#"{"allOf":[NEXT,NEXT]}"#, r##"{"$ref":"#"}"##), "1"), "limit of 16");
+    assert_rejected(check(&chain(60, r#"{"allOf":[NEXT,NEXT]}"#, r##"{"$ref":"#"}"##), "1"), "limit of 16");
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn a_deep_record_of_a_recursive_schema_is_checked_up_to_the_limit() {
         assert_eq!(check(&recursive(length), &nested(depth, "[", "", "]")), Ok(()));
         assert!(check(&recursive(length), &nested(depth, "[", "1", "]")).is_err());
     }
-    assert_refused(check(&recursive(400), &nested(127, "[", "", "]")), "limit of 20000");
+    assert_rejected(check(&recursive(400), &nested(127, "[", "", "]")), "limit of 20000");
 }
 
 #[test]
@@ -85,12 +85,12 @@ fn unevaluated_properties_and_patterns_have_limits() {
         format!(r#"{{"$schema":"https://json-schema.org/draft/2020-12/schema",{inner}}}"#)
     };
     assert_eq!(check(&unevaluated(12), r#"{"a":1}"#), Ok(()));
-    assert_refused(check(&unevaluated(40), r#"{"a":1}"#), "limit of 12 levels");
+    assert_rejected(check(&unevaluated(40), r#"{"a":1}"#), "limit of 12 levels");
     let patterns = |pattern: &str| {
         format!(r#"{{"allOf":[{}]}}"#, joined(1_024, ",", |n| format!(r#"{{"pattern":"{pattern}|{n}"}}"#)))
     };
     assert_eq!(check(&patterns("^[a-z]{1,9}$"), r#""a""#), Ok(()));
-    assert_refused(check(&patterns(r"\\p{L}{100}"), r#""a""#), "limit of 512 KiB");
+    assert_rejected(check(&patterns(r"\\p{L}{100}"), r#""a""#), "limit of 512 KiB");
 }
 
 #[test]
@@ -122,5 +122,5 @@ fn a_long_name_is_not_repeated_without_limit() {
         "n".repeat(1 << 20),
         joined(50_000, ",", |n| format!(r#"{{"const":{n}}}"#))
     );
-    assert_refused(read(Kind::Json, &text), "limit of 128 MiB");
+    assert_rejected(read(Kind::Json, &text), "limit of 128 MiB");
 }

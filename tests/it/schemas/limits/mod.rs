@@ -37,7 +37,7 @@ fn nested(depth: usize, open: &str, innermost: &str, close: &str) -> String {
 }
 
 #[track_caller]
-fn assert_refused<T, E: Debug + ToString>(outcome: Result<T, E>, words: &str) {
+fn assert_rejected<T, E: Debug + ToString>(outcome: Result<T, E>, words: &str) {
     let message = outcome.err().expect("it is accepted").to_string();
     assert!(message.contains(words) && message.len() < 5_000, "{message:.300}");
 }

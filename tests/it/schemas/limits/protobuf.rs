@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use klamm_schemas::protobuf::record::{Form, decode};
 use klamm_schemas::{Kind, Parsed};
 
-use super::{assert_refused, differences, joined, nested, read};
+use super::{assert_rejected, differences, joined, nested, read};
 
 const WITH_OPTION: &str = r#"import "google/protobuf/descriptor.proto"; message O { optional O a = 1; repeated O r = 2; }
     extend google.protobuf.FileOptions { optional O o = 1000; }"#;
@@ -39,15 +39,15 @@ fn options_are_nested_up_to_the_limit_whatever_the_brackets() {
     for (open, close) in [("a<", ">"), ("a{", "}"), ("r:[<", ">]"), ("a< # >\n", ">"), ("a< /*/ > */", ">")] {
         let option = |depth| with_option(&format!(" = {{ {} }}", nested(depth, open, "", close)));
         assert!(read(Kind::Protobuf, &option(30)).unwrap().normalized().contains("option (o)"), "{open}");
-        assert_refused(read(Kind::Protobuf, &option(300_000)), "limit of 64 levels");
+        assert_rejected(read(Kind::Protobuf, &option(300_000)), "limit of 64 levels");
     }
     assert!(read(Kind::Protobuf, &with_option(&format!("{} = {{}}", ".a".repeat(63)))).is_ok());
-    assert_refused(
+    assert_rejected(
         read(Kind::Protobuf, &with_option(&format!("{} = {{}}", ".a".repeat(300_000)))),
         "limit of 64 levels",
     );
-    assert_refused(proto3(&format!("option {} = 1;", nested(300_000, "(", "a", ")"))), "expected the name");
-    assert_refused(proto3(&nested(100_000, "message M {", "", "}")), "limit of 64 levels");
+    assert_rejected(proto3(&format!("option {} = 1;", nested(300_000, "(", "a", ")"))), "expected the name");
+    assert_rejected(proto3(&nested(100_000, "message M {", "", "}")), "limit of 64 levels");
 }
 
 #[test]
@@ -59,8 +59,8 @@ fn a_descriptor_has_the_same_limits_as_a_source() {
         read(Kind::Protobuf, &STANDARD.encode(field(b"\x22", &message)))
     };
     assert!(descriptor(64).is_ok());
-    assert_refused(descriptor(65), "limit of 64 levels");
-    assert_refused(descriptor(3_000), "limit of 128 levels");
+    assert_rejected(descriptor(65), "limit of 64 levels");
+    assert_rejected(descriptor(3_000), "limit of 128 levels");
 }
 
 #[test]
@@ -96,19 +96,19 @@ fn messages_may_be_wide_but_names_have_a_limit() {
     };
     let wide = proto3(&fields(30_000)).unwrap();
     assert_eq!((differences(&wide, &wide), wide.canonical().lines().count()), (vec![], 30_004));
-    assert_refused(proto3(&format!("package a{};", ".a".repeat(100_000))), "limit of 1024 bytes");
+    assert_rejected(proto3(&format!("package a{};", ".a".repeat(100_000))), "limit of 1024 bytes");
 }
 
 #[test]
-fn a_file_full_of_errors_is_refused_with_the_first() {
-    assert_refused(
+fn a_file_full_of_errors_is_rejected_with_the_first() {
+    assert_rejected(
         proto3(&joined(30_000, "\n", |n| format!("message M{n} {{ Missing x = 1; }}"))),
         "'Missing' is not defined",
     );
 }
 
 #[test]
-fn deep_records_are_refused_inside_any_too() {
+fn deep_records_are_rejected_inside_any_too() {
     let schema = proto3(
         r#"import "google/protobuf/any.proto"; message M { M next = 1; google.protobuf.Any any = 2; }"#,
     )
@@ -119,8 +119,8 @@ fn deep_records_are_refused_inside_any_too() {
         (0..depth).fold(Vec::new(), |inner, _| field(b"\x12", &[&url[..], &field(b"\x12", &inner)].concat()))
     };
     assert!(decoded(&schema, &plain(99)).is_ok() && decoded(&schema, &packed(60)).is_ok());
-    assert_refused(decoded(&schema, &plain(5_000)), "limit of 128 levels");
-    assert_refused(decoded(&schema, &packed(5_000)), "limit of 128 levels");
+    assert_rejected(decoded(&schema, &plain(5_000)), "limit of 128 levels");
+    assert_rejected(decoded(&schema, &packed(5_000)), "limit of 128 levels");
 }
 
 #[test]
@@ -128,5 +128,5 @@ fn empty_messages_do_not_expand_without_limit() {
     let fields = joined(1_000, " ", |n| format!("int32 f{n} = {};", n + 2));
     let schema = proto3(&format!("message M {{ repeated M all = 1; {fields} }}")).unwrap();
     assert!(decoded(&schema, &b"\x0a\0".repeat(100)).is_ok());
-    assert_refused(decoded(&schema, &b"\x0a\0".repeat(10_000)), "limit of 64 MiB");
+    assert_rejected(decoded(&schema, &b"\x0a\0".repeat(10_000)), "limit of 64 MiB");
 }

@@ -64,7 +64,7 @@ fn values_come_back_with_every_digit() {
 }
 
 #[test]
-fn a_value_that_would_change_is_refused_with_its_field() {
+fn a_value_that_would_change_is_rejected_with_its_field() {
     for (declaration, given, message) in [
         ("float", "1e300", ".v: 1e300 is outside the range of float"),
         ("float", "\"1e39\"", ".v: \"1e39\" is outside"),

@@ -221,7 +221,7 @@ fn an_id_that_two_contexts_could_mean_is_reported() {
 }
 
 #[test]
-fn repeated_keys_and_invalid_defaults_are_refused() {
+fn repeated_keys_and_invalid_defaults_are_rejected() {
     let shell = Shell::start();
     let uuid = r#"{"type":"string","logicalType":"uuid"},"default":"""#;
     shell.register("uuid", "a.avsc", &record("R", "d", uuid), &[]);

@@ -68,8 +68,8 @@ async fn a_token_counts_that_the_issuer_signed_for_this_cluster_and_new_keys_are
     let claims = json!({ "sub": "anna", "aud": "kafka", "iss": "https://id", "iat": now, "exp": now + 60 });
     broker.log_in(issuer.token("one", &claims)).await.unwrap();
     let other = json!({ "sub": "anna", "aud": "other", "iss": "https://id", "iat": now, "exp": now + 60 });
-    let refused = broker.log_in(issuer.token("one", &other)).await.err().unwrap().to_string();
-    assert!(refused.contains("invalid_token"), "{refused}");
+    let rejected = broker.log_in(issuer.token("one", &other)).await.err().unwrap().to_string();
+    assert!(rejected.contains("invalid_token"), "{rejected}");
 
     let next = Issuer::new(&file, "two");
     broker.log_in(next.token("two", &claims)).await.unwrap();

@@ -99,9 +99,9 @@ async fn the_failed_authentication_delay_holds_the_rejection_back() {
     let early = client.stream.try_read(&mut [0]).unwrap_err();
     assert_eq!(early.kind(), ErrorKind::WouldBlock, "nothing is said before the delay is over");
     broker.clock.advance(Duration::from_millis(1));
-    let refused = client.receive::<SaslAuthenticateRequest>().await;
-    assert_eq!(name_of(refused.error_code), "SASL_AUTHENTICATION_FAILED");
-    assert!(!refused.error_message.unwrap().contains("anna"));
+    let rejected = client.receive::<SaslAuthenticateRequest>().await;
+    assert_eq!(name_of(rejected.error_code), "SASL_AUTHENTICATION_FAILED");
+    assert!(!rejected.error_message.unwrap().contains("anna"));
     assert!(client.is_closed().await);
 }
 

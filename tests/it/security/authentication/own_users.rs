@@ -125,7 +125,7 @@ fn three_nodes_with_one_line_each_log_in_to_each_other() {
 }
 
 #[test]
-fn what_cannot_be_meant_is_refused_at_once() {
+fn what_cannot_be_meant_is_rejected_at_once() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("data").display().to_string();
     let open = ["--set", "listeners=PLAINTEXT://127.0.0.1:0"];

@@ -96,7 +96,7 @@ fn a_cluster_keeps_the_derived_password_of_its_nodes_until_it_has_a_secret() {
 }
 
 #[test]
-fn a_node_that_has_the_authority_without_its_secret_is_refused() {
+fn a_node_that_has_the_authority_without_its_secret_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     Server::at(dir.path(), &FLAGS).stop();
     fs::remove_file(dir.path().join("cluster.secret")).unwrap();

@@ -38,16 +38,16 @@ async fn nobody_becomes_somebody_else_or_changes_the_mechanism_on_a_connection()
     assert_eq!(name_of(client.call(2, &token(b"\0anna\0annas")).await.error_code), "ILLEGAL_SASL_STATE");
     broker.clock.advance(Duration::from_secs(1));
     client.call(1, &by("PLAIN")).await;
-    let refused = client.call(2, &token(b"\0x\0y")).await;
-    assert_eq!(name_of(refused.error_code), "SASL_AUTHENTICATION_FAILED");
-    assert!(refused.error_message.unwrap().contains("re-authentication"));
+    let rejected = client.call(2, &token(b"\0x\0y")).await;
+    assert_eq!(name_of(rejected.error_code), "SASL_AUTHENTICATION_FAILED");
+    assert!(rejected.error_message.unwrap().contains("re-authentication"));
     assert!(client.is_closed().await);
 
     let mut client = broker.raw().await;
     client.call(1, &by("PLAIN")).await;
     client.call(2, &token(b"\0anna\0annas")).await;
-    let refused = client.call(1, &by("SCRAM-SHA-256")).await;
-    assert_eq!(name_of(refused.error_code), "UNSUPPORTED_SASL_MECHANISM");
+    let rejected = client.call(1, &by("SCRAM-SHA-256")).await;
+    assert_eq!(name_of(rejected.error_code), "UNSUPPORTED_SASL_MECHANISM");
     assert!(client.is_closed().await);
 }
 

@@ -80,15 +80,15 @@ async fn whoever_has_a_token_is_its_owner_and_makes_no_other() {
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
         assert_eq!(by_token.call(&request).await.unwrap().topics[0].error_code, 0, "as anna may");
-        let refused = make(&by_token).await;
-        assert_eq!(name_of(refused.error_code), "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED");
-        let refused = by_token.call(&DescribeDelegationTokenRequest::default()).await.unwrap();
-        assert_eq!(name_of(refused.error_code), "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED");
+        let rejected = make(&by_token).await;
+        assert_eq!(name_of(rejected.error_code), "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED");
+        let rejected = by_token.call(&DescribeDelegationTokenRequest::default()).await.unwrap();
+        assert_eq!(name_of(rejected.error_code), "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED");
     }
     assert!(broker.log_in(with(Hash::Sha256, &made.token_id, b"another")).await.is_err());
     assert!(broker.log_in(with(Hash::Sha256, "another", &made.hmac)).await.is_err());
-    let refused = make(&broker.friend().await).await;
-    assert_eq!(name_of(refused.error_code), "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", "who has not logged in");
+    let rejected = make(&broker.friend().await).await;
+    assert_eq!(name_of(rejected.error_code), "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", "who has not logged in");
 }
 
 #[tokio::test]
@@ -111,8 +111,8 @@ async fn a_session_ends_with_its_token_and_an_expired_one_is_removed() {
     assert!(broker.log_in(of(&made)).await.is_err());
     let anna = broker.log_in(plain("anna", "annas")).await.unwrap();
     let renewal = RenewDelegationTokenRequest { hmac: made.hmac.clone(), ..Default::default() };
-    let refused = anna.call(&renewal).await.unwrap();
-    assert_eq!(name_of(refused.error_code), "DELEGATION_TOKEN_EXPIRED");
+    let rejected = anna.call(&renewal).await.unwrap();
+    assert_eq!(name_of(rejected.error_code), "DELEGATION_TOKEN_EXPIRED");
     broker.clock.advance(HOUR / 2);
     eventually("the tokens are gone", async || seen(&anna, None).await.is_empty()).await;
     assert_eq!(name_of(anna.call(&renewal).await.unwrap().error_code), "DELEGATION_TOKEN_NOT_FOUND");

@@ -94,8 +94,8 @@ async fn the_active_controller_decides_by_the_permissions_of_the_client_that_a_b
         let response = pass_on(&controller, user, 6, &delete).await.unwrap();
         assert_eq!(name_of(response.responses[0].error_code), expected, "{user}");
     }
-    let refused = pass_on(&controller, "anna", 2, &DescribeClusterRequest::default()).await;
-    assert_eq!(refused.unwrap_err(), ErrorCode::InvalidRequest, "brokers answer this by themselves");
+    let rejected = pass_on(&controller, "anna", 2, &DescribeClusterRequest::default()).await;
+    assert_eq!(rejected.unwrap_err(), ErrorCode::InvalidRequest, "brokers answer this by themselves");
 }
 
 #[tokio::test]
@@ -106,8 +106,8 @@ async fn whoever_came_in_by_a_token_is_known_as_such_to_the_active_controller() 
     let create = CreateDelegationTokenRequest::default();
     let made = pass_on_for(&controller, "anna", false, 3, &create).await.unwrap();
     assert_eq!((made.error_code, &*made.principal_name), (0, "anna"));
-    let refused = pass_on_for(&controller, "anna", true, 3, &create).await.unwrap();
-    assert_eq!(name_of(refused.error_code), "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED");
+    let rejected = pass_on_for(&controller, "anna", true, 3, &create).await.unwrap();
+    assert_eq!(name_of(rejected.error_code), "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED");
     let renewal = RenewDelegationTokenRequest { hmac: made.hmac, ..Default::default() };
     for (user, by_token, expected) in [
         ("bob", false, "DELEGATION_TOKEN_OWNER_MISMATCH"),
@@ -130,6 +130,6 @@ async fn a_node_that_is_no_super_user_takes_no_part() {
     let address = Address::Tcp { host: "127.0.0.1".to_owned(), port: nodes.controllers[0] };
     let connected = || async { Connection::connect(&address, &ConnectionOptions::default()).await.ok() };
     let controller = eventually("the controller listens", connected).await;
-    let refused = pass_on(&controller, "broker", 6, &DeleteTopicsRequest::default()).await;
-    assert_eq!(refused.unwrap_err(), ErrorCode::ClusterAuthorizationFailed);
+    let rejected = pass_on(&controller, "broker", 6, &DeleteTopicsRequest::default()).await;
+    assert_eq!(rejected.unwrap_err(), ErrorCode::ClusterAuthorizationFailed);
 }

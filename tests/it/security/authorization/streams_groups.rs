@@ -20,8 +20,8 @@ async fn a_member_needs_to_see_all_topics_and_to_create_the_missing_ones() {
     assert_eq!(name_of(anna().call(1, &join("g")).await.error_code), "TOPIC_AUTHORIZATION_FAILED");
 
     grant((Topic, "changelog", Describe)).await;
-    let refused = until(anna, &join("g"), "the client is not authorized to CREATE changelog").await;
-    assert_eq!(refused.active_tasks, Some(Vec::new()));
+    let rejected = until(anna, &join("g"), "the client is not authorized to CREATE changelog").await;
+    assert_eq!(rejected.active_tasks, Some(Vec::new()));
     grant((Topic, "changelog", Create)).await;
     assert_eq!(until(anna, &join("g"), "tasks").await.active_tasks.unwrap()[0].partitions, [0]);
 

@@ -70,7 +70,7 @@ async fn rejections(chain: &[&Holder], trusted: &Holder) -> [String; 2] {
     [handshake(presenter.clone(), &verifier).await.1, handshake(verifier, &presenter).await.0]
 }
 
-async fn assert_refused(chain: &[&Holder], trusted: &Holder, word: &str) {
+async fn assert_rejected(chain: &[&Holder], trusted: &Holder, word: &str) {
     let output = rejections(chain, trusted).await;
     assert!(output.iter().all(|why| why.contains(word)), "{word}: {output:?}");
 }
@@ -81,14 +81,14 @@ async fn a_peer_may_be_an_authority_but_keeps_the_limits_of_its_extensions() {
     assert_eq!(rejections(&[&make("shop.example", Some(&root), |_| ())], &root).await, ["", ""]);
     let signs_certificates =
         make("shop.example", Some(&root), |it| it.key_usages = vec![KeyUsagePurpose::KeyCertSign]);
-    assert_refused(&[&signs_certificates], &root, "digitalSignature").await;
+    assert_rejected(&[&signs_certificates], &root, "digitalSignature").await;
     let signs_code = make("shop.example", Some(&root), |it| {
         it.extended_key_usages = vec![ExtendedKeyUsagePurpose::CodeSigning];
     });
-    assert_refused(&[&signs_code], &root, "extended key usage").await;
+    assert_rejected(&[&signs_code], &root, "extended key usage").await;
     let last = make("last", Some(&root), |it| it.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)));
     let below = make("below", Some(&last), |_| ());
-    assert_refused(&[&make("shop.example", Some(&below), |_| ()), &below, &last], &root, "pathlen").await;
+    assert_rejected(&[&make("shop.example", Some(&below), |_| ()), &below, &last], &root, "pathlen").await;
 }
 
 #[tokio::test]
@@ -99,7 +99,7 @@ async fn any_extended_key_usage_allows_both_roles_unless_an_issuer_forbids_them(
     assert_eq!(rejections(&[&any], &root).await, ["", ""]);
     let issuer = make("issuer", Some(&root), usage(ExtendedKeyUsagePurpose::CodeSigning));
     let any = make("shop.example", Some(&issuer), usage(ExtendedKeyUsagePurpose::Any));
-    assert_refused(&[&any, &issuer], &root, "-extfile").await;
+    assert_rejected(&[&any, &issuer], &root, "-extfile").await;
 }
 
 #[tokio::test]
@@ -115,7 +115,7 @@ async fn a_certificate_that_is_no_authority_signs_for_nobody_even_if_it_is_trust
     let anna = make("anna", Some(&root), no_authority);
     let minted = make("shop.example", Some(&anna), |_| ());
     for trusted in [&root, &anna] {
-        assert_refused(&[&minted, &anna], trusted, "may not sign certificates").await;
+        assert_rejected(&[&minted, &anna], trusted, "may not sign certificates").await;
     }
 }
 

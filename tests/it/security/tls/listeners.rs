@@ -11,7 +11,7 @@ use klamm_net::budget::Budget;
 use klamm_net::listener::{Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::tls::TlsServer;
-use klamm_net::{Answer, Limits, Peer, Piece, Reply, Service};
+use klamm_net::{Limits, Peer, Piece, Reply, RequestOutcome, Service};
 use klamm_node::{NodeOptions, RunningNode};
 use klamm_security::quotas::AddressRates;
 use klamm_types::{Clock, ManualClock, SystemClock};
@@ -101,7 +101,7 @@ impl Service for Mirror {
     fn call(self: &Arc<Self>, name: &mut String, _: Bytes) -> Reply {
         let size = u32::try_from(name.len()).unwrap().to_be_bytes();
         let framed = [&size, name.as_bytes()].concat();
-        Reply::Now(Answer::Send(vec![Piece::Bytes(framed.into())]))
+        Reply::Now(RequestOutcome::Send(vec![Piece::Bytes(framed.into())]))
     }
 }
 
@@ -173,12 +173,12 @@ async fn handshake_error(tls: &TlsServer, bytes: &[u8]) -> String {
     let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     client.write_all(bytes).await.unwrap();
     client.shutdown().await.unwrap();
-    let refused = tls.greet(listener.accept().await.unwrap().0).await.unwrap_err();
+    let rejected = tls.greet(listener.accept().await.unwrap().0).await.unwrap_err();
     let mut response = Vec::new();
     // A reset is no response either.
     let _ = client.read_to_end(&mut response).await;
     assert!(response.is_empty(), "a client that speaks no TLS would take it for a size");
-    refused.to_string()
+    rejected.to_string()
 }
 
 #[tokio::test]

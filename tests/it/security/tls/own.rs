@@ -122,6 +122,6 @@ fn three_nodes_speak_tls_on_every_connection() {
     nodes.output_of(&["verify", "-F", &file], "");
     // The controllers admit nobody who has no certificate of the authority.
     let controller = format!("127.0.0.1:{}", nodes.controllers[1]);
-    let refused = run(klamm().args(["cluster", "nodes", "--timeout", "1s", "-F", &file, "-b", &controller]));
-    assert!(refused.failed(1).contains("client certificate"));
+    let rejected = run(klamm().args(["cluster", "nodes", "--timeout", "1s", "-F", &file, "-b", &controller]));
+    assert!(rejected.failed(1).contains("client certificate"));
 }

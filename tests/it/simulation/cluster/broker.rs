@@ -361,8 +361,8 @@ impl World {
         let epoch = leader.epoch().0;
         let truth = &self.truths[replica.topic].1[partition];
         let mut outcome = Ok(());
-        while let Some(offset) = replica.unanswered.front().copied().filter(|offset| *offset <= now) {
-            replica.unanswered.pop_front();
+        while let Some(offset) = replica.in_flight.front().copied().filter(|offset| *offset <= now) {
+            replica.in_flight.pop_front();
             if may_acknowledge {
                 outcome = outcome.and_then(|()| truth.acknowledge(epoch, offset));
                 self.acknowledged += 1;
@@ -400,7 +400,7 @@ impl World {
                 self.next_value += 1;
                 replica.append(epoch, self.next_value, true);
             }
-            replica.unanswered.push_back(replica.end());
+            replica.in_flight.push_back(replica.end());
         }
         if reads_on {
             let before = replica.high_watermark;

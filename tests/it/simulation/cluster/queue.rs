@@ -15,7 +15,7 @@ pub enum Event {
     /// A request between nodes of the quorum.
     Ask { from: usize, from_life: u32, to: usize, to_life: u32, call: u64, request: Box<Request> },
     /// Its answer, or that there is none.
-    Answer { to: usize, life: u32, call: u64, response: Box<Result<Response, CallFailure>> },
+    Respond { to: usize, life: u32, call: u64, response: Box<Result<Response, CallFailure>> },
     /// A broker asks the active controller.
     ControllerOperation {
         from: usize,

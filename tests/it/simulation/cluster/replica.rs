@@ -48,7 +48,7 @@ pub enum Body {
     Records { from: i64, end: i64, high_watermark: i64 },
     Diverging(EpochEnd),
     OutOfRange { start: i64, end: i64 },
-    Refused,
+    Rejected,
 }
 
 pub struct Replica {
@@ -63,7 +63,7 @@ pub struct Replica {
     pub leader_epoch: i32,
     pub role: Role,
     /// Where records wait that were written with acks=all, each before this offset.
-    pub unanswered: VecDeque<i64>,
+    pub in_flight: VecDeque<i64>,
     /// Follower: which fetch is waited for, and whose turn it is.
     pub fetching: u64,
     pub turn: u32,
@@ -88,7 +88,7 @@ impl Replica {
             checkpoint: 0,
             leader_epoch: -1,
             role: Role::None,
-            unanswered: VecDeque::new(),
+            in_flight: VecDeque::new(),
             fetching: 0,
             turn: 0,
             has_requested: false,
@@ -160,7 +160,7 @@ impl Replica {
             return Ok(false);
         }
         self.leader_epoch = partition.leader_epoch;
-        self.unanswered.clear();
+        self.in_flight.clear();
         self.has_requested = false;
         self.turn += 1;
         self.fetching = 0;
@@ -204,10 +204,10 @@ impl Replica {
         let offsets = self.offsets();
         let fetch = &pending.fetch;
         let known = self.end_of(LeaderEpoch(pending.last_epoch));
-        let Role::Leader(leader) = &mut self.role else { return Body::Refused };
+        let Role::Leader(leader) = &mut self.role else { return Body::Rejected };
         let is_same_epoch = leader.epoch().0 == pending.leader_epoch;
         if pending.topic != self.topic || !(is_same_epoch || flaw == Some(Flaw::IgnoresLeaderEpochs)) {
-            return Body::Refused;
+            return Body::Rejected;
         }
         let out_of_range = Body::OutOfRange { start: 0, end: offsets.end.0 };
         if pending.last_epoch >= 0 && flaw != Some(Flaw::IgnoresLeaderEpochs) {
@@ -221,7 +221,7 @@ impl Replica {
             return out_of_range;
         }
         if leader.update_follower_fetch_state(fetch, &offsets, now_ms, statuses).is_err() {
-            return Body::Refused;
+            return Body::Rejected;
         }
         let from = fetch.fetch_offset.0;
         let end = offsets.end.0.min(from + pending.records_max);
@@ -262,7 +262,7 @@ impl Replica {
     ) -> Result<(), String> {
         let Role::Follower { epoch, .. } = self.role else { return Ok(()) };
         match body {
-            Body::Refused => {}
+            Body::Rejected => {}
             Body::Diverging(leaders) => {
                 self.has_requested = true;
                 let own = self.end_of(leaders.epoch);
@@ -306,7 +306,7 @@ impl Replica {
         self.high_watermark = self.checkpoint;
         self.role = Role::None;
         self.leader_epoch = -1;
-        self.unanswered.clear();
+        self.in_flight.clear();
         self.fetching = 0;
         self.turn += 1;
         if is_torn {

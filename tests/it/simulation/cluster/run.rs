@@ -123,7 +123,7 @@ impl World {
                 }
                 self.on_request(from, from_life, to, call, *request);
             }
-            Event::Answer { to, call, response, .. } => self.on_response(to, call, *response),
+            Event::Respond { to, call, response, .. } => self.on_response(to, call, *response),
             Event::ControllerOperation { from, from_life, to, number, question } => {
                 self.consider(from, from_life, to, number, &question);
             }
@@ -227,7 +227,7 @@ impl Event {
         match self {
             Self::Tick { node, life } => Location::Quorum(*node, *life),
             Self::Ask { to, to_life, .. } => Location::Quorum(*to, *to_life),
-            Self::Answer { to, life, .. } => Location::Quorum(*to, *life),
+            Self::Respond { to, life, .. } => Location::Quorum(*to, *life),
             Self::Beat { node, life }
             | Self::Apply { node, life }
             | Self::Look { node, life }

@@ -321,8 +321,8 @@ impl World {
                 let request =
                     if self.is_encoded { crate::simulation::quorum::wire::request(request) } else { request };
                 if !self.nodes[to].is_up() && self.cut[node] & (1 << to) == 0 {
-                    let response = Box::new(Err(CallFailure::Refused));
-                    self.push(delay, Event::Answer { to: node, life, call, response });
+                    let response = Box::new(Err(CallFailure::Rejected));
+                    self.push(delay, Event::Respond { to: node, life, call, response });
                 } else if !self.is_lost(node, to) {
                     let to_life = self.nodes[to].quorum_life;
                     let event =
@@ -336,7 +336,7 @@ impl World {
                     self.push(delay, event(request));
                 }
             }
-            Output::Answer { token, response } => {
+            Output::Respond { token, response } => {
                 let Some((to, life, call)) = self.tokens.remove(&token) else { return };
                 if !self.is_lost(node, to) {
                     let response = if self.is_encoded {
@@ -345,7 +345,7 @@ impl World {
                         response
                     };
                     let delay = self.delay(node, to);
-                    self.push(delay, Event::Answer { to, life, call, response: Box::new(Ok(response)) });
+                    self.push(delay, Event::Respond { to, life, call, response: Box::new(Ok(response)) });
                 }
             }
         }
@@ -451,7 +451,7 @@ impl World {
             next_offset: quorum.log().end_offset().0,
         };
         let mut draw_id = || Uuid::from_random_bytes(std::array::from_fn(|_| random.next() as u8));
-        let mut decided = term.ask(question, around, &mut draw_id);
+        let mut decided = term.submit(question, around, &mut draw_id);
         if flaw == Some(Flaw::ElectsFenced) {
             super::faults::elect_fenced(question, &mut decided);
         }

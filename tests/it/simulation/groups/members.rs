@@ -124,7 +124,7 @@ impl World {
             self.committed.insert((group_id, topic, partition), offset);
             self.tally.taken += 1;
         } else if stale {
-            self.tally.stale_refused += 1;
+            self.tally.stale_rejected += 1;
         }
     }
 

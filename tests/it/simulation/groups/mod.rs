@@ -99,7 +99,7 @@ struct World {
 struct Tally {
     generations: usize,
     taken: u64,
-    stale_refused: u64,
+    stale_rejected: u64,
     loaded: u64,
     fenced: u64,
     inconsistent: u64,
@@ -608,14 +608,14 @@ fn rebalances_under_bounces_give_each_partition_one_owner_and_converge() {
         let seen = run(seed, None);
         all.generations += seen.generations;
         all.taken += seen.taken;
-        all.stale_refused += seen.stale_refused;
+        all.stale_rejected += seen.stale_rejected;
         all.loaded += seen.loaded;
         all.fenced += seen.fenced;
         all.inconsistent += seen.inconsistent;
         all.rebalanced += seen.rebalanced;
     }
     println!("{seeds} seeds: {all:?}");
-    let each = [all.generations as u64, all.taken, all.stale_refused, all.loaded];
+    let each = [all.generations as u64, all.taken, all.stale_rejected, all.loaded];
     assert!(each.iter().all(|count| *count >= seeds), "too little happened: {all:?}");
     assert!(all.fenced > 0 && all.rebalanced > 0 || seeds < 20, "too little happened: {all:?}");
 }

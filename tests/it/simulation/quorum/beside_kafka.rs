@@ -45,7 +45,7 @@ fn open(voters: i32, may_vote: bool) -> Quorum<MemoryLog> {
 fn sent(quorum: &mut Quorum<MemoryLog>) -> Vec<(u64, Endpoint, Request)> {
     let requests = quorum.take_outputs().into_iter().filter_map(|output| match output {
         Output::Send { call, endpoint, request, .. } => Some((call, endpoint, request)),
-        Output::Answer { .. } => None,
+        Output::Respond { .. } => None,
     });
     requests.collect()
 }
@@ -130,5 +130,5 @@ fn a_fetch_without_a_limit_for_its_partition_has_that_of_the_request() {
     let (_, (_, _, Request::Fetch(fetch))) = follower() else { panic!("a follower fetches") };
     let mut request = wire::fetch::request(&Fetch { bytes_max: 8 << 20, ..fetch }, "cluster");
     request.topics[0].partitions[0].partition_max_bytes = 0;
-    assert_eq!(wire::fetch::asked(&request, 17).unwrap().bytes_max, 8 << 20);
+    assert_eq!(wire::fetch::from_request(&request, 17).unwrap().bytes_max, 8 << 20);
 }

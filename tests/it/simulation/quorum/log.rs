@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use klamm_controller::quorum::{
-    AppendRefused, ElectionState, EpochEnd, LogFailure, Membership, QuorumLog, SnapshotId, SnapshotPart,
+    AppendRejected, ElectionState, EpochEnd, LogFailure, Membership, QuorumLog, SnapshotId, SnapshotPart,
     VoterSet,
 };
 use klamm_record::{assign_offsets, batches};
@@ -179,14 +179,14 @@ impl QuorumLog for MemoryLog {
         Ok(())
     }
 
-    fn append_as_follower(&mut self, appended: &[u8]) -> Result<(), AppendRefused> {
+    fn append_as_follower(&mut self, appended: &[u8]) -> Result<(), AppendRejected> {
         self.step()?;
         let mut directory = self.0.borrow_mut();
         for batch in batches(appended) {
-            let batch = batch.map_err(|error| AppendRefused::Damaged(error.to_string()))?;
+            let batch = batch.map_err(|error| AppendRejected::Damaged(error.to_string()))?;
             let header = batch.header;
             if header.base_offset != directory.end() || header.leader_epoch < directory.last_epoch() {
-                return Err(AppendRefused::Damaged(format!("out of place at {}", header.base_offset)));
+                return Err(AppendRejected::Damaged(format!("out of place at {}", header.base_offset)));
             }
             directory.entries.push(Entry {
                 base: header.base_offset,
@@ -266,11 +266,11 @@ impl QuorumLog for MemoryLog {
         &mut self,
         snapshot: SnapshotId,
         membership: &mut Membership,
-    ) -> Result<(), AppendRefused> {
+    ) -> Result<(), AppendRejected> {
         self.step()?;
         let mut directory = self.0.borrow_mut();
         let found = decode(&std::mem::take(&mut directory.partial))
-            .ok_or_else(|| AppendRefused::Damaged("no snapshot".to_owned()))?;
+            .ok_or_else(|| AppendRejected::Damaged("no snapshot".to_owned()))?;
         directory.entries.clear();
         directory.synced = 0;
         directory.start = snapshot.end_offset;

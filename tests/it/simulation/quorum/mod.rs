@@ -229,7 +229,7 @@ fn a_vote_outlives_a_crash() {
         quorum.take_outputs();
         quorum.request(1, 7, Request::Vote(vote)).unwrap();
         match &quorum.take_outputs()[..] {
-            [Output::Answer { response: Response::Vote { granted, .. }, .. }] => *granted,
+            [Output::Respond { response: Response::Vote { granted, .. }, .. }] => *granted,
             other => panic!("{other:?}"),
         }
     };

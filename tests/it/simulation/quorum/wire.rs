@@ -19,31 +19,31 @@ fn sent<M: Message>(message: &M) -> M {
 pub fn request(request: Request) -> Request {
     match request {
         Request::Vote(vote) => {
-            Request::Vote(wire::vote::asked(&sent(&wire::vote::request(&vote, CLUSTER))).unwrap())
+            Request::Vote(wire::vote::from_request(&sent(&wire::vote::request(&vote, CLUSTER))).unwrap())
         }
-        Request::BeginEpoch(begin) => {
-            Request::BeginEpoch(wire::begin::asked(&sent(&wire::begin::request(&begin, CLUSTER))).unwrap())
-        }
+        Request::BeginEpoch(begin) => Request::BeginEpoch(
+            wire::begin::from_request(&sent(&wire::begin::request(&begin, CLUSTER))).unwrap(),
+        ),
         Request::EndEpoch(end) => {
-            Request::EndEpoch(wire::end::asked(&sent(&wire::end::request(&end, CLUSTER))).unwrap())
+            Request::EndEpoch(wire::end::from_request(&sent(&wire::end::request(&end, CLUSTER))).unwrap())
         }
         Request::Fetch(fetch) => {
             let message = wire::fetch::request(&fetch, CLUSTER);
             // The newest version names the replica in a field of its own.
             let message = klamm_protocol::messages::fetch_request::FetchRequest { replica_id: -1, ..message };
-            Request::Fetch(wire::fetch::asked(&sent(&message), 18).unwrap())
+            Request::Fetch(wire::fetch::from_request(&sent(&message), 18).unwrap())
         }
         Request::FetchSnapshot(fetch) => {
             let message = wire::snapshot::request(&fetch, CLUSTER);
-            Request::FetchSnapshot(wire::snapshot::asked(&sent(&message)).unwrap())
+            Request::FetchSnapshot(wire::snapshot::from_request(&sent(&message)).unwrap())
         }
         Request::UpdateVoter(update) => {
-            Request::UpdateVoter(wire::update::asked(&sent(&wire::update::request(&update, CLUSTER))))
+            Request::UpdateVoter(wire::update::from_request(&sent(&wire::update::request(&update, CLUSTER))))
         }
         Request::AddVoter(add) => {
             let message = sent(&wire::add::request(&add, CLUSTER, 1));
             let VoterChangeRequest::Add { voter, timeout_ms, ack_when_committed } =
-                wire::add::asked(&message)
+                wire::add::from_request(&message)
             else {
                 unreachable!("a request to add is one");
             };
@@ -58,17 +58,17 @@ pub fn request(request: Request) -> Request {
 pub fn response(response: Response) -> Response {
     match response {
         Response::Vote { error, leadership, granted } => {
-            wire::vote::answered(&sent(&wire::vote::response(error, &leadership, granted)))
+            wire::vote::from_response(&sent(&wire::vote::response(error, &leadership, granted)))
         }
         Response::BeginEpoch { error, leadership } => {
-            wire::begin::answered(&sent(&wire::begin::response(error, &leadership)))
+            wire::begin::from_response(&sent(&wire::begin::response(error, &leadership)))
         }
         Response::EndEpoch { error, leadership } => {
-            wire::end::answered(&sent(&wire::end::response(error, &leadership)))
+            wire::end::from_response(&sent(&wire::end::response(error, &leadership)))
         }
-        Response::Fetch(fetched) => wire::fetch::answered(&sent(&wire::fetch::response(fetched))),
+        Response::Fetch(fetched) => wire::fetch::from_response(&sent(&wire::fetch::response(fetched))),
         Response::FetchSnapshot { error, leadership, snapshot, size, position, bytes } => {
-            wire::snapshot::answered(&sent(&wire::snapshot::response(
+            wire::snapshot::from_response(&sent(&wire::snapshot::response(
                 error,
                 &leadership,
                 snapshot,
@@ -77,7 +77,7 @@ pub fn response(response: Response) -> Response {
             )))
         }
         Response::UpdateVoter { error, leadership } => {
-            wire::update::answered(&sent(&wire::update::response(error, &leadership)))
+            wire::update::from_response(&sent(&wire::update::response(error, &leadership)))
         }
         other @ (Response::VoterChange { .. } | Response::ApiVersions { .. }) => other,
     }

@@ -51,7 +51,7 @@ pub enum Body {
     Records { from: i64, end: i64, high_watermark: i64 },
     Diverging(EpochEnd),
     OutOfRange { start: i64, end: i64 },
-    Refused,
+    Rejected,
 }
 
 impl Broker {
@@ -163,9 +163,9 @@ impl Broker {
     ) -> Body {
         let offsets = self.offsets();
         let known = self.end_of(LeaderEpoch(last_epoch));
-        let Role::Leader(leader) = &mut self.role else { return Body::Refused };
+        let Role::Leader(leader) = &mut self.role else { return Body::Rejected };
         if leader.epoch().0 != leader_epoch {
-            return Body::Refused;
+            return Body::Rejected;
         }
         let out_of_range = Body::OutOfRange { start: 0, end: offsets.end.0 };
         if last_epoch >= 0 {
@@ -179,7 +179,7 @@ impl Broker {
             return out_of_range;
         }
         if leader.update_follower_fetch_state(fetch, &offsets, now_ms, standings).is_err() {
-            return Body::Refused;
+            return Body::Rejected;
         }
         Body::Records { from: fetch.fetch_offset.0, end: offsets.end.0, high_watermark: self.high_watermark }
     }
@@ -211,7 +211,7 @@ impl Broker {
     pub fn take(&mut self, body: Body, records: &[Record], flaw: Option<Flaw>) -> Result<(), String> {
         let Role::Follower { epoch, .. } = self.role else { return Ok(()) };
         match body {
-            Body::Refused => {}
+            Body::Rejected => {}
             Body::Diverging(leaders) => {
                 self.has_requested = true;
                 let own = self.end_of(leaders.epoch);

@@ -279,7 +279,7 @@ fn kafka_6361_logs_that_went_apart_come_together_byte_for_byte() {
 }
 
 #[test]
-fn kafka_18723_corrupt_bytes_are_refused_and_never_stored() {
+fn kafka_18723_corrupt_bytes_are_rejected_and_never_stored() {
     let (leader, follower) = pair();
     leader.append(&["whole"]).unwrap();
     leader.append(&["to be damaged"]).unwrap();
@@ -288,8 +288,8 @@ fn kafka_18723_corrupt_bytes_are_refused_and_never_stored() {
     let mut bytes = bytes_of(&outcome).to_vec();
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
-    let refused = follower.partition.append_fetched(&position, &sent(&bytes, &outcome), NOW_MS);
-    assert!(matches!(refused, Err(PartitionError::Append(_))), "{refused:?}");
+    let rejected = follower.partition.append_fetched(&position, &sent(&bytes, &outcome), NOW_MS);
+    assert!(matches!(rejected, Err(PartitionError::Append(_))), "{rejected:?}");
     assert!(follower.end() <= 1);
     while follower.end() < 2 {
         follower.fetch(&leader);

@@ -33,7 +33,7 @@ pub enum Flaw {
 #[derive(Clone, Debug)]
 enum Message {
     Fetch { to: i32, fetch: ReplicaFetch, number: u64, leader_epoch: i32, last_epoch: i32 },
-    Answer { from: i32, to: i32, number: u64, body: Body },
+    RequestOutcome { from: i32, to: i32, number: u64, body: Body },
     Alter { from: i32, epoch: i64, proposal: IsrProposal },
     Altered { to: i32, epoch: i64, partition_epoch: i32, response: Result<CommittedIsr, ErrorCode> },
 }
@@ -330,7 +330,7 @@ impl World {
             Message::Fetch { to, fetch, number, leader_epoch, last_epoch } => {
                 self.serve(to, &fetch, number, (leader_epoch, last_epoch));
             }
-            Message::Answer { from, to, number, body } => self.take(from, to, number, body),
+            Message::RequestOutcome { from, to, number, body } => self.take(from, to, number, body),
             Message::Alter { from, epoch, proposal } => {
                 let response = self.controller.alter(from, &proposal);
                 let partition_epoch = proposal.partition_epoch;
@@ -367,7 +367,7 @@ impl World {
         if matches!(body, Body::Records { .. }) {
             self.to_judge.push((to, *fetch));
         }
-        self.messages.push(Message::Answer { from: to, to: fetch.replica, number, body });
+        self.messages.push(Message::RequestOutcome { from: to, to: fetch.replica, number, body });
     }
 
     /// The bytes leave the leader's page cache when they are sent, not when they were promised.

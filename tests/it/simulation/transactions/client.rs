@@ -52,7 +52,7 @@ pub enum Reply {
     Done,
     Producer(Producer),
     Position(i64),
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -258,7 +258,7 @@ impl World {
         }
         let Some(request) = process.current.take() else { return };
         match reply {
-            Reply::Refused(code) => self.on_error(number, request, code),
+            Reply::Rejected(code) => self.on_error(number, request, code),
             reply => self.on_success(number, &request, reply),
         }
     }

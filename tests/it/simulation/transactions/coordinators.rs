@@ -189,13 +189,13 @@ impl World {
     }
 
     fn reply(&self, call: &Call, response: &Response) -> Reply {
-        let refused = |code: i16| Reply::Refused(ErrorCode::from_wire(code));
+        let rejected = |code: i16| Reply::Rejected(ErrorCode::from_wire(code));
         match response {
             Response::InitProducerId(response) if response.error_code == 0 => {
                 Reply::Producer((response.producer_id, response.producer_epoch))
             }
-            Response::InitProducerId(response) => refused(response.error_code),
-            Response::EndTxn(response) if response.error_code != 0 => refused(response.error_code),
+            Response::InitProducerId(response) => rejected(response.error_code),
+            Response::EndTxn(response) if response.error_code != 0 => rejected(response.error_code),
             Response::EndTxn(response) if call.bumps_epochs => {
                 let next = (response.producer_id, response.producer_epoch);
                 let tells_old =
@@ -209,7 +209,7 @@ impl World {
             }
             response => match code_of(response) {
                 ErrorCode::None => Reply::Done,
-                code => Reply::Refused(code),
+                code => Reply::Rejected(code),
             },
         }
     }
@@ -226,7 +226,7 @@ impl World {
             marked.id = *last;
         }
         let is_over = marked.results.iter().any(|(_, result)| *result == MarkerResult::Obsolete);
-        if self.flaw == Some(Flaw::RefusesRepeats) && is_over {
+        if self.flaw == Some(Flaw::RejectsRepeats) && is_over {
             return;
         }
         self.decide(to.0, |shard, around| shard.on_marker_responses(around, &[marked]));
@@ -289,7 +289,7 @@ impl World {
                 Transactions { shard, life: before.life + 1, ..Transactions::default() };
             for waiting in before.waiting.into_values() {
                 match waiting {
-                    Waiting::Call(call) => self.respond(&call, Reply::Refused(ErrorCode::NotCoordinator)),
+                    Waiting::Call(call) => self.respond(&call, Reply::Rejected(ErrorCode::NotCoordinator)),
                     Waiting::Verification(verification) => {
                         self.push(1, Event::Verified(verification, ErrorCode::NotCoordinator));
                     }

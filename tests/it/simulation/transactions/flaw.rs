@@ -18,5 +18,5 @@ pub enum Flaw {
     /// Readers of committed records are given those of open transactions, too.
     ReadsWhatIsOpen,
     /// A marker that is written twice is refused, and its coordinator gives the transaction up (KAFKA-19999).
-    RefusesRepeats,
+    RejectsRepeats,
 }

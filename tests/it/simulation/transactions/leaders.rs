@@ -45,7 +45,7 @@ impl World {
         let opening = opening(&call, sequence);
         let at = &mut self.partitions[partition];
         match at.log.begin_verification(&opening, self.now) {
-            Err(error) => self.respond(&call, Reply::Refused(code_of(&error))),
+            Err(error) => self.respond(&call, Reply::Rejected(code_of(&error))),
             Ok(None) => self.append(&call, partition, None),
             Ok(Some(guard)) => {
                 let epoch = at.epoch;
@@ -73,11 +73,11 @@ impl World {
     pub fn verified(&mut self, verification: Verification, code: ErrorCode) {
         let Verification { call, partition, epoch, guard } = verification;
         if self.partitions[partition].epoch != epoch {
-            return self.respond(&call, Reply::Refused(ErrorCode::NotLeaderOrFollower));
+            return self.respond(&call, Reply::Rejected(ErrorCode::NotLeaderOrFollower));
         }
         match code {
             ErrorCode::None => self.append(&call, partition, Some(guard)),
-            code => self.respond(&call, Reply::Refused(code)),
+            code => self.respond(&call, Reply::Rejected(code)),
         }
     }
 
@@ -91,7 +91,7 @@ impl World {
             other => self.broken(&format!("{other:?} is nothing for a partition")),
         };
         if let Err(error) = appended {
-            return self.respond(call, Reply::Refused(code_of(&error)));
+            return self.respond(call, Reply::Rejected(code_of(&error)));
         }
         self.replicate(partition);
         self.once_committed(
@@ -218,7 +218,7 @@ impl World {
         };
         let found = response.topics.first().and_then(|topic| topic.partitions.first());
         let reply = match found {
-            Some(found) if found.error_code != 0 => Reply::Refused(ErrorCode::from_wire(found.error_code)),
+            Some(found) if found.error_code != 0 => Reply::Rejected(ErrorCode::from_wire(found.error_code)),
             found => Reply::Position(found.map_or(0, |found| found.committed_offset.max(0))),
         };
         self.once_committed(partition, Then::Respond { process: call.process, step: call.step, reply });
@@ -234,7 +234,7 @@ impl World {
             known.epoch == marker.producer_epoch && known.transaction_first_offset.is_none()
         });
         self.tally.repeated_markers += u64::from(is_repeat);
-        if self.flaw == Some(Flaw::RefusesRepeats) && is_repeat && marker.transaction_version == 2 {
+        if self.flaw == Some(Flaw::RejectsRepeats) && is_repeat && marker.transaction_version == 2 {
             return self.report(from, marker, name, MarkerResult::Obsolete, 1);
         }
         let id = marker.producer_id;
@@ -290,7 +290,7 @@ impl World {
     pub fn abandon(&mut self, then: Then) {
         match then {
             Then::Respond { process, step, .. } => {
-                let reply = Reply::Refused(ErrorCode::NotLeaderOrFollower);
+                let reply = Reply::Rejected(ErrorCode::NotLeaderOrFollower);
                 self.push(1, Event::Response { process, step, reply });
             }
             Then::Verified(verification, _) => {

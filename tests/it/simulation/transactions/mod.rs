@@ -87,5 +87,5 @@ found! {
     kafka_18575_a_partition_added_while_a_transaction_completes_is_found: Flaw::AddsWhileCompleting, "something hangs";
     kafka_18464_a_producer_given_its_old_epoch_is_found: Flaw::TellsOldEpoch, "the only producer is fenced";
     jepsen_precommitted_read_of_what_is_open_is_found: Flaw::ReadsWhatIsOpen, "anomalies";
-    kafka_19999_a_repeated_marker_that_is_refused_is_found: Flaw::RefusesRepeats, "something hangs";
+    kafka_19999_a_repeated_marker_that_is_refused_is_found: Flaw::RejectsRepeats, "something hangs";
 }

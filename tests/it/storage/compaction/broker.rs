@@ -90,15 +90,15 @@ async fn a_broker_cleans_and_goes_on_after_a_restart() {
 }
 
 #[tokio::test]
-async fn records_without_a_key_are_refused_where_the_topic_is_compacted() {
+async fn records_without_a_key_are_rejected_where_the_topic_is_compacted() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
     assert_eq!(client.produce("t", 0, batch([&b"a"[..]])).await.error_code, 0);
     set(&mut client, "t", "cleanup.policy", "compact,delete").await;
-    let refused = client.produce("t", 0, batch([&b"a"[..]])).await;
-    assert_eq!(name_of(refused.error_code), "INVALID_RECORD");
-    assert_eq!(refused.record_errors.len(), 1);
+    let rejected = client.produce("t", 0, batch([&b"a"[..]])).await;
+    assert_eq!(name_of(rejected.error_code), "INVALID_RECORD");
+    assert_eq!(rejected.record_errors.len(), 1);
     assert_eq!(client.produce("t", 0, keyed(&[("k", "v")])).await.error_code, 0);
 }
 

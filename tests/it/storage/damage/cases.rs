@@ -173,7 +173,7 @@ fn a_writer_gives_a_renamed_segment_its_name_again_and_sets_a_copy_aside() {
 }
 
 #[test]
-fn a_partition_directory_is_refused_with_the_name_of_its_log_directory() {
+fn a_partition_directory_is_rejected_with_the_name_of_its_log_directory() {
     let dir = sound();
     let before = files_of(dir.path());
     for line in ["topics list", "produce t", "topics create other"] {

@@ -12,7 +12,7 @@ fn id_of_second(disks: &Disks) -> String {
 }
 
 #[tokio::test]
-async fn a_command_on_the_first_disk_alone_is_refused_with_the_missing_directory() {
+async fn a_command_on_the_first_disk_alone_is_rejected_with_the_missing_directory() {
     let disks = Disks::filled(&["a", "b"]).await;
     fs::write(disks.path("input"), "x\n").unwrap();
     let input = fs::File::open(disks.path("input")).unwrap();
@@ -64,7 +64,7 @@ async fn a_new_empty_disk_is_added_and_gets_the_next_partition() {
 }
 
 #[tokio::test]
-async fn a_server_whose_only_disk_for_records_is_missing_is_refused() {
+async fn a_server_whose_only_disk_for_records_is_missing_is_rejected() {
     let disks = Disks { metadata: Some("m"), ..Disks::new() };
     let node = disks.start(&["b"]).await.unwrap();
     let mut client = connect(&node);

@@ -20,7 +20,7 @@ fn as_if_killed(disks: &Disks) {
 }
 
 #[tokio::test]
-async fn directories_in_another_order_are_refused_with_the_one_that_comes_first() {
+async fn directories_in_another_order_are_rejected_with_the_one_that_comes_first() {
     let disks = Disks::filled(&["a", "b"]).await;
     for order in [&["b", "a"][..], &["new", "a", "b"]] {
         let message = disks.start_error(order).await;
@@ -123,7 +123,7 @@ async fn a_partition_whose_directory_is_gone_is_created_anew_only_on_request() {
 }
 
 #[tokio::test]
-async fn a_lost_topic_id_is_restored_and_a_foreign_one_is_refused() {
+async fn a_lost_topic_id_is_restored_and_a_foreign_one_is_rejected() {
     let disks = Disks::filled(&["a"]).await;
     let file = disks.path("a/t-0/partition.metadata");
     let own = fs::read_to_string(&file).unwrap();

@@ -142,7 +142,7 @@ fn a_base_offset_that_changed_before_a_recovery_is_set_right_by_its_neighbours()
         std::fs::write(&path, &bytes).unwrap();
         let (log, recovered) = world.reopen_unclean(Offset(0));
         let what = format!("bit {bit} of batch {batch}, {recovered:?}");
-        assert_eq!((records_from(&log, Offset(0)), recovered.fault), (all.clone(), None), "{what}");
+        assert_eq!((records_from(&log, Offset(0)), recovered.error), (all.clone(), None), "{what}");
         drop(log);
         assert_eq!(std::fs::read(&path).unwrap(), sound, "{what}");
     }

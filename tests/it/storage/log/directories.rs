@@ -88,15 +88,15 @@ fn rand_bytes() -> [u8; 16] {
 }
 
 #[test]
-fn a_directory_that_is_in_use_is_refused() {
+fn a_directory_that_is_in_use_is_rejected() {
     let node = Node::new();
     let _running = node.start(1);
-    let refused = LogDirectories::open(&node.disk, &node.paths(1)).unwrap_err();
-    assert!(matches!(refused, DirectoryError::Lock(_)), "{refused}");
+    let rejected = LogDirectories::open(&node.disk, &node.paths(1)).unwrap_err();
+    assert!(matches!(rejected, DirectoryError::Lock(_)), "{rejected}");
 }
 
 #[test]
-fn a_directory_of_another_cluster_node_or_copy_is_refused() {
+fn a_directory_of_another_cluster_node_or_copy_is_rejected() {
     let node = Node::new();
     node.start(2).claim("cluster", 1, || Uuid::from_random_bytes(rand_bytes())).unwrap();
     for (cluster, id, what) in [("other", 1, "cluster.id"), ("cluster", 2, "node.id")] {

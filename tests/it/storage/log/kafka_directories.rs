@@ -181,7 +181,7 @@ fn recovery_of_a_sound_log_changes_nothing_but_what_a_restart_had_left_out_of_an
         }
         let (root, log, recovered) = recover(&log_dir);
         assert_eq!(
-            (recovered.bytes_truncated, recovered.segments_dropped, recovered.fault),
+            (recovered.bytes_truncated, recovered.segments_dropped, recovered.error),
             (0, 0, None),
             "{name}"
         );
@@ -208,7 +208,7 @@ fn a_killed_kafka_loses_nothing() {
     let high_watermarks = offsets(&testdata("killed").join("replication-offset-checkpoint"));
     for (log, recovered) in open_all(&directories) {
         let name = log.partition();
-        assert_eq!((recovered.bytes_truncated, recovered.fault), (0, None), "{name}");
+        assert_eq!((recovered.bytes_truncated, recovered.error), (0, None), "{name}");
         assert!(high_watermarks.get(name).is_none_or(|mark| log.log_end_offset() >= *mark), "{name}");
         assert!(!names(log.dir()).iter().any(|file| file.ends_with(".deleted")), "{name}");
         // The same topics were written in the directory that was stopped cleanly.
@@ -238,7 +238,7 @@ fn damage_that_kafkas_recovery_mends_is_mended_the_same() {
     for (name, end) in cases {
         let (_root, log, recovered) = recover(&testdata("damaged").join(name));
         assert_eq!(log.log_end_offset(), end, "{name}");
-        assert_eq!(recovered.fault.is_some(), name != "gap-0", "{name}");
+        assert_eq!(recovered.error.is_some(), name != "gap-0", "{name}");
     }
     let (_root, log, recovered) = recover(&testdata("damaged/torn-0"));
     assert!(log.log_end_offset() >= first_batch_end("codec-none-0") && log.log_end_offset() < Offset(34));

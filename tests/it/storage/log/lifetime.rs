@@ -175,7 +175,7 @@ fn a_follower_rolls_for_a_fetch_that_spans_leader_epochs() {
 }
 
 #[test]
-fn kafka_18723_a_follower_refuses_corrupt_and_younger_batches_and_offsets_it_has() {
+fn kafka_18723_a_follower_rejects_corrupt_and_younger_batches_and_offsets_it_has() {
     let world = World::new();
     let mut log = world.create();
     let made = |offset: i64, epoch: i32| replicated(offset, epoch, NOW);
@@ -281,7 +281,7 @@ fn what_follows_a_truncation_inside_a_batch_survives_a_kill() {
     append(&mut log, &batch(&["behind"]));
     drop(log);
     let (log, recovered) = world.reopen_unclean(Offset(0));
-    assert_eq!(recovered.fault, None);
+    assert_eq!(recovered.error, None);
     assert_eq!((values(&log).last().unwrap().as_str(), log.log_end_offset()), ("behind", Offset(7)));
 }
 
@@ -489,7 +489,7 @@ fn recovery_truncates_at_the_first_bad_batch_and_drops_the_segments_behind_it() 
     std::fs::write(&path, bytes).unwrap();
     let (mut log, recovered) = world.reopen_unclean(Offset(3));
     assert_eq!((recovered.segments_checked, recovered.segments_dropped), (2, 2));
-    assert!(recovered.fault.unwrap().contains("CRC"));
+    assert!(recovered.error.unwrap().contains("CRC"));
     assert_eq!((log.log_end_offset(), values(&log).len()), (Offset(5), 5));
     assert_eq!(append(&mut log, &batch(&["a"])).base_offset, Offset(5));
     // What lies before the recovery point is believed.
@@ -598,7 +598,7 @@ fn a_preallocated_log_is_trimmed_when_it_is_left() {
 }
 
 #[test]
-fn batches_larger_than_a_segment_are_refused() {
+fn batches_larger_than_a_segment_are_rejected() {
     let world = World::small_segments(1_000);
     let mut log = world.create();
     let error = log.append_as_leader(&sized(2_000), EPOCH, AppendOrigin::Client, NOW).unwrap_err();

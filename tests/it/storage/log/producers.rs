@@ -56,7 +56,7 @@ fn a_repeat_of_the_last_five_batches_gets_its_first_offset() {
 }
 
 #[test]
-fn a_gap_in_the_sequence_is_refused_and_nothing_is_written() {
+fn a_gap_in_the_sequence_is_rejected_and_nothing_is_written() {
     let world = World::new();
     let mut log = world.create();
     try_append(&mut log, &batch_of(producer(1, 0, 0), 3)).unwrap();

@@ -39,7 +39,7 @@ struct Acknowledged {
     may_recover: bool,
     values: BTreeMap<(i32, i64), Vec<u8>>,
     /// The partitions whose last batch was refused.
-    refused: BTreeSet<i32>,
+    rejected: BTreeSet<i32>,
     /// The disk as it was when the broker was told to stop.
     before_stop: Arc<FaultyDisk>,
 }
@@ -52,7 +52,7 @@ impl Acknowledged {
             failed: None,
             may_recover: false,
             values: BTreeMap::new(),
-            refused: BTreeSet::new(),
+            rejected: BTreeSet::new(),
             before_stop: FaultyDisk::new(),
         }
     }
@@ -111,7 +111,7 @@ async fn work(disk: &Arc<FaultyDisk>, acknowledged: &mut Acknowledged) -> Result
     let is_clean = broker.shutdown().await.is_ok();
     acknowledged.failed = disk.failed_call();
     for (directory, untouched) in DIRECTORIES.into_iter().zip(untouched) {
-        let has_failed = !acknowledged.refused.is_empty()
+        let has_failed = !acknowledged.rejected.is_empty()
             && acknowledged.has_failed(directory)
             && !acknowledged.may_recover;
         if has_failed && !untouched && is_marked(disk, directory) {
@@ -132,11 +132,11 @@ async fn write(client: &mut Client, acknowledged: &mut Acknowledged, partition: 
     let value = format!("{partition}-{}", acknowledged.sent).into_bytes();
     let response = client.produce("t", partition, batch([&value[..]])).await;
     match name_of(response.error_code) {
-        "NONE" if acknowledged.refused.remove(&partition) && !acknowledged.may_recover => {
+        "NONE" if acknowledged.rejected.remove(&partition) && !acknowledged.may_recover => {
             return Err(format!("{partition} takes batches again"));
         }
         "NONE" => drop(acknowledged.values.insert((partition, response.base_offset), value)),
-        "KAFKA_STORAGE_ERROR" => drop(acknowledged.refused.insert(partition)),
+        "KAFKA_STORAGE_ERROR" => drop(acknowledged.rejected.insert(partition)),
         other => return Err(format!("{partition} answers {other}: {:?}", response.error_message)),
     }
     Ok(())
@@ -158,7 +158,7 @@ async fn check_served(
     // Without the directory of the metadata the broker is on its way out.
     let is_due =
         home.is_some_and(|home| !acknowledged.has_failed(home)) && !acknowledged.has_failed(DIRECTORIES[0]);
-    if is_due && (!is_served || acknowledged.refused.contains(&partition)) {
+    if is_due && (!is_served || acknowledged.rejected.contains(&partition)) {
         return Err(format!("{partition} in {home:?} is refused"));
     }
     if is_served {

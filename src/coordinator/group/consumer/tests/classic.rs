@@ -112,8 +112,8 @@ impl Classic {
         self.owned.clear();
         let topics: Vec<&str> = self.topics.iter().map(String::as_str).collect();
         let request = join_request(&self.id, self.instance.as_deref(), &topics, &[]);
-        let (token, answer) = fixture.send(9, Request::JoinGroup(request));
-        match answer {
+        let (token, outcome) = fixture.send(9, Request::JoinGroup(request));
+        match outcome {
             _ if loses => {}
             Some(Response::JoinGroup(response)) => self.on_join_response(fixture, &response),
             _ => self.phase = Phase::WaitsToJoin(token),
@@ -179,8 +179,8 @@ impl Classic {
             assignments: assignments.collect(),
             ..SyncGroupRequest::default()
         };
-        let (token, answer) = fixture.send(5, Request::SyncGroup(request));
-        match answer {
+        let (token, outcome) = fixture.send(5, Request::SyncGroup(request));
+        match outcome {
             _ if loses => {}
             Some(Response::SyncGroup(response)) => self.on_sync_response(fixture, &response),
             _ => self.phase = Phase::WaitsToSync(token),

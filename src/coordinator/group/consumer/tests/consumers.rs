@@ -60,7 +60,7 @@ pub(super) struct Consumer {
     pub(super) epoch: i32,
     pub(super) owned: BTreeSet<Partition>,
     /// An assignment that was received but not applied yet.
-    pub(super) told: Option<BTreeSet<Partition>>,
+    pub(super) assigned: Option<BTreeSet<Partition>>,
     pub(super) subscription: Subscription,
     pub(super) sends_full_request: bool,
     /// The owned partitions changed since they were last reported.
@@ -74,7 +74,7 @@ impl Consumer {
             instance,
             epoch: 0,
             owned: BTreeSet::new(),
-            told: None,
+            assigned: None,
             subscription,
             sends_full_request: true,
             owned_changed: false,
@@ -124,7 +124,7 @@ impl Consumer {
                     let all = topics.flat_map(|topic| {
                         topic.partitions.iter().map(|partition| (topic.topic_id, *partition))
                     });
-                    self.told = Some(all.collect());
+                    self.assigned = Some(all.collect());
                 }
             }
             ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId | ErrorCode::GroupIdNotFound => {
@@ -144,21 +144,21 @@ impl Consumer {
     pub(super) fn on_timeout(&mut self, reported_owned: bool) {
         self.sends_full_request = true;
         if reported_owned {
-            self.told = None;
+            self.assigned = None;
         }
     }
 
     pub(super) fn reset(&mut self) {
         self.epoch = 0;
         self.owned.clear();
-        self.told = None;
+        self.assigned = None;
         self.sends_full_request = true;
     }
 
     pub(super) fn apply_assignment(&mut self) {
-        if let Some(told) = self.told.take() {
-            self.owned_changed |= told != self.owned;
-            self.owned = told;
+        if let Some(assigned) = self.assigned.take() {
+            self.owned_changed |= assigned != self.owned;
+            self.owned = assigned;
         }
     }
 }

@@ -83,7 +83,7 @@ fn classic_group(fixture: &mut Fixture) -> Str {
 }
 
 #[test]
-fn system_consumer_protocol_migration_test_moves_a_group_under_its_member_there_and_back() {
+fn a_group_changes_its_protocol_under_its_member_and_back() {
     let mut fixture = Fixture::new();
     let classic = classic_group(&mut fixture);
     let newcomer = fixture.heartbeat(join("m2", &["a"]));
@@ -107,8 +107,8 @@ fn system_consumer_protocol_migration_test_moves_a_group_under_its_member_there_
     assert_eq!((again.error_code, again.generation_id), (0, 2));
     sync(&mut fixture, &classic, 2, &[]);
     assert_eq!(heartbeat(&mut fixture, &classic, 2), ErrorCode::None);
-    let told = fixture.heartbeat(request("m2", 2));
-    assert_eq!(told.assignment.unwrap().topic_partitions[0].partitions, [1]);
+    let response = fixture.heartbeat(request("m2", 2));
+    assert_eq!(response.assignment.unwrap().topic_partitions[0].partitions, [1]);
 
     let left = fixture.heartbeat(request("m2", -1));
     assert_eq!(left.error_code, 0);
@@ -169,8 +169,8 @@ fn pending_joins_get_rebalance_in_progress_on_upgrade() {
     let (token, none) = fixture.send(9, Request::JoinGroup(join_request(&second, None, &["a"], &[])));
     assert_eq!(none, None, "it waits for the first to join again");
     fixture.heartbeat(join("m3", &["a"]));
-    let answer = fixture.late_responses.iter().find(|(of, _)| *of == token);
-    let Some((_, Response::JoinGroup(rejected))) = answer else { panic!("{answer:?}") };
+    let response = fixture.late_responses.iter().find(|(of, _)| *of == token);
+    let Some((_, Response::JoinGroup(rejected))) = response else { panic!("{response:?}") };
     assert_eq!(rejected.error_code, ErrorCode::RebalanceInProgress.code());
     assert_eq!(heartbeat(&mut fixture, &classic, 1), ErrorCode::RebalanceInProgress);
 }
@@ -203,8 +203,8 @@ fn the_policy_decides_about_conversions() {
         members: vec![MemberIdentity { member_id: member.member_id, ..MemberIdentity::default() }],
         ..LeaveGroupRequest::default()
     };
-    let (_, answer) = fixture.send(5, Request::LeaveGroup(leave));
-    assert!(matches!(answer, Some(Response::LeaveGroup(left)) if left.members[0].error_code == 0));
+    let (_, response) = fixture.send(5, Request::LeaveGroup(leave));
+    assert!(matches!(response, Some(Response::LeaveGroup(left)) if left.members[0].error_code == 0));
     assert_eq!(describe(&mut fixture).group_state, "Empty");
 }
 

@@ -43,7 +43,7 @@ fn owning(
 }
 
 /// The epoch and partitions of a successful response.
-fn told(response: &ConsumerGroupHeartbeatResponse) -> (i32, Option<Vec<i32>>) {
+fn assignment(response: &ConsumerGroupHeartbeatResponse) -> (i32, Option<Vec<i32>>) {
     assert_eq!(response.error_code, 0, "{response:?}");
     let assignment = response.assignment.as_ref();
     let partitions = assignment.map(|assignment| {
@@ -73,9 +73,9 @@ fn a_single_member_gets_all_partitions_with_its_first_heartbeat() {
     let mut fixture = Fixture::new();
     fixture.create_topic("a", 3);
     let joined = fixture.heartbeat(join("m1", &["a"]));
-    assert_eq!(told(&joined), (2, Some(vec![0, 1, 2])));
+    assert_eq!(assignment(&joined), (2, Some(vec![0, 1, 2])));
     assert_eq!(joined.heartbeat_interval_ms, 5_000);
-    assert_eq!(told(&fixture.heartbeat(request("m1", 2))), (2, None));
+    assert_eq!(assignment(&fixture.heartbeat(request("m1", 2))), (2, None));
     let names: Vec<&str> = fixture
         .records_since(0)
         .iter()
@@ -104,14 +104,14 @@ fn partitions_move_only_after_they_are_revoked() {
     fixture.heartbeat(join("m1", &["a"]));
     later(&mut fixture);
     let joined = fixture.heartbeat(join("m2", &["a"]));
-    assert_eq!(told(&joined), (3, Some(vec![])), "m1 still has all of them");
+    assert_eq!(assignment(&joined), (3, Some(vec![])), "m1 still has all of them");
     assert_eq!(describe(&mut fixture).group_state, "Reconciling");
-    let told_to_revoke = fixture.heartbeat(request("m1", 2));
-    assert_eq!(told(&told_to_revoke), (2, Some(vec![0, 1])), "the epoch stays until they are given back");
-    assert_eq!(told(&fixture.heartbeat(request("m1", 2))), (2, None), "silence is no giving back");
-    assert_eq!(told(&fixture.heartbeat(request("m2", 3))), (3, None));
-    assert_eq!(told(&fixture.heartbeat(owning(request("m1", 2), a, &[0, 1]))), (3, None));
-    assert_eq!(told(&fixture.heartbeat(request("m2", 3))), (3, Some(vec![2, 3])));
+    let must_revoke = fixture.heartbeat(request("m1", 2));
+    assert_eq!(assignment(&must_revoke), (2, Some(vec![0, 1])), "the epoch stays until they are given back");
+    assert_eq!(assignment(&fixture.heartbeat(request("m1", 2))), (2, None), "silence is no giving back");
+    assert_eq!(assignment(&fixture.heartbeat(request("m2", 3))), (3, None));
+    assert_eq!(assignment(&fixture.heartbeat(owning(request("m1", 2), a, &[0, 1]))), (3, None));
+    assert_eq!(assignment(&fixture.heartbeat(request("m2", 3))), (3, Some(vec![2, 3])));
     assert_eq!(describe(&mut fixture).group_state, "Stable");
 }
 
@@ -120,10 +120,10 @@ fn a_target_is_made_no_sooner_than_its_interval_allows() {
     let mut fixture = Fixture::new();
     fixture.create_topic("a", 2);
     fixture.heartbeat(join("m1", &["a"]));
-    assert_eq!(told(&fixture.heartbeat(join("m2", &["a"]))), (2, Some(vec![])));
+    assert_eq!(assignment(&fixture.heartbeat(join("m2", &["a"]))), (2, Some(vec![])));
     assert_eq!(describe(&mut fixture).group_state, "Assigning");
     later(&mut fixture);
-    assert_eq!(told(&fixture.heartbeat(request("m2", 2))), (3, None));
+    assert_eq!(assignment(&fixture.heartbeat(request("m2", 2))), (3, None));
     assert_eq!(describe(&mut fixture).group_state, "Reconciling");
 }
 
@@ -135,9 +135,9 @@ fn a_lost_response_may_be_retried_and_other_stale_epochs_are_fenced() {
     later(&mut fixture);
     fixture.heartbeat(join("m2", &["a"]));
     fixture.heartbeat(request("m1", 2));
-    assert_eq!(told(&fixture.heartbeat(owning(request("m1", 2), a, &[0]))), (3, None));
+    assert_eq!(assignment(&fixture.heartbeat(owning(request("m1", 2), a, &[0]))), (3, None));
     let again = fixture.heartbeat(owning(request("m1", 2), a, &[0]));
-    assert_eq!(told(&again).0, 3, "its answer was lost: the previous epoch is taken once more");
+    assert_eq!(assignment(&again).0, 3, "its answer was lost: the previous epoch is taken once more");
     assert_eq!(
         code(&fixture.heartbeat(request("m1", 2))),
         ErrorCode::FencedMemberEpoch,
@@ -147,7 +147,7 @@ fn a_lost_response_may_be_retried_and_other_stale_epochs_are_fenced() {
     assert_eq!(code(&too_much), ErrorCode::FencedMemberEpoch, "partition 1 is no longer its own");
     assert_eq!(code(&fixture.heartbeat(request("m1", 9))), ErrorCode::FencedMemberEpoch);
     assert_eq!(code(&fixture.heartbeat(request("nobody", 3))), ErrorCode::UnknownMemberId);
-    assert_eq!(told(&fixture.heartbeat(join("m1", &["a"]))), (3, Some(vec![0])), "epoch 0 always may");
+    assert_eq!(assignment(&fixture.heartbeat(join("m1", &["a"]))), (3, Some(vec![0])), "epoch 0 always may");
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn session_and_rebalance_timeouts_fence_the_member() {
     fixture.heartbeat(request("m2", 3));
     fixture.pass(10_001);
     assert_eq!(code(&fixture.heartbeat(request("m1", 2))), ErrorCode::UnknownMemberId, "30 s to give back");
-    assert_eq!(told(&fixture.heartbeat(owning(request("m2", 3), a, &[]))), (4, Some(vec![0, 1])));
+    assert_eq!(assignment(&fixture.heartbeat(owning(request("m2", 3), a, &[]))), (4, Some(vec![0, 1])));
     fixture.pass(45_001);
     assert_eq!(describe(&mut fixture).group_state, "Empty");
 }
@@ -180,9 +180,9 @@ fn static_members_keep_their_place_while_they_are_away() {
     later(&mut fixture);
     let other = fixture.heartbeat(with_instance(join("m1-again", &["a"])));
     assert_eq!(code(&other), ErrorCode::UnreleasedInstanceId);
-    assert_eq!(told(&fixture.heartbeat(with_instance(request("m1", -2)))), (-2, None));
+    assert_eq!(assignment(&fixture.heartbeat(with_instance(request("m1", -2)))), (-2, None));
     let back = fixture.heartbeat(with_instance(join("m1-again", &["a"])));
-    assert_eq!(told(&back), (2, Some(vec![0, 1])), "no rebalance");
+    assert_eq!(assignment(&back), (2, Some(vec![0, 1])), "no rebalance");
     assert_eq!(code(&fixture.heartbeat(with_instance(request("m1", 2)))), ErrorCode::FencedInstanceId);
     let unknown = ConsumerGroupHeartbeatRequest { instance_id: Some("i9".into()), ..request("m1", 2) };
     assert_eq!(code(&fixture.heartbeat(unknown)), ErrorCode::UnknownMemberId);
@@ -195,20 +195,24 @@ fn static_members_keep_their_place_while_they_are_away() {
 fn creating_growing_and_deleting_topics_triggers_a_rebalance() {
     let mut fixture = Fixture::new();
     let a = fixture.create_topic("a", 1);
-    assert_eq!(told(&fixture.heartbeat(join("m1", &["a", "b"]))), (2, Some(vec![0])));
+    assert_eq!(assignment(&fixture.heartbeat(join("m1", &["a", "b"]))), (2, Some(vec![0])));
     later(&mut fixture);
     fixture.add_partitions("a", 1);
-    assert_eq!(told(&fixture.heartbeat(request("m1", 2))), (3, Some(vec![0, 1])));
+    assert_eq!(assignment(&fixture.heartbeat(request("m1", 2))), (3, Some(vec![0, 1])));
     later(&mut fixture);
     let b = fixture.create_topic("b", 1);
-    assert_eq!(told(&fixture.heartbeat(request("m1", 3))), (4, Some(vec![0, 1, 0])));
+    assert_eq!(assignment(&fixture.heartbeat(request("m1", 3))), (4, Some(vec![0, 1, 0])));
     later(&mut fixture);
     fixture.delete_topic("a");
-    assert_eq!(told(&fixture.heartbeat(request("m1", 4))), (4, Some(vec![0])), "a's are to be given back");
-    assert_eq!(told(&fixture.heartbeat(owning(request("m1", 4), b, &[0]))), (5, None));
+    assert_eq!(
+        assignment(&fixture.heartbeat(request("m1", 4))),
+        (4, Some(vec![0])),
+        "a's are to be given back"
+    );
+    assert_eq!(assignment(&fixture.heartbeat(owning(request("m1", 4), b, &[0]))), (5, None));
     later(&mut fixture);
     fixture.create_topic("other", 1);
-    assert_eq!(told(&fixture.heartbeat(request("m1", 5))), (5, None), "nobody reads it");
+    assert_eq!(assignment(&fixture.heartbeat(request("m1", 5))), (5, None), "nobody reads it");
     assert_ne!(a, b);
 }
 
@@ -222,16 +226,16 @@ fn patterns_are_resolved_after_the_heartbeat_and_when_topics_are_created() {
         subscribed_topic_regex: Some(pattern.into()),
         ..join(member, &[])
     };
-    assert_eq!(told(&fixture.heartbeat(by_pattern("m1", "a-.*"))), (1, Some(vec![])));
+    assert_eq!(assignment(&fixture.heartbeat(by_pattern("m1", "a-.*"))), (1, Some(vec![])));
     fixture.pass(0);
-    assert_eq!(told(&fixture.heartbeat(request("m1", 1))), (2, Some(vec![0])));
+    assert_eq!(assignment(&fixture.heartbeat(request("m1", 1))), (2, Some(vec![0])));
     let invalid = fixture.heartbeat(by_pattern("m2", "a-["));
     assert_eq!(code(&invalid), ErrorCode::InvalidRegularExpression);
     fixture.pass(10_001);
     fixture.create_topic("a-2", 1);
     fixture.heartbeat(request("m1", 2));
     fixture.pass(0);
-    assert_eq!(told(&fixture.heartbeat(request("m1", 2))), (3, Some(vec![0, 0])));
+    assert_eq!(assignment(&fixture.heartbeat(request("m1", 2))), (3, Some(vec![0, 0])));
     let described = describe(&mut fixture);
     assert_eq!(described.members[0].subscribed_topic_regex.as_deref(), Some("a-.*"));
     let start = fixture.log.len();
@@ -283,12 +287,12 @@ fn bad_requests_get_kafkas_codes() {
         ErrorCode::UnsupportedAssignor,
     );
     fixture.settings.consumer_max_size = 1;
-    assert_eq!(told(&fixture.heartbeat(join("m1", &["a"]))), (2, Some(vec![])));
+    assert_eq!(assignment(&fixture.heartbeat(join("m1", &["a"]))), (2, Some(vec![])));
     assert_eq!(code(&fixture.heartbeat(join("m2", &["a"]))), ErrorCode::GroupMaxSizeReached);
-    let (_, answer) = fixture.send(0, Request::ConsumerGroupHeartbeat(request("m1", -1)));
-    assert!(matches!(answer, Some(Response::ConsumerGroupHeartbeat(left)) if left.member_epoch == -1));
-    let (_, answer) = fixture.send(0, Request::ConsumerGroupHeartbeat(join("", &["a"])));
-    let Some(Response::ConsumerGroupHeartbeat(named)) = answer else { panic!("{answer:?}") };
+    let (_, response) = fixture.send(0, Request::ConsumerGroupHeartbeat(request("m1", -1)));
+    assert!(matches!(response, Some(Response::ConsumerGroupHeartbeat(left)) if left.member_epoch == -1));
+    let (_, response) = fixture.send(0, Request::ConsumerGroupHeartbeat(join("", &["a"])));
+    let Some(Response::ConsumerGroupHeartbeat(named)) = response else { panic!("{response:?}") };
     assert_eq!(named.member_id.unwrap().len(), 22, "version 0: the coordinator names its members");
 }
 

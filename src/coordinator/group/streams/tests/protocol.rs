@@ -77,7 +77,7 @@ fn offsets_of_source_topics_expire_only_when_the_group_is_empty_and_take_it_alon
 }
 
 #[test]
-fn what_kafka_could_not_load_or_the_log_could_not_take_is_rejected_without_a_record() {
+fn state_that_kafka_cannot_load_or_the_log_cannot_store_is_rejected_without_a_record() {
     let with = |change: fn(&mut Topology)| {
         let mut topology = topology();
         change(&mut topology);
@@ -116,7 +116,7 @@ fn what_kafka_could_not_load_or_the_log_could_not_take_is_rejected_without_a_rec
 }
 
 #[test]
-fn what_only_kafka_writes_is_understood_and_kept() {
+fn fields_that_only_kafka_writes_are_read_and_kept() {
     let (mut fixture, mut thread) = running();
     let mut records = fixture.records_since(0);
     for record in &mut records {

@@ -49,7 +49,7 @@ pub(super) struct Thread {
     pub(super) instance: Option<Str>,
     pub(super) epoch: i32,
     /// The tasks that it was last told.
-    pub(super) told: Tasks,
+    pub(super) assigned: Tasks,
     /// The tasks that it has open, including those that it has yet to revoke.
     pub(super) open: Tasks,
     /// The tasks of its last request that was answered.
@@ -88,7 +88,7 @@ impl Thread {
     /// Opens new tasks at once, and revokes in its own time. After an error it closes all and joins again.
     pub(super) fn hear(&mut self, response: &StreamsGroupHeartbeatResponse) {
         if response.error_code != 0 {
-            (self.epoch, self.told, self.open) = (0, Tasks::default(), Tasks::default());
+            (self.epoch, self.assigned, self.open) = (0, Tasks::default(), Tasks::default());
             return;
         }
         (self.epoch, self.reported) = (response.member_epoch, Some(self.open.clone()));
@@ -97,19 +97,19 @@ impl Thread {
         else {
             return;
         };
-        self.told =
+        self.assigned =
             Tasks::from_lists([active, standby, warmup], |ids| (&ids.subtopology_id, &ids.partitions));
-        let before = std::mem::replace(&mut self.open, self.told.clone());
-        let unpromoted = before.iter().filter(|(_, task, _)| !self.told.contains(Role::Active, task));
+        let before = std::mem::replace(&mut self.open, self.assigned.clone());
+        let unpromoted = before.iter().filter(|(_, task, _)| !self.assigned.contains(Role::Active, task));
         unpromoted.for_each(|(role, task, _)| self.open.insert(role, task, 0));
     }
 
     pub(super) fn revoke(&mut self) {
-        self.open = self.told.clone();
+        self.open = self.assigned.clone();
     }
 
-    pub(super) fn tasks(&self, wanted: Role) -> BTreeSet<Task> {
-        self.open.iter().filter(|(role, ..)| *role == wanted).map(|(_, task, _)| task.clone()).collect()
+    pub(super) fn tasks(&self, requested: Role) -> BTreeSet<Task> {
+        self.open.iter().filter(|(role, ..)| *role == requested).map(|(_, task, _)| task.clone()).collect()
     }
 
     pub(super) fn commit(&self, (subtopology_id, partition_index): &Task) -> OffsetCommitRequest {

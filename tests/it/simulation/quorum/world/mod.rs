@@ -307,7 +307,7 @@ impl World {
         let outputs = quorum.take_outputs();
         let deadline = quorum.deadline_ms(now) - self.nodes[node].skew_ms;
         let has_voted = outputs.iter().any(|output| {
-            matches!(output, Output::Answer { response: Response::Vote { granted: true, .. }, .. })
+            matches!(output, Output::Respond { response: Response::Vote { granted: true, .. }, .. })
         });
         for output in outputs {
             self.output(node, output);
@@ -347,7 +347,7 @@ impl World {
                 let request = if self.encoded { super::wire::request(request) } else { request };
                 let to = target as usize - 1;
                 if self.nodes[to].quorum.is_none() && !self.cut.contains(&(node, to)) {
-                    let response = Box::new(Err(CallFailure::Refused));
+                    let response = Box::new(Err(CallFailure::Rejected));
                     self.push(delay, Event::Response { to: node, incarnation, call, response });
                 } else if !self.is_lost(node, to) {
                     let to_incarnation = self.nodes[to].incarnation;
@@ -366,7 +366,7 @@ impl World {
                     self.push(delay, event);
                 }
             }
-            Output::Answer { token, response } => {
+            Output::Respond { token, response } => {
                 if matches!(response, Response::VoterChange { error: ErrorCode::None, .. }) {
                     self.changed_at = self.now;
                 }

@@ -35,10 +35,10 @@ const UNCOMPRESSED: u8 = 4;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct Refusal(String);
+struct Rejection(String);
 
 pub(super) fn because(why: String) -> Error {
-    CertificateError::Other(OtherError(Arc::new(Refusal(why)))).into()
+    CertificateError::Other(OtherError(Arc::new(Rejection(why)))).into()
 }
 
 /// Whether a certificate of the truststore may sign others, by Java's rule. Version 1 has no way to say so.

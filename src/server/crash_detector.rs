@@ -11,7 +11,7 @@ use std::time::Duration;
 use klamm_config::ListenAddress;
 use klamm_controller::Controller;
 use klamm_metadata::{BrokerEndpoint, BrokerRegistration};
-use klamm_net::outgoing::{Address, knock};
+use klamm_net::outgoing::{Address, probe_port};
 use klamm_types::{Clock as _, SystemClock, task};
 use tokio::runtime::Handle;
 use tracing::info;
@@ -26,16 +26,16 @@ const PROBE_PAUSE: Duration = Duration::from_millis(100);
 
 /// Stored in the session of a heartbeat connection. Dropping it probes the broker.
 #[derive(Debug)]
-pub struct Lifeline {
+pub struct CrashDetector {
     controller: Controller,
     broker: i32,
     epoch: i64,
 }
 
-impl Lifeline {
+impl CrashDetector {
     /// Records that the connection which owns `current` carries the heartbeats of this broker.
     pub(crate) fn track(current: &mut Option<Self>, controller: &Controller, broker: i32, epoch: i64) {
-        let known = current.as_ref().map(|lifeline| (lifeline.broker, lifeline.epoch));
+        let known = current.as_ref().map(|crash_detector| (crash_detector.broker, crash_detector.epoch));
         // A client that falsely names a broker causes no more than a probe of that broker's port.
         if known != Some((broker, epoch)) && is_current_epoch(controller, broker, epoch) {
             *current = Some(Self { controller: controller.clone(), broker, epoch });
@@ -43,7 +43,7 @@ impl Lifeline {
     }
 }
 
-impl Drop for Lifeline {
+impl Drop for CrashDetector {
     fn drop(&mut self) {
         // The runtime may be shutting down.
         if let Ok(runtime) = Handle::try_current() {
@@ -126,11 +126,11 @@ async fn is_dead(addresses: &[Address]) -> bool {
 /// Whether something listens at `address`; `None` if that is unknown.
 async fn try_connect(address: &Address, timeout: Duration) -> Option<bool> {
     let clock = SystemClock::new();
-    let answer = tokio::select! {
-        answer = knock(address) => answer,
+    let response = tokio::select! {
+        response = probe_port(address) => response,
         () = clock.wait(timeout) => return None,
     };
-    match answer.map_err(|error| error.kind()) {
+    match response.map_err(|error| error.kind()) {
         Ok(()) => Some(true),
         Err(ErrorKind::ConnectionRefused | ErrorKind::NotFound) => Some(false),
         Err(_) => None,
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_port_that_refuses_is_given_up_and_one_that_answers_nonsense_is_not() {
+    async fn a_refused_connection_means_a_crash_and_an_invalid_response_does_not() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = Address::Tcp { host: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
         let accepted = tokio::spawn(async move {

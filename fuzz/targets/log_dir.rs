@@ -6,9 +6,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_log_reader::verify::{LogCheck, ScanBuffers};
 use klamm_record::{BatchRef, FRAME_SIZE};
 use klamm_storage::DirKind;
-use klamm_log_reader::verify::{LogCheck, ScanBuffers};
 use klamm_storage::{Disk, Log, LogDirContext, LogOptions, OpenHints};
 use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{Offset, TopicPartition};
@@ -30,18 +30,18 @@ const FILES: [&str; 12] = [
     "00000000000000000016.log.cleaned",
 ];
 
-fuzz_target!(init: klamm_fuzz::write_folder_seeds("log_folder", &FILES), |data: &[u8]| {
+fuzz_target!(init: klamm_fuzz::write_dir_seeds("log_dir", &FILES), |data: &[u8]| {
     let Some((kind, data)) = data.split_first() else { return };
     let disk = FaultyDisk::new() as Arc<dyn Disk>;
-    let folder = Path::new("/d/t-0");
-    klamm_fuzz::write_folder(&*disk, folder, &FILES, data);
+    let dir = Path::new("/d/t-0");
+    klamm_fuzz::write_dir(&*disk, dir, &FILES, data);
     let Some(partition) = TopicPartition::from_dir_name("t-0") else { return };
-    verify(&disk, folder, &partition);
+    verify(&disk, dir, &partition);
     let hints = OpenHints { clean: kind & 1 == 1, ..OpenHints::default() };
     let is_replicated = kind & 0x80 == 0;
     let options = LogOptions { segment_index_bytes: 1_024, is_replicated, ..LogOptions::default() };
     let home = LogDirContext::new(Arc::clone(&disk));
-    let Ok((mut log, _)) = Log::open(&home, folder, partition.clone(), options, hints, 0) else { return };
+    let Ok((mut log, _)) = Log::open(&home, dir, partition.clone(), options, hints, 0) else { return };
     let sound_from = if is_replicated { Some(Offset::ZERO) } else { log.segment_base_offsets().last() };
     let sound_from = sound_from.filter(|_| !hints.clean);
     read(&log, sound_from);
@@ -51,12 +51,11 @@ fuzz_target!(init: klamm_fuzz::write_folder_seeds("log_folder", &FILES), |data: 
     read(&log, sound_from.filter(|_| is_replicated));
     let _ = log.close_clean();
     drop(log);
-    verify(&disk, folder, &partition);
+    verify(&disk, dir, &partition);
 });
 
-fn verify(disk: &Arc<dyn Disk>, folder: &Path, partition: &TopicPartition) {
-    let plan =
-        LogCheck::plan(Arc::clone(disk), folder, Some(partition.clone()), DirKind::Current, None, None);
+fn verify(disk: &Arc<dyn Disk>, dir: &Path, partition: &TopicPartition) {
+    let plan = LogCheck::plan(Arc::clone(disk), dir, Some(partition.clone()), DirKind::Current, None, None);
     let check = plan.expect("a disk that does not fail");
     for unit in 0..check.unit_count() {
         check.read(unit, &mut ScanBuffers::default(), &|_| {}).expect("a disk that does not fail");

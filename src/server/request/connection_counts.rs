@@ -27,7 +27,7 @@ pub struct ConnectionCounts(Mutex<BTreeMap<Kind, usize>>);
 /// Counts a connection until dropped.
 #[derive(Debug)]
 pub struct CountedConnection {
-    census: Arc<ConnectionCounts>,
+    counts: Arc<ConnectionCounts>,
     kind: Kind,
     /// The software name and version as reported; `kind` may hold truncated ones.
     software: (Arc<str>, Arc<str>),
@@ -39,7 +39,7 @@ impl ConnectionCounts {
         let unknown: Arc<str> = UNKNOWN.into();
         let software = (Arc::clone(&unknown), unknown);
         let kind = Kind::of(listener, &software);
-        CountedConnection { census: Arc::clone(self), kind: self.enter(kind), software }
+        CountedConnection { counts: Arc::clone(self), kind: self.enter(kind), software }
     }
 
     pub fn kinds(&self) -> Vec<(Kind, usize)> {
@@ -89,15 +89,15 @@ impl CountedConnection {
         self.software = (name(software), name(version));
         let kind = Kind::of(&self.kind.listener, &self.software);
         if kind != self.kind {
-            self.census.leave(&self.kind);
-            self.kind = self.census.enter(kind);
+            self.counts.leave(&self.kind);
+            self.kind = self.counts.enter(kind);
         }
     }
 }
 
 impl Drop for CountedConnection {
     fn drop(&mut self) {
-        self.census.leave(&self.kind);
+        self.counts.leave(&self.kind);
     }
 }
 
@@ -106,16 +106,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_are_counted_by_what_they_say_until_they_end() {
-        let census = Arc::new(ConnectionCounts::default());
+    fn connections_are_counted_by_client_software_until_they_end() {
+        let counts = Arc::new(ConnectionCounts::default());
         let listener: Arc<str> = "PLAINTEXT".into();
-        let mut first = census.count(&listener);
-        let mut second = census.count(&listener);
+        let mut first = counts.count(&listener);
+        let mut second = counts.count(&listener);
         first.set_software("librdkafka", "2.12.0");
         first.set_software("librdkafka", "2.12.0");
         second.set_software("", "");
         let shown = || -> Vec<String> {
-            let kinds = census.kinds();
+            let kinds = counts.kinds();
             kinds.iter().map(|(kind, count)| format!("{}/{}={count}", kind.software, kind.version)).collect()
         };
         assert_eq!(shown(), ["librdkafka/2.12.0=1", "unknown/unknown=1"]);
@@ -125,24 +125,24 @@ mod tests {
 
     #[test]
     fn clients_that_invent_names_cost_no_more_than_so_many_rows() {
-        let census = Arc::new(ConnectionCounts::default());
+        let counts = Arc::new(ConnectionCounts::default());
         let listener: Arc<str> = "PLAINTEXT".into();
         let all: Vec<CountedConnection> = (0..KINDS_MAX * 2)
             .map(|number| {
-                let mut one = census.count(&listener);
+                let mut one = counts.count(&listener);
                 one.set_software(&format!("{number}{}", "x".repeat(10_000)), "1");
                 one
             })
             .collect();
         let last = all.last().unwrap();
         assert_eq!(last.software().0.len(), "1999".len() + 10_000, "a pattern matches all of it");
-        let kinds = census.kinds();
+        let kinds = counts.kinds();
         assert!(
             kinds.len() <= KINDS_MAX + 1
                 && kinds.iter().all(|(kind, _)| kind.software.len() <= NAME_LENGTH_MAX)
         );
         assert_eq!(kinds.iter().map(|(_, count)| count).sum::<usize>(), all.len());
         drop(all);
-        assert!(census.kinds().is_empty());
+        assert!(counts.kinds().is_empty());
     }
 }

@@ -35,12 +35,12 @@ use klamm_protocol::{DecodeError, ErrorCode, Request};
 use super::call::{Call, text};
 
 /// A request that can be denied as a whole.
-pub(crate) trait Refusable: Request {
-    fn refused(&self, denied: &AuthorizationError) -> Self::Response;
+pub(crate) trait Rejectable: Request {
+    fn rejected(&self, denied: &AuthorizationError) -> Self::Response;
 }
 
-pub(crate) fn refuse<R: Refusable>(call: &Call, denied: &AuthorizationError) -> Result<Reply, DecodeError> {
-    Ok(call.reply(&call.decode::<R>()?.refused(denied)))
+pub(crate) fn reject<R: Rejectable>(call: &Call, denied: &AuthorizationError) -> Result<Reply, DecodeError> {
+    Ok(call.reply(&call.decode::<R>()?.rejected(denied)))
 }
 
 fn code(denied: &AuthorizationError) -> ErrorCode {
@@ -50,8 +50,8 @@ fn code(denied: &AuthorizationError) -> ErrorCode {
 /// Responses with a top-level error code.
 macro_rules! by_code {
     ($($request:ty,)*) => {$(
-        impl Refusable for $request {
-            fn refused(&self, denied: &AuthorizationError) -> Self::Response {
+        impl Rejectable for $request {
+            fn rejected(&self, denied: &AuthorizationError) -> Self::Response {
                 let mut response = Self::Response::default();
                 response.error_code = code(denied).code();
                 response
@@ -63,8 +63,8 @@ macro_rules! by_code {
 /// Responses with a top-level error code and message.
 macro_rules! by_code_and_message {
     ($($request:ty,)*) => {$(
-        impl Refusable for $request {
-            fn refused(&self, denied: &AuthorizationError) -> Self::Response {
+        impl Rejectable for $request {
+            fn rejected(&self, denied: &AuthorizationError) -> Self::Response {
                 let mut response = Self::Response::default();
                 response.error_code = code(denied).code();
                 response.error_message = text(denied.to_string());
@@ -77,9 +77,9 @@ macro_rules! by_code_and_message {
 /// Raft responses.
 macro_rules! by_quorum {
     ($($request:ty => $module:ident,)*) => {$(
-        impl Refusable for $request {
-            fn refused(&self, denied: &AuthorizationError) -> Self::Response {
-                $module::refused(code(denied))
+        impl Rejectable for $request {
+            fn rejected(&self, denied: &AuthorizationError) -> Self::Response {
+                $module::rejected(code(denied))
             }
         }
     )*};
@@ -88,10 +88,10 @@ macro_rules! by_quorum {
 /// Share coordinator responses, which have an error code per partition.
 macro_rules! by_share_partition {
     ($($request:ty,)*) => {$(
-        impl Refusable for $request {
-            fn refused(&self, denied: &AuthorizationError) -> Self::Response {
-                let refusal = StateError::Code(code(denied));
-                Self::build_response(self.request_entries().into_iter().map(|(place, _)| (place, Err(refusal))).collect())
+        impl Rejectable for $request {
+            fn rejected(&self, denied: &AuthorizationError) -> Self::Response {
+                let rejection = StateError::Code(code(denied));
+                Self::build_response(self.request_entries().into_iter().map(|(partition, _)| (partition, Err(rejection))).collect())
             }
         }
     )*};
@@ -130,8 +130,8 @@ by_quorum! {
     VoteRequest => vote,
 }
 
-impl Refusable for AlterReplicaLogDirsRequest {
-    fn refused(&self, denied: &AuthorizationError) -> AlterReplicaLogDirsResponse {
+impl Rejectable for AlterReplicaLogDirsRequest {
+    fn rejected(&self, denied: &AuthorizationError) -> AlterReplicaLogDirsResponse {
         let partition = |&partition_index: &i32| AlterReplicaLogDirPartitionResult {
             partition_index,
             error_code: code(denied).code(),
