@@ -119,7 +119,8 @@ fn crc_mapped(logs: &[Arc<dyn DiskFile>], threads: usize) {
 fn crc_read(logs: &[Arc<dyn DiskFile>]) {
     let mut piece = vec![0; 256 << 10];
     for file in logs {
-        let (mut at, mut crc) = (0, 0);
+        let mut at = 0;
+        let mut crc = 0;
         loop {
             let filled = file.read_at(&mut piece, at).unwrap();
             if filled == 0 {

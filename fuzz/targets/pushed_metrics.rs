@@ -13,7 +13,8 @@ const BYTES_MAX: usize = 1 << 16;
 
 /// A field of protobuf that has a length.
 fn field(number: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let (mut bytes, value) = (vec![number << 3 | 2], parts.concat());
+    let mut bytes = vec![number << 3 | 2];
+    let value = parts.concat();
     prost::encode_length_delimiter(value.len(), &mut bytes).expect("a Vec grows");
     [bytes, value].concat()
 }

@@ -10,7 +10,8 @@ use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(init: klamm_fuzz::write_seeds("response"), |data: &[u8]| {
     let mut decoder = Decoder::new(Bytes::copy_from_slice(data));
-    let (key, version) = (decoder.int16(), decoder.int16());
+    let key = decoder.int16();
+    let version = decoder.int16();
     let Some(key) = ApiKey::from_key(key) else { return };
     if ResponseHeader::decode(&mut decoder, key, version).is_err() {
         return;

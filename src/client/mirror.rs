@@ -210,7 +210,8 @@ impl Mirrors {
     /// the caller reads what differs from the source, and cuts it.
     pub async fn demote(
         &self,
-        (name, id): (&str, Uuid),
+        name: &str,
+        id: Uuid,
         state: MirrorState,
         source: &MirrorSource,
     ) -> Result<(), ClientError> {
@@ -250,7 +251,8 @@ impl Mirrors {
     /// source's epochs: a consumer waits until the partition has reached the epoch of its commit.
     pub async fn raise_epochs(
         &self,
-        (name, id): (&str, Uuid),
+        name: &str,
+        id: Uuid,
         epochs: &BTreeMap<i32, LeaderEpoch>,
     ) -> Result<(), ClientError> {
         let partition = |(index, epoch): (&i32, &LeaderEpoch)| AlterMirrorPartition {

@@ -46,7 +46,8 @@ pub fn is_klamm_only(scope: Scope, name: &str, value: &str) -> bool {
 /// `is_set` holds for all of them.
 pub fn missing_successors(
     scope: Scope,
-    (name, value): (&str, &str),
+    name: &str,
+    value: &str,
     is_set: impl Fn(&str) -> bool,
 ) -> Vec<&'static str> {
     let row = RENAMED.iter().find(|row| (row.0, row.1) == (scope, name) && row.2 != value.trim());
@@ -80,7 +81,7 @@ mod tests {
     #[test]
     fn an_old_name_needs_the_successors_that_are_not_set() {
         let name = "log.message.timestamp.difference.max.ms";
-        let missing = |value| missing_successors(Scope::Broker, (name, value), |key| key.contains("before"));
+        let missing = |value| missing_successors(Scope::Broker, name, value, |key| key.contains("before"));
         assert_eq!(missing("5000"), ["log.message.timestamp.after.max.ms"]);
         assert!(missing(NO_LIMIT).is_empty());
         assert!(RENAMED.iter().all(|row| row.3.iter().all(|name| table::find(row.0, name).is_some())));

@@ -368,7 +368,8 @@ fn advertised_address(address: &ListenAddress) -> ListenAddress {
 /// `--listen` replaces the client listeners and retains the controller's. `--advertise` sets the advertised address of
 /// each TCP listener in order. Client listeners use `protocol`; the controller listener uses only its TLS part.
 pub(super) fn from_flags(
-    (listen, protocol): (&[String], SecurityProtocol),
+    listen: &[String],
+    protocol: SecurityProtocol,
     advertise: &[String],
     configured: &BTreeMap<String, String>,
 ) -> Result<Vec<(String, String)>, ConfigError> {
@@ -513,7 +514,7 @@ mod tests {
         ]);
         let listen = ["127.0.0.1:0".to_owned(), "unix:/run/k".to_owned(), "[::1]:0".to_owned()];
         let settings =
-            from_flags((&listen, SecurityProtocol::Plaintext), &["me:1".to_owned()], &configured).unwrap();
+            from_flags(&listen, SecurityProtocol::Plaintext, &["me:1".to_owned()], &configured).unwrap();
         let get = |key: &str| settings.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str());
         assert_eq!(
             get("listeners"),

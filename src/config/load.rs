@@ -67,7 +67,8 @@ impl BrokerConfig {
         let built = add_flags(
             &mut fixed,
             layers.quorum.as_deref(),
-            (&listen, SecurityProtocol::with(has_tls, has_users)),
+            &listen,
+            SecurityProtocol::with(has_tls, has_users),
             &layers.advertise,
         )
         .and_then(|()| if has_tls { bootstrap::protect_controllers(&mut fixed) } else { Ok(()) })
@@ -178,7 +179,7 @@ fn of_unknown_keys(unknown: Vec<(String, String)>, fixed: &BTreeMap<String, Stri
     let mut warnings = Vec::new();
     let mut names = Vec::new();
     for (name, value) in unknown {
-        let successors = missing_successors(Scope::Broker, (&name, &value), |key| fixed.contains_key(key));
+        let successors = missing_successors(Scope::Broker, &name, &value, |key| fixed.contains_key(key));
         if successors.is_empty() {
             names.push(name);
         } else {
@@ -197,7 +198,8 @@ fn all_of(mut rejected: Vec<ConfigError>) -> ConfigError {
 fn add_flags(
     fixed: &mut BTreeMap<String, String>,
     quorum: Option<&str>,
-    (listen, protocol): (&[String], SecurityProtocol),
+    listen: &[String],
+    protocol: SecurityProtocol,
     advertise: &[String],
 ) -> Result<(), ConfigError> {
     if let Some(quorum) = quorum {
@@ -208,7 +210,7 @@ fn add_flags(
         let listeners = fixed.get("listeners").cloned().unwrap_or_else(|| default_text("listeners"));
         fixed.extend(quorum::from_flag(quorum, node_id, &listeners, is_dedicated)?);
     }
-    fixed.extend(from_flags((listen, protocol), advertise, fixed)?);
+    fixed.extend(from_flags(listen, protocol, advertise, fixed)?);
     // An empty value only served to override the file's.
     fixed.retain(|name, value| name != "advertised.listeners" || !value.is_empty());
     if let Some(node) = fixed.get("node.id").cloned() {

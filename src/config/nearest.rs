@@ -2,7 +2,8 @@
 
 /// The number of single-character insertions, deletions, substitutions and adjacent transpositions between two names.
 pub fn edit_distance(left: &str, right: &str) -> usize {
-    let (left, right): (Vec<char>, Vec<char>) = (left.chars().collect(), right.chars().collect());
+    let left: Vec<char> = left.chars().collect();
+    let right: Vec<char> = right.chars().collect();
     let mut before_last: Vec<usize> = Vec::new();
     let mut last: Vec<usize> = (0..=right.len()).collect();
     for (i, &l) in left.iter().enumerate() {

@@ -316,7 +316,8 @@ mod tests {
         .unwrap();
         assert_eq!(warnings, []);
         assert_eq!(config.tls.keys().collect::<Vec<_>>(), ["INSIDE", "SSL"]);
-        let (all, inside) = (&config.tls["SSL"], &config.tls["INSIDE"]);
+        let all = &config.tls["SSL"];
+        let inside = &config.tls["INSIDE"];
         assert_eq!(all.settings.files(), [PathBuf::from("/all.pem")]);
         assert_eq!((all.client_auth, all.settings.versions.len()), (ClientAuth::None, 2));
         let keys = inside.settings.key_store.as_ref().unwrap();

@@ -82,7 +82,8 @@ impl Channel {
         &self,
         to: &Endpoint,
         client: Option<&Client>,
-        (api, request): (ApiKey, &(dyn AnyMessage + Sync)),
+        api: ApiKey,
+        request: &(dyn AnyMessage + Sync),
         read: fn(Bytes, i16) -> Result<A, DecodeError>,
     ) -> Result<A, ConnectionError> {
         let connection = self.connection(to, if client.is_some() { ApiKey::Envelope } else { api }).await?;
@@ -271,10 +272,7 @@ impl Controller {
     pub async fn pass_on<R: Request + Sync>(&self, request: &R) -> Option<R::Response> {
         let leader = self.leader().borrow().clone();
         let endpoint = leader.endpoint.filter(|_| self.forwards && leader.id != Some(self.node_id))?;
-        self.channel
-            .call(&endpoint, self.client.as_deref(), (R::KEY, request), decode_response::<R>)
-            .await
-            .ok()
+        self.channel.call(&endpoint, self.client.as_deref(), R::KEY, request, decode_response::<R>).await.ok()
     }
 
     /// Makes one attempt with the current leader, if there is one.
@@ -293,7 +291,7 @@ impl Controller {
         match &leader.endpoint {
             Some(endpoint) if self.forwards && leader.id != Some(self.node_id) => {
                 self.channel
-                    .call(endpoint, self.client.as_deref(), (request.key, &*request.message), request.read)
+                    .call(endpoint, self.client.as_deref(), request.key, &*request.message, request.read)
                     .await
             }
             _ => Err(unavailable()),

@@ -96,7 +96,9 @@ mod tests {
     #[test]
     fn one_share_may_overdraw_and_the_others_wait_for_it() {
         let budget = Budget::new(100);
-        let (mut a, mut b, mut c) = (budget.share(), budget.share(), budget.share());
+        let mut a = budget.share();
+        let mut b = budget.share();
+        let mut c = budget.share();
         let waker = Waker::noop();
         assert!(a.set(80, waker));
         assert!(b.set(50, waker), "the first beyond the capacity overdraws");
@@ -111,7 +113,8 @@ mod tests {
     #[test]
     fn giving_back_ends_an_overdraft() {
         let budget = Budget::new(10);
-        let (mut a, mut b) = (budget.share(), budget.share());
+        let mut a = budget.share();
+        let mut b = budget.share();
         assert!(a.set(11, Waker::noop()));
         assert!(!b.set(1, Waker::noop()));
         assert!(a.set(9, Waker::noop()));

@@ -49,7 +49,8 @@ mod tests {
 
     #[test]
     fn repeats_are_counted_until_the_line_is_written_again() {
-        let (repeats, minute) = (Repeats::default(), PAUSE);
+        let repeats = Repeats::default();
+        let minute = PAUSE;
         assert_eq!(repeats.take("a", minute), Some(0));
         assert_eq!(repeats.take("b", minute), Some(0));
         assert_eq!(

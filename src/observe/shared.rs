@@ -43,7 +43,8 @@ mod tests {
 
     #[tokio::test]
     async fn concurrent_callers_share_the_result_and_take_over_after_a_cancellation() {
-        let (shared, made) = (Shared::default(), AtomicU32::new(0));
+        let shared = Shared::default();
+        let made = AtomicU32::new(0);
         let make = || async {
             tokio::task::yield_now().await;
             made.fetch_add(1, Ordering::Relaxed) + 1

@@ -99,7 +99,8 @@ mod tests {
         }
         let whole = Batch::first(&builder.build().unwrap()).unwrap();
         let records = whole.as_ref().payload();
-        let (landmarks, mut excerpt) = (RecordPositions::of(records).unwrap(), Excerpt::of(&whole.header));
+        let landmarks = RecordPositions::of(records).unwrap();
+        let mut excerpt = Excerpt::of(&whole.header);
         let chosen = [0..=0, 7..=7, 499..=900, 2998..=2998];
         chosen.iter().for_each(|deltas| excerpt.add(&records[landmarks.around(deltas)], deltas));
         assert!(landmarks.around(&(1500..=1500)).len() < 2 * LANDMARK_BYTES);

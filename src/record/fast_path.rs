@@ -82,12 +82,15 @@ mod tests {
 
     /// The count, the max timestamp delta and its first record, and whether a key is null, by the general parser.
     fn step_slowly(mut records: &[u8]) -> (i32, (i64, i32), bool) {
-        let (mut count, mut latest, mut lacks_key) = (0, (0, 0), false);
+        let mut count = 0;
+        let mut latest = (0, 0);
+        let mut lacks_key = false;
         while !records.is_empty() {
             let record = step(&mut records).unwrap();
             assert_eq!(record.offset_delta, count);
             latest = if record.timestamp_delta > latest.0 { (record.timestamp_delta, count) } else { latest };
-            (count, lacks_key) = (count + 1, lacks_key || !record.has_key);
+            count += 1;
+            lacks_key |= !record.has_key;
         }
         (count, latest, lacks_key)
     }

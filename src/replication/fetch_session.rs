@@ -520,7 +520,8 @@ mod tests {
         };
         // Whether the session exists. The check itself counts as a use.
         let has = |id, now_ms| cache.inner.lock().touch(id, now_ms).is_some();
-        let (small, large) = (open(Reader::Consumer, 1, 0), open(Reader::Consumer, 3, 0));
+        let small = open(Reader::Consumer, 1, 0);
+        let large = open(Reader::Consumer, 3, 0);
         assert_eq!(open(Reader::Consumer, 9, 1), NO_SESSION, "the others are young");
         let follower = open(Reader::Follower, 1, 1);
         assert!(

@@ -137,7 +137,8 @@ mod tests {
     }
 
     fn registration(leader: i32, leader_epoch: i32) -> PartitionRegistration {
-        let (replicas, isr) = (vec![1, 2], vec![1, 2]);
+        let replicas = vec![1, 2];
+        let isr = vec![1, 2];
         PartitionRegistration { replicas, isr, leader, leader_epoch, ..PartitionRegistration::default() }
     }
 
@@ -266,7 +267,8 @@ mod tests {
     async fn a_follower_replicates_its_leader_over_the_wire() {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("leader");
-        let (leader, follower) = (replica(1, dir.path()), replica(2, dir.path()));
+        let leader = replica(1, dir.path());
+        let follower = replica(2, dir.path());
         // The records that the follower wrote as leader diverge from the new leader's.
         follower.become_leader_or_follower(&registration(2, 1));
         append(&follower, &["mine", "mine as well"]);
@@ -308,7 +310,8 @@ mod tests {
     async fn a_follower_below_the_leaders_log_start_offset_restarts_there() {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("leader");
-        let (leader, follower) = (replica(1, dir.path()), replica(2, dir.path()));
+        let leader = replica(1, dir.path());
+        let follower = replica(2, dir.path());
         let alone = PartitionRegistration { replicas: vec![1], isr: vec![1], ..registration(1, 1) };
         leader.become_leader_or_follower(&alone);
         append(&leader, &["one", "two", "three"]);
@@ -332,7 +335,8 @@ mod tests {
     async fn a_leader_change_cancels_the_fetch_in_flight() {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("leader");
-        let (leader, follower) = (replica(1, dir.path()), replica(2, dir.path()));
+        let leader = replica(1, dir.path());
+        let follower = replica(2, dir.path());
         let (sender, mut arrived) = tokio::sync::mpsc::unbounded_channel();
         listen(&socket, {
             let leader = Arc::clone(&leader);

@@ -460,12 +460,14 @@ mod tests {
     }
 
     fn offsets(end: i64, high_watermark: i64) -> LogOffsets {
-        let (end, high_watermark) = (Offset(end), Offset(high_watermark));
+        let end = Offset(end);
+        let high_watermark = Offset(high_watermark);
         LogOffsets { start: Offset(0), end, held: end, high_watermark }
     }
 
     fn fetch(replica: i32, broker_epoch: i64, at: i64) -> ReplicaFetch {
-        let (fetch_offset, log_start_offset) = (Offset(at), Offset(0));
+        let fetch_offset = Offset(at);
+        let log_start_offset = Offset(0);
         ReplicaFetch { replica, broker_epoch, fetch_offset, log_start_offset }
     }
 

@@ -333,7 +333,7 @@ impl Partitions {
     pub fn close(&self, threads: usize) -> Vec<LogCheckpoint> {
         let points = Mutex::new(Vec::new());
         // Closing a log takes several syncs in a row.
-        for_each_parallel(self.all(), (threads, 2), |partition| {
+        for_each_parallel(self.all(), threads, 2, |partition| {
             let point = partition.with_log_exclusive(|log| {
                 if let Err(error) = log.close_clean() {
                     error!(partition = %partition.id(), "cannot close the log: {error}");
@@ -387,7 +387,7 @@ impl Partitions {
         let found = Mutex::new(BTreeMap::new());
         let recoveries = Mutex::new(Recoveries::default());
         let begun = self.clock.elapsed();
-        for_each_parallel(planned, (threads, 8), |planned| {
+        for_each_parallel(planned, threads, 8, |planned| {
             let id = planned.partition().clone();
             let unclean = Some(planned.directory()).filter(|it| it.clean_broker_epoch().is_none()).cloned();
             let note = |recovered: &Recovered| {
@@ -667,11 +667,7 @@ fn log_recovery(id: &TopicPartition, recovered: &Recovered) {
 }
 
 /// Runs `action` for each item on up to `threads` threads. Starting one is worthwhile for `per_thread` items.
-fn for_each_parallel<T: Send>(
-    items: Vec<T>,
-    (threads, per_thread): (usize, usize),
-    action: impl Fn(T) + Sync,
-) {
+fn for_each_parallel<T: Send>(items: Vec<T>, threads: usize, per_thread: usize, action: impl Fn(T) + Sync) {
     let threads = threads.min(items.len().div_ceil(per_thread));
     if threads <= 1 {
         return items.into_iter().for_each(action);

@@ -175,7 +175,8 @@ mod tests {
 
     #[test]
     fn bytes_of_several_partitions_add_up() {
-        let (one, other) = (Waiters::default(), Waiters::default());
+        let one = Waiters::default();
+        let other = Waiters::default();
         let mut waiter = Waiter::new(100);
         one.wait_for_bytes(&waiter);
         other.wait_for_bytes(&waiter);
@@ -188,7 +189,8 @@ mod tests {
     #[test]
     fn an_acknowledgement_waits_for_its_offset() {
         let waiters = Waiters::default();
-        let (mut early, mut late) = (Waiter::new(i64::MAX), Waiter::new(i64::MAX));
+        let mut early = Waiter::new(i64::MAX);
+        let mut late = Waiter::new(i64::MAX);
         waiters.wait_for_offset(&early, Offset(5));
         waiters.wait_for_offset(&late, Offset(9));
         waiters.notify_offset(Offset(5));

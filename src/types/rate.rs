@@ -100,7 +100,9 @@ mod tests {
     fn a_client_that_honors_the_throttle_time_stays_within_the_limit() {
         for (samples, sample_ms) in [(11, 1_000), (3, 2_000), (1, 1_000)] {
             let window = RateWindow { samples, sample_ms };
-            let (mut rate, mut now_ms, mut sum) = (Rate::default(), 0, 0.0);
+            let mut rate = Rate::default();
+            let mut now_ms = 0;
+            let mut sum = 0.0;
             while now_ms < 200_000 {
                 rate.record(window, now_ms, 70.0);
                 sum += 70.0;

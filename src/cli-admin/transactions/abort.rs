@@ -115,7 +115,8 @@ impl FromStr for TransactionStart {
     fn from_str(text: &str) -> Result<Self, String> {
         let parts = text.rsplit_once('=').and_then(|(partition, offset)| {
             let (topic, partition) = partition.rsplit_once(':')?;
-            let (partition, start_offset): (i32, i64) = (partition.parse().ok()?, offset.parse().ok()?);
+            let partition: i32 = partition.parse().ok()?;
+            let start_offset: i64 = offset.parse().ok()?;
             (partition >= 0 && start_offset >= 0).then_some((topic, partition, start_offset))
         });
         let (topic, partition, start_offset) =

@@ -86,7 +86,7 @@ pub(super) struct DeleteArgs {
 
 pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let Some(password) = args.password.read(output)? else { return Ok(Exit::Interrupted) };
-    let files = args.password.plan_files((&args.user, &password), &args.connection, output)?;
+    let files = args.password.plan_files(&args.user, &password, &args.connection, output)?;
     args.connection.for_writing(output, async |cluster, output| {
         let user = &args.user;
         if of_cluster(&cluster).await?.contains_key(user) {
@@ -107,7 +107,7 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
 /// Replaces the password for each mechanism that the user has a credential for.
 pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let Some(password) = args.password.read(output)? else { return Ok(Exit::Interrupted) };
-    let files = args.password.plan_files((&args.user, &password), &args.connection, output)?;
+    let files = args.password.plan_files(&args.user, &password, &args.connection, output)?;
     args.connection.for_changing(output, async |cluster, output| {
         let user = &args.user;
         let Some(mechanisms) = of_cluster(&cluster).await?.remove(user) else {

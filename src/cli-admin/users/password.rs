@@ -37,7 +37,8 @@ impl Source {
     /// The files for `--client-files`, if it is given.
     pub(super) fn plan_files(
         &self,
-        (user, password): (&str, &Secret),
+        user: &str,
+        password: &Secret,
         connection: &Connection,
         output: &mut Output,
     ) -> anyhow::Result<Option<Planned>> {

@@ -319,10 +319,12 @@ impl StoredGroups {
             coordinator: None,
             epoch: group.epoch,
             assignment_epoch: group.assignment_epoch,
-            members: match is_consumer {
-                true if group.is_streams => group.streams.members(),
-                true => group.members.values().cloned().collect(),
-                false => classic.iter().flat_map(|classic| &classic.members).map(classic_member).collect(),
+            members: if !is_consumer {
+                classic.iter().flat_map(|classic| &classic.members).map(classic_member).collect()
+            } else if group.is_streams {
+                group.streams.members()
+            } else {
+                group.members.values().cloned().collect()
             },
         })
     }
@@ -354,10 +356,12 @@ impl StoredGroup {
             Some(_) => !self.members.is_empty(),
             None => self.classic.as_ref().is_some_and(|classic| !classic.members.is_empty()),
         };
-        match has_members {
-            true if self.is_streams && !self.streams.is_ready => "NotReady",
-            true => "Stable",
-            false => "Empty",
+        if !has_members {
+            "Empty"
+        } else if self.is_streams && !self.streams.is_ready {
+            "NotReady"
+        } else {
+            "Stable"
         }
     }
 }

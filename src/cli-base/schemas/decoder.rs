@@ -161,7 +161,7 @@ impl Decoder {
         let Some((id, indexes, data)) = named else { return Ok(None) };
         // Keys are often plain numbers or UUIDs that happen to start like a schema prefix. Those are left unchanged.
         let may_be_plain = side == Side::Key && indexes.is_none();
-        let schema = self.schema(topic, (side, id), may_be_plain).with_context(|| format!("schema {id}"))?;
+        let schema = self.schema(topic, side, id, may_be_plain).with_context(|| format!("schema {id}"))?;
         let Some(schema) = schema else { return Ok(None) };
         match self.payload(&schema, indexes, data, side) {
             Err(_) if may_be_plain && bytes.len() == size_of::<i64>() => Ok(None),
@@ -187,7 +187,7 @@ impl Decoder {
             Parsed::Json(_) => Json::parse(data, VALUE_DEPTH_MAX)
                 .map_err(|why| anyhow!("the data is not JSON: {why}"))?
                 .to_string(),
-            Parsed::Protobuf(document) => return self.protobuf((schema, document), indexes, data, side),
+            Parsed::Protobuf(document) => return self.protobuf(schema, document, indexes, data, side),
         };
         Ok(Part { json: json.into_bytes(), compared: None })
     }
@@ -236,7 +236,8 @@ impl Decoder {
 
     fn protobuf(
         &self,
-        (schema, document): (&Known, &protobuf::Document),
+        schema: &Known,
+        document: &protobuf::Document,
         indexes: Option<&[u8]>,
         data: &[u8],
         side: Side,
@@ -278,7 +279,8 @@ impl Decoder {
     fn schema(
         &mut self,
         topic: &str,
-        (side, id): (Side, SchemaId),
+        side: Side,
+        id: SchemaId,
         may_be_unknown: bool,
     ) -> anyhow::Result<Option<Rc<Known>>> {
         let known = self.known.get(topic).and_then(|known| known.get(&(side, id)));

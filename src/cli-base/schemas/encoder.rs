@@ -50,7 +50,7 @@ impl Encoder {
         let id = response.get("id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
         let id = id.context("the registry's response has no schema id")?;
         if let Some(topic_subject) = &options.topic_subject {
-            warn_of_context(registry, &Subject::new(subject), (id, &response), topic_subject).await;
+            warn_of_context(registry, &Subject::new(subject), id, &response, topic_subject).await;
         }
         let mut prefix = prefix::of_id(id);
         let mut indexes = Vec::new();
@@ -101,7 +101,8 @@ impl Encoder {
 async fn warn_of_context(
     registry: &Registry,
     subject: &Subject,
-    (id, schema): (i32, &Value),
+    id: i32,
+    schema: &Value,
     topic_subject: &str,
 ) {
     let context = subject.context().trim_matches(':');

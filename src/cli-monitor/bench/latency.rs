@@ -119,7 +119,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
 pub(super) fn stamping_senders(
     shared: &CommonArgs,
     targets: &[PartitionLeader],
-    (rate, record_size): (usize, ByteSize),
+    rate: usize,
+    record_size: ByteSize,
     origin: Instant,
 ) -> anyhow::Result<Vec<Box<dyn Worker>>> {
     let record_size = ByteSize(record_size.0.max(STAMPED_VALUE_BYTES_MIN));

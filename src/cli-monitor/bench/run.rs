@@ -102,7 +102,7 @@ pub fn drive(
                 let _ = ended.send(taken);
             });
         }
-        measure(shared, &plan, &meter, begun, (&endings, connections), output)
+        measure(shared, &plan, &meter, begun, &endings, connections, output)
     })?;
     let bytes = meter.bytes.load(Ordering::Relaxed);
     let (processes, generator) = measured.watch.stop(bytes)?;
@@ -146,7 +146,8 @@ fn measure(
     plan: &Plan,
     meter: &Meter,
     begun: Option<MeasurementStart>,
-    (endings, workers): (&mpsc::Receiver<anyhow::Result<Measurements>>, usize),
+    endings: &mpsc::Receiver<anyhow::Result<Measurements>>,
+    workers: usize,
     output: &mut Output,
 ) -> anyhow::Result<Measured> {
     let mut taken = Measurements { latency: histogram()?, end_to_end: None };

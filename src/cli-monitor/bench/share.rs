@@ -66,7 +66,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let name = format!("klamm-bench-{}", random::id());
     let origin = Instant::now();
     let senders = match args.rate {
-        Some(rate) => stamping_senders(&args.shared, &targets, (rate, args.record_size), origin)?,
+        Some(rate) => stamping_senders(&args.shared, &targets, rate, args.record_size, origin)?,
         None => Vec::new(),
     };
     let left = Arc::new(watch::Sender::new(if args.rate.is_some() { u64::MAX } else { backlog }));

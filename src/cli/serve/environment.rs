@@ -298,7 +298,8 @@ mod tests {
 
     #[test]
     fn values_are_properties_text_unless_they_make_sense_only_as_they_stand() {
-        let (rules, login) = ("ssl.principal.mapping.rules", "listener.name.a.plain.sasl.jaas.config");
+        let rules = "ssl.principal.mapping.rules";
+        let login = "listener.name.a.plain.sasl.jaas.config";
         for (key, text, expected, warns) in [
             (
                 login,

@@ -55,7 +55,8 @@ struct ConsumerClosed;
 /// Fetches until the connection fails or the consumer is dropped.
 pub(super) async fn run(
     context: FetchContext,
-    (broker, connection): (BrokerId, Connection),
+    broker: BrokerId,
+    connection: Connection,
     mut inbox: mpsc::UnboundedReceiver<Vec<PartitionState>>,
 ) {
     let mut states: Vec<PartitionState> = Vec::new();

@@ -216,7 +216,7 @@ fn dispatch(
     let context = context.clone();
     task::spawn(async move {
         match context.cluster.connection(leader, Channel::Fetch).await {
-            Ok(connection) => fetcher::run(context, (leader, connection), inbox).await,
+            Ok(connection) => fetcher::run(context, leader, connection, inbox).await,
             Err(error) => fetcher::return_all(&context, inbox, &error).await,
         }
     });

@@ -139,7 +139,8 @@ impl Locks {
     /// Schedules `kind` to be sent again at `due`, unless another acknowledgement has replaced it.
     pub(super) fn repeat(
         &mut self,
-        (span, kind): (OffsetRange, AcknowledgeType),
+        span: OffsetRange,
+        kind: AcknowledgeType,
         due: Duration,
         is_suspect: bool,
     ) {
@@ -229,7 +230,7 @@ mod tests {
     fn the_response_to_a_renewal_delays_no_acknowledgement() {
         let mut locks = ten();
         locks.decide(span(4, 4), Accept);
-        locks.repeat((span(0, 9), Renew), LATER * 2, false);
+        locks.repeat(span(0, 9), Renew, LATER * 2, false);
         assert_eq!(locks.due(LEADER, LATER), [(span(4, 4), Accept)]);
     }
 
@@ -238,7 +239,7 @@ mod tests {
         let mut locks = ten();
         for offset in [2, 5] {
             locks.decide(span(offset, offset), Accept);
-            locks.repeat((span(offset, offset), Accept), NOW, true);
+            locks.repeat(span(offset, offset), Accept, NOW, true);
         }
         assert_eq!(locks.due(LEADER, LATER), [(span(2, 2), Accept)]);
         locks.remove(span(2, 2), LEADER);

@@ -157,10 +157,7 @@ impl ShareConsumer {
     /// Queues an acknowledgement for the next request to the leader.
     pub fn acknowledge(&mut self, span: OffsetRange, verdict: AcknowledgeType) {
         if !self.locks.decide(span, verdict) {
-            self.report_failed_acknowledgement(
-                (span, verdict),
-                "the share session with its leader has ended",
-            );
+            self.report_failed_acknowledgement(span, verdict, "the share session with its leader has ended");
         }
     }
 

@@ -53,11 +53,8 @@ impl ShareConsumer {
             let fits_fetch = |(span, kind): &(OffsetRange, _)| {
                 *kind != AcknowledgeType::Renew && session.led.contains(&span.partition)
             };
-            let records_max = match may_fetch && due.iter().all(fits_fetch) {
-                true if is_exact => room.div_ceil(fetching),
-                true => requested,
-                false => 0,
-            };
+            let share = if is_exact { room.div_ceil(fetching.max(1)) } else { requested };
+            let records_max = if may_fetch && due.iter().all(fits_fetch) { share } else { 0 };
             room = room.saturating_sub(records_max);
             fetching -= usize::from(may_fetch);
             let fetch = (records_max > 0).then(|| Fetch {
@@ -166,26 +163,27 @@ impl ShareConsumer {
             let code = ErrorCode::from_wire(data.map_or(0, |data| data.acknowledge_error_code));
             match code {
                 ErrorCode::None if kind == AcknowledgeType::Renew => {
-                    self.locks.repeat((span, kind), renew_at, false);
+                    self.locks.repeat(span, kind, renew_at, false);
                 }
                 ErrorCode::None => self.locks.remove(span, exchange.leader),
                 ErrorCode::InvalidRecordState if exchange.acknowledgements.len() > 1 => {
-                    self.locks.repeat((span, kind), now, true);
+                    self.locks.repeat(span, kind, now, true);
                 }
                 code if code.is_retriable() && !has_moved(code) => {
-                    self.locks.repeat((span, kind), now + TICK, false);
+                    self.locks.repeat(span, kind, now + TICK, false);
                 }
                 code => {
                     self.is_stale |= has_moved(code);
                     match kind {
                         // The group may only have renewals disabled, so the final acknowledgement is still attempted.
-                        AcknowledgeType::Renew => self.locks.repeat((span, kind), Duration::MAX, true),
+                        AcknowledgeType::Renew => self.locks.repeat(span, kind, Duration::MAX, true),
                         _ => self.locks.remove(span, exchange.leader),
                     }
                     let message =
                         data.and_then(|data| data.acknowledge_error_message.as_deref()).map(str::to_owned);
                     self.report_failed_acknowledgement(
-                        (span, kind),
+                        span,
+                        kind,
                         &BrokerError { code, about: String::new(), message }.to_string(),
                     );
                 }
@@ -225,7 +223,8 @@ impl ShareConsumer {
     /// Reports an acknowledgement that failed. A failed release is ignored, as the record is redelivered anyway.
     pub(super) fn report_failed_acknowledgement(
         &mut self,
-        (span, kind): (OffsetRange, AcknowledgeType),
+        span: OffsetRange,
+        kind: AcknowledgeType,
         why: &str,
     ) {
         self.unconfirmed.add(span, kind);

@@ -120,7 +120,8 @@ fn kafka_14139_a_wiped_follower_that_is_known_by_its_epoch_alone() {
     assert_eq!(partition_code(&cluster.alter(&before)), ErrorCode::IneligibleReplica);
     // A leader from before KIP-903 sends no broker epochs, so its request is accepted.
     let requested = &mut before.topics[0].partitions[0];
-    (requested.new_isr, requested.new_isr_with_epochs) = (vec![1, 2], Vec::new());
+    requested.new_isr = vec![1, 2];
+    requested.new_isr_with_epochs = Vec::new();
     assert_eq!(partition_code(&cluster.alter(&before)), ErrorCode::None);
 }
 

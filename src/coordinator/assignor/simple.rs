@@ -112,7 +112,8 @@ mod tests {
                 assert_eq!(readers, then.div_ceil(partitions as usize), "{case}");
             }
             let sizes = after.iter().map(|assignment| assignment.of(A).len());
-            let (least, most) = (sizes.clone().min().unwrap(), sizes.max().unwrap());
+            let least = sizes.clone().min().unwrap();
+            let most = sizes.max().unwrap();
             assert!(least >= 1 && most - least <= 1, "{case}");
             assert_eq!(of_a(&after, partitions), after, "{case}");
         }

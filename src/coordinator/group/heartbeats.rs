@@ -120,7 +120,8 @@ pub(super) fn unreleased_instance(member_id: &str, instance_id: &str, holder: &s
 /// what is still assigned to it.
 pub(super) fn check_epoch(
     epoch: i32,
-    (known, previous): (i32, i32),
+    known: i32,
+    previous: i32,
     owns_only_assigned: impl FnOnce() -> bool,
 ) -> Result<(), ApiError> {
     if epoch == 0 || epoch == known || (epoch < known && epoch == previous && owns_only_assigned()) {

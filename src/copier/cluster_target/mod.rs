@@ -244,7 +244,7 @@ impl ClusterTarget {
             }
         }
         for (topic, epochs) in needed {
-            self.topics.mirrors.raise_epochs((topic.as_str(), self.id_of(&topic)), &epochs).await?;
+            self.topics.mirrors.raise_epochs(topic.as_str(), self.id_of(&topic), &epochs).await?;
             let raised =
                 epochs.iter().map(|(number, epoch)| (TopicPartition::new(topic.clone(), *number), epoch.0));
             self.leader_epochs.extend(raised);

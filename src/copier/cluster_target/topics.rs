@@ -158,7 +158,7 @@ impl Topics {
         if !self.is_unwritten(topic).await? {
             return Err(written());
         }
-        self.mirrors.demote((&present.name, present.id), MirrorState::Restore, source).await?;
+        self.mirrors.demote(&present.name, present.id, MirrorState::Restore, source).await?;
         if !self.is_unwritten(topic).await? {
             // A producer came in between.
             self.mirrors.promote(&topic.name, present.id).await?;

@@ -100,7 +100,7 @@ impl MirrorTarget {
             self.fail_back.groups.clear();
         }
         while let Some(topic) = self.fail_back.topics.last().cloned() {
-            self.mirrors.demote((topic.name.as_str(), topic.id), MirrorState::Mirror, &topic.source).await?;
+            self.mirrors.demote(topic.name.as_str(), topic.id, MirrorState::Mirror, &topic.source).await?;
             self.cut_extra_partitions(&topic).await;
             self.fail_back.topics.pop();
         }

@@ -297,7 +297,9 @@ mod tests {
             let mut bytes = sound.clone();
             bytes[bit / 8] ^= 1 << (bit % 8);
             fs::write(path(0), bytes).unwrap();
-            let (mut cursor, mut read, mut named) = (log.cursor(Offset::ZERO), Vec::new(), Vec::new());
+            let mut cursor = log.cursor(Offset::ZERO);
+            let mut read = Vec::new();
+            let mut named = Vec::new();
             while let Some(bytes) =
                 cursor.read_intact(1 << 20, Offset(8), |it| named.push(it.offsets)).unwrap()
             {

@@ -171,7 +171,7 @@ impl LogCheck {
         }
         let mut snapshots = MetadataSnapshots::default();
         for (offset, epoch, path) in &names.metadata_snapshots {
-            snapshots.check(&*context.disk, path, (*offset, *epoch))?;
+            snapshots.check(&*context.disk, path, *offset, *epoch)?;
         }
         let mut units = Vec::new();
         (0..context.segments.len()).try_for_each(|slot| plan_units(&context, slot, &mut units))?;

@@ -57,12 +57,7 @@ pub(super) struct MetadataSnapshots {
 }
 
 impl MetadataSnapshots {
-    pub(super) fn check(
-        &mut self,
-        disk: &dyn Disk,
-        path: &Path,
-        (end, epoch): (Offset, i32),
-    ) -> io::Result<()> {
+    pub(super) fn check(&mut self, disk: &dyn Disk, path: &Path, end: Offset, epoch: i32) -> io::Result<()> {
         match snapshot_error(disk, path, epoch)? {
             Some(finding) => self.damaged.push((end, finding)),
             None => self.sound.push(end),

@@ -497,7 +497,8 @@ fn the_short_and_general_parsers_agree_whichever_byte_is_changed() {
     ] {
         let mut builder = BatchBuilder::new(Compression::NONE);
         for offset in 0..70 {
-            let (key, value) = (key.map(|size| vec![1; size]), value.map(|size| vec![2; size]));
+            let key = key.map(|size| vec![1; size]);
+            let value = value.map(|size| vec![2; size]);
             let header = HeaderRef { key: b"h", value: None };
             let headers = std::iter::repeat_n(header, header_count);
             builder.append(NOW_MS + time * i64::from(offset > 0), key.as_deref(), value.as_deref(), headers);

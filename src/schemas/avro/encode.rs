@@ -351,7 +351,8 @@ impl Writer<'_> {
     ) -> Result<usize, Unwritable> {
         let start = self.bytes.len();
         let before = self.change;
-        let (mut best, mut why): (Option<(u64, usize, Vec<u8>)>, _) = (None, None);
+        let mut best: Option<(u64, usize, Vec<u8>)> = None;
+        let mut why = None;
         for (number, attempt) in attempts.iter().enumerate() {
             self.change = 0;
             match self.branch(branches, *attempt, location) {

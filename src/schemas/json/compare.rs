@@ -172,7 +172,7 @@ impl<'a> Comparison<'a> {
             (Node::Object(one), Node::Object(other)) => self.objects(one, other, changes),
             (Node::Array(one), Node::Array(other)) => self.arrays(one, other, changes),
             (Node::Combined(one, parts), Node::Combined(other, others)) => {
-                self.combined((*one, parts), (*other, others), changes);
+                self.combined(*one, parts, *other, others, changes);
             }
             // Kafka Connect reads its decimals from strings and from numbers.
             _ if self.original.connect_bytes.contains(&original)
@@ -197,8 +197,10 @@ impl<'a> Comparison<'a> {
 
     fn combined(
         &mut self,
-        (criterion, parts): (Criterion, &[usize]),
-        (other_criterion, others): (Criterion, &[usize]),
+        criterion: Criterion,
+        parts: &[usize],
+        other_criterion: Criterion,
+        others: &[usize],
         changes: &mut Changes,
     ) {
         let is_wider = criterion == other_criterion
@@ -246,7 +248,7 @@ impl<'a> Comparison<'a> {
         }
         for (name, update) in other.properties.iter().filter(|(name, _)| !one.properties.contains_key(*name))
         {
-            self.added_property(name, *update, (one, other), changes);
+            self.added_property(name, *update, one, other, changes);
         }
         for (name, update) in &other.needed_schemas {
             let path = format!("dependencies/{name}");
@@ -302,7 +304,8 @@ impl<'a> Comparison<'a> {
         &mut self,
         name: &str,
         update: usize,
-        (one, other): (&'a Object, &Object),
+        one: &'a Object,
+        other: &Object,
         changes: &mut Changes,
     ) {
         let path = &format!("properties/{name}");

@@ -201,7 +201,8 @@ fn peel(edges: &mut Vec<(usize, usize)>, count: usize) -> usize {
         leaving[from] += 1;
         sources[to].push(from);
     }
-    let (mut ends, mut rounds): (Vec<_>, _) = ((0..count).filter(|node| leaving[*node] == 0).collect(), 0);
+    let mut ends: Vec<_> = (0..count).filter(|node| leaving[*node] == 0).collect();
+    let mut rounds = 0;
     while !ends.is_empty() {
         rounds += 1;
         for from in std::mem::take(&mut ends).into_iter().flat_map(|end| &sources[end]) {

@@ -111,9 +111,11 @@ impl SchemaValue {
 
 /// Each record of an id has all its GUIDs, because compaction may remove the others.
 pub(super) fn schema_record(
-    (subject, version): (&str, i32),
+    subject: &str,
+    version: i32,
     id: i32,
-    (schema, former_guids): (&SchemaEntry, &[Uuid]),
+    schema: &SchemaEntry,
+    former_guids: &[Uuid],
     is_deleted: bool,
 ) -> Record {
     let mut value = Map::new();

@@ -193,7 +193,7 @@ impl<'a> Target<'a> {
         let known = state.entry(subject.context(), id);
         let (schema, former_guids) = known.map_or((&new, &[][..]), |it| (&*it.schema, &it.former_guids[..]));
         let mut records: Vec<_> = self.context_record().into_iter().collect();
-        records.push(schema_record((subject.full(), number), id, (schema, former_guids), false));
+        records.push(schema_record(subject.full(), number, id, schema, former_guids, false));
         records.extend(self.tombstones(number, id));
         Ok(Decision { response: self.response(number, id, schema)?, records })
     }

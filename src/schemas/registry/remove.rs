@@ -86,7 +86,7 @@ impl State {
         self.check_unreferenced(is_permanent, |other, at| (other, at) == (name, number))?;
         let mut records = vec![match self.entry(subject.context(), found.id) {
             Some(entry) if !is_permanent => {
-                schema_record((name, number), found.id, (&entry.schema, &entry.former_guids), true)
+                schema_record(name, number, found.id, &entry.schema, &entry.former_guids, true)
             }
             _ => Record::version_tombstone(name, number),
         }];

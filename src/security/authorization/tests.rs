@@ -104,7 +104,9 @@ proptest! {
 #[test]
 fn decisions_match_kafkas_standard_authorizer() {
     let mut acls: Vec<Acl<'static>> = Vec::new();
-    let (mut index, mut by_default, mut requested) = (AclIndex::default(), false, 0);
+    let mut index = AclIndex::default();
+    let mut by_default = false;
+    let mut requested = 0;
     let operation = |name: &str| *Operation::EACH.iter().find(|known| known.name() == name).unwrap();
     let resource = |name: &str| *ResourceType::EACH.iter().find(|known| known.name() == name).unwrap();
     let table = include_str!("../../../testdata/golden/rights.tsv");

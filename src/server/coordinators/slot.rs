@@ -169,7 +169,8 @@ impl<S: Shard> Slot<S> {
     /// lock. If the append fails, the shard is unchanged.
     pub fn append_external(
         &self,
-        (writer, batch): (Writer, &[u8]),
+        writer: Writer,
+        batch: &[u8],
         notify: impl FnOnce(&mut S),
     ) -> Result<Accepted, ErrorCode> {
         let mut state = self.state.lock();

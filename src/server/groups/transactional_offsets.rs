@@ -30,7 +30,7 @@ impl GroupCoordinator {
         end: &EndOfTransaction,
     ) -> Result<(Arc<Partition>, Accepted), ErrorCode> {
         let slot = self.slot_at(partition_index)?;
-        let accepted = slot.append_external((end.writer, &end.batch), |shard| {
+        let accepted = slot.append_external(end.writer, &end.batch, |shard| {
             shard.end_transaction(end.producer_id, end.commits);
         })?;
         Ok((Arc::clone(&slot.partition), accepted))
@@ -40,7 +40,8 @@ impl GroupCoordinator {
     /// transaction is verified.
     pub fn commit_transactional_offsets(
         &self,
-        (client, version): (Client, i16),
+        client: Client,
+        version: i16,
         commit: TransactionalCommit,
         guard: Option<Option<VerificationGuard>>,
     ) -> PendingOutcome<Response> {

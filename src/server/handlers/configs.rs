@@ -145,7 +145,7 @@ pub fn alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeEr
         let keys = resource.configs.iter().map(|config| config.name.as_str());
         let trial = || broker.core.controller.try_alter_configs(resource);
         let failure =
-            check(broker, &call, (resource.resource_type, &resource.resource_name), keys, trial).err()?;
+            check(broker, &call, resource.resource_type, &resource.resource_name, keys, trial).err()?;
         Some(alter_configs_response::AlterConfigsResourceResponse {
             error_code: failure.code.code(),
             error_message: failure.message,
@@ -165,7 +165,7 @@ pub fn incremental_alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Rep
         let keys = resource.configs.iter().map(|config| config.name.as_str());
         let trial = || broker.core.controller.try_incremental_alter_configs(resource);
         let failure =
-            check(broker, &call, (resource.resource_type, &resource.resource_name), keys, trial).err()?;
+            check(broker, &call, resource.resource_type, &resource.resource_name, keys, trial).err()?;
         Some(incremental_alter_configs_response::AlterConfigsResourceResponse {
             error_code: failure.code.code(),
             error_message: failure.message,
@@ -184,7 +184,8 @@ pub fn incremental_alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Rep
 fn check<'a>(
     broker: &Broker,
     call: &Call,
-    (resource_type, name): (i8, &str),
+    resource_type: i8,
+    name: &str,
     mut keys: impl Iterator<Item = &'a str> + Clone,
     trial: impl FnOnce() -> Result<BrokerConfig, ApiError>,
 ) -> Result<(), ApiError> {

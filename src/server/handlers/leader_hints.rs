@@ -28,7 +28,7 @@ pub struct LeaderHints {
 
 impl LeaderHints {
     /// The partition's leader, if `error_code` says that this broker is not.
-    pub fn look_up(&mut self, core: &Core, (topic, index): (&str, i32), error_code: i16) -> LeaderHint {
+    pub fn look_up(&mut self, core: &Core, topic: &str, index: i32, error_code: i16) -> LeaderHint {
         let is_elsewhere = error_code == ErrorCode::NotLeaderOrFollower.code()
             || error_code == ErrorCode::FencedLeaderEpoch.code();
         if !is_elsewhere {
@@ -44,7 +44,7 @@ impl LeaderHints {
 
     pub fn look_up_by_id(&mut self, core: &Core, (id, index): (Uuid, i32), error_code: i16) -> LeaderHint {
         match core.image().topic_by_id(id) {
-            Some(topic) => self.look_up(core, (topic.name.as_str(), index), error_code),
+            Some(topic) => self.look_up(core, topic.name.as_str(), index, error_code),
             None => LeaderHint::NONE,
         }
     }

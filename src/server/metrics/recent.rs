@@ -103,8 +103,10 @@ mod tests {
     use super::*;
 
     fn sums(second: u64, busy: u64, appended: u64, end_offset: i64) -> Sums {
-        let (at, busy) = (Duration::from_secs(second), Duration::from_secs(busy));
-        let (commits, commit_time) = (appended, Duration::from_millis(appended * 2));
+        let at = Duration::from_secs(second);
+        let busy = Duration::from_secs(busy);
+        let commits = appended;
+        let commit_time = Duration::from_millis(appended * 2);
         Sums { at, busy, threads: 2, appended, end_offset, commits, commit_time }
     }
 

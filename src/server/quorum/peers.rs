@@ -144,7 +144,7 @@ pub(super) fn fetch_snapshot(
         .and_then(|()| snapshot::from_request(&request).map(Request::FetchSnapshot));
     Ok(respond(service, call, requested, snapshot::rejected, |response| match response {
         Response::FetchSnapshot { error, leadership, snapshot: id, size, position, bytes } => {
-            Some(snapshot::response(error, &leadership, id, (size, position), bytes))
+            Some(snapshot::response(error, &leadership, id, size, position, bytes))
         }
         _ => None,
     }))

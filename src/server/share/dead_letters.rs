@@ -158,12 +158,11 @@ impl<'a> DeadLetterWriter<'a> {
             return Ok((records, last));
         };
         // A deleted or corrupt record gets a dead letter with headers only.
-        let read =
-            reader.read_records(batch, (first.max(batch.first), last.min(batch.last)), &mut |record| {
-                if (first..=last).contains(&record.offset.0) {
-                    records.insert(record.offset.0, record.to_record());
-                }
-            });
+        let read = reader.read_records(batch, first.max(batch.first), last.min(batch.last), &mut |record| {
+            if (first..=last).contains(&record.offset.0) {
+                records.insert(record.offset.0, record.to_record());
+            }
+        });
         match read {
             Err(failure) if failure.code != ErrorCode::CorruptMessage => return Err(failure),
             Err(failure) => {

@@ -47,7 +47,8 @@ impl Excerpts {
     pub fn cut(
         &self,
         partition: &Partition,
-        (header, batch): (&BatchHeader, &Region),
+        header: &BatchHeader,
+        batch: &Region,
         offsets: &[RangeInclusive<i64>],
     ) -> Option<Region> {
         let requested: i64 = offsets.iter().map(|offsets| offsets.end() - offsets.start() + 1).sum();

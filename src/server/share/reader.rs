@@ -121,7 +121,8 @@ impl<'a> Reader<'a> {
     pub fn read_records(
         &mut self,
         batch: LogBatch,
-        (first, last): (i64, i64),
+        first: i64,
+        last: i64,
         look: &mut dyn FnMut(&RecordRef<'_>),
     ) -> Result<(), ApiError> {
         let region = self.cut(batch, &[first..=last]).unwrap_or(Region::empty());
@@ -140,7 +141,7 @@ impl<'a> Reader<'a> {
 
     fn cut(&self, batch: LogBatch, offsets: &[RangeInclusive<i64>]) -> Option<Region> {
         let LocatedBatch { header, region, .. } = self.found.get(&batch.last)?;
-        let excerpt = self.slot.excerpts.cut(&self.slot.partition, (header, region), offsets);
+        let excerpt = self.slot.excerpts.cut(&self.slot.partition, header, region, offsets);
         excerpt.or_else(|| Some(region.clone()))
     }
 
@@ -219,7 +220,7 @@ impl ShareLog for Reader<'_> {
     fn times(&mut self, batch: LogBatch) -> Option<Vec<DelayedRecord>> {
         let mut times = Vec::new();
         // An unparsable header was written before the topic enabled delays.
-        let read = self.read_records(batch, (batch.first, batch.last), &mut |record| {
+        let read = self.read_records(batch, batch.first, batch.last, &mut |record| {
             if let Ok(Some(not_before_ms)) = record.not_before_ms() {
                 times.push(DelayedRecord { not_before_ms, offset: record.offset.0 });
             }

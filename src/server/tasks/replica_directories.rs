@@ -97,7 +97,8 @@ mod tests {
 
     #[test]
     fn a_rejected_assignment_stays_pending_while_the_broker_has_the_replica() {
-        let (topic_id, directory) = (Uuid([1; 16]), Uuid([2; 16]));
+        let topic_id = Uuid([1; 16]);
+        let directory = Uuid([2; 16]);
         let mut builder = Image::default().builder();
         builder.apply(TopicRecord { name: "t".into(), topic_id, ..Default::default() }.into()).unwrap();
         for (partition_id, broker) in [(0, 1), (1, 1), (2, 9)] {

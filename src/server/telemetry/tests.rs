@@ -39,7 +39,8 @@ fn subscribe(telemetry: &Telemetry, now_ms: i64) -> Granted {
 }
 
 fn push_of<'p>(granted: &Granted, metrics: &'p [u8]) -> Push<'p> {
-    let (instance_id, subscription_id) = (granted.instance_id, granted.subscription_id);
+    let instance_id = granted.instance_id;
+    let subscription_id = granted.subscription_id;
     Push { instance_id, subscription_id, is_last: false, codec: 0, metrics }
 }
 

@@ -35,7 +35,7 @@ impl PlannedLog {
         )?;
         let dir = target.path.join(self.partition.to_string());
         let temporary = dir_name_for_delete(&self.partition, unique);
-        move_dir(disk, (&source.path, &self.dir), (&target.path, &dir), &temporary).map_err(|error| {
+        move_dir(disk, &source.path, &self.dir, &target.path, &dir, &temporary).map_err(|error| {
             StorageError::Rejected(format!(
                 "cannot move {} to {}: {error}. Partitions belong in log.dirs, not in metadata.log.dir; free disk space \
                 there and restart",
@@ -65,8 +65,10 @@ impl PlannedLog {
 
 fn move_dir(
     disk: &dyn Disk,
-    (source, from): (&Path, &Path),
-    (target, to): (&Path, &Path),
+    source: &Path,
+    from: &Path,
+    target: &Path,
+    to: &Path,
     temporary: &str,
 ) -> io::Result<()> {
     match disk.rename(from, to) {

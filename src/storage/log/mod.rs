@@ -306,7 +306,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
         let context = LogDirContext::new(disk.clone());
-        let (path, id) = (dir.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
+        let path = dir.path().join("t-0");
+        let id = TopicPartition::from_dir_name("t-0").unwrap();
         let mut log = Log::create(&context, &path, id.clone(), None, LogOptions::default(), 0).unwrap();
         append(&mut log);
         assert_eq!(disk.stats().open_files(), 3);
@@ -327,7 +328,8 @@ mod tests {
     fn a_log_that_lost_its_only_batch_keeps_no_index_of_it() {
         let dir = tempfile::tempdir().unwrap();
         let context = LogDirContext::new(RealDisk::new());
-        let (path, id) = (dir.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
+        let path = dir.path().join("t-0");
+        let id = TopicPartition::from_dir_name("t-0").unwrap();
         let mut log = Log::create(&context, &path, id.clone(), None, LogOptions::default(), 0).unwrap();
         append(&mut log);
         drop(log);
@@ -345,7 +347,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::with_files_max(3);
         let context = LogDirContext::new(disk.clone());
-        let (path, id) = (dir.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
+        let path = dir.path().join("t-0");
+        let id = TopicPartition::from_dir_name("t-0").unwrap();
         let mut log = Log::create(&context, &path, id, None, LogOptions::default(), 0).unwrap();
         for count in 1..4 {
             append(&mut log);

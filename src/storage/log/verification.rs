@@ -71,7 +71,8 @@ mod tests {
         fn new(bumps_epoch: bool) -> Self {
             let dir = tempfile::tempdir().unwrap();
             let context = LogDirContext::new(RealDisk::new());
-            let (path, id) = (dir.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
+            let path = dir.path().join("t-0");
+            let id = TopicPartition::from_dir_name("t-0").unwrap();
             let log = Log::create(&context, &path, id, None, LogOptions::default(), 0).unwrap();
             Self { log, bumps_epoch, _dir: dir }
         }
@@ -257,7 +258,8 @@ mod tests {
 
     #[test]
     fn guards_move_to_another_directory_with_their_log() {
-        let (mut ground, mut future) = (Ground::new(false), Ground::new(false));
+        let mut ground = Ground::new(false);
+        let mut future = Ground::new(false);
         let guard = ground.begin(0, 0).unwrap();
         future.log.adopt_state(&ground.log).unwrap();
         future.append(0, 0, guard).unwrap();

@@ -33,12 +33,12 @@ async fn start(topic: &[(&str, &str)], group: &[(&str, &str)]) -> (TestBroker, C
     let broker = TestBroker::with(1, SMALL).await;
     let mut client = broker.connect();
     let topic_id = client.create_topic("jobs", 1, topic).await;
-    configure(&mut client, (32, "g"), group).await;
+    configure(&mut client, 32, "g", group).await;
     move_to(&mut client, topic_id, 1, 0).await;
     (broker, client, topic_id)
 }
 
-async fn configure(client: &mut Client, (resource_type, name): (i8, &str), settings: &[(&str, &str)]) {
+async fn configure(client: &mut Client, resource_type: i8, name: &str, settings: &[(&str, &str)]) {
     let configs = settings.iter().map(|&(name, value)| configs::AlterableConfig {
         name: name.into(),
         value: Some(value.into()),
@@ -324,7 +324,7 @@ async fn a_dead_letter_is_retried_until_its_topic_accepts_it() {
     let mut reader = Member::new(&broker, letters, "b");
     reader.request.max_wait_ms = 300;
     assert_eq!(reader.fetch().await.acquired, []);
-    configure(&mut client, (2, "dlq.jobs"), &[("max.message.bytes", "1000")]).await;
+    configure(&mut client, 2, "dlq.jobs", &[("max.message.bytes", "1000")]).await;
     reader.request.max_wait_ms = 25_000;
     assert_eq!(reader.fetch().await.acquired, [(0, 0, 1)]);
 }

@@ -273,12 +273,13 @@ fn pairs(events: &[Event], positions: &Positions) -> Vec<Pair> {
 
 fn sends(events: &[Event], positions: &Positions) -> Vec<Anomaly> {
     let pairs = pairs(events, positions).into_iter().filter(|pair| pair.offsets.1 <= pair.offsets.0);
-    let anomaly =
-        |Pair { partition, values: (earlier, later), is_within_transaction, .. }| match is_within_transaction
-        {
-            true => Anomaly::IntNonmonotonicSend(partition, earlier, later),
-            false => Anomaly::NonmonotonicSend(partition, earlier, later),
-        };
+    let anomaly = |Pair { partition, values: (earlier, later), is_within_transaction, .. }| {
+        if is_within_transaction {
+            Anomaly::IntNonmonotonicSend(partition, earlier, later)
+        } else {
+            Anomaly::NonmonotonicSend(partition, earlier, later)
+        }
+    };
     pairs.map(anomaly).collect()
 }
 

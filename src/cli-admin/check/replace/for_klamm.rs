@@ -95,8 +95,7 @@ fn topics(subject: &Subject<'_>) -> Vec<Finding> {
     let mut by_problem: BTreeMap<(String, String), Vec<&str>> = BTreeMap::new();
     for (topic, settings) in &subject.topics {
         for (name, value) in settings {
-            let successors =
-                missing_successors(Scope::Topic, (name, value), |key| settings.contains_key(key));
+            let successors = missing_successors(Scope::Topic, name, value, |key| settings.contains_key(key));
             let problem = match table::find(Scope::Topic, name).map(|key| key.check_supported(value)) {
                 Some(Err(_)) if name == "remote.storage.enable" => (
                     format!("klamm has no tiered storage ({name}={value})"),
@@ -144,7 +143,7 @@ fn dynamic_setting(
     let value = setting.value.as_deref();
     let unset = format!("remove it with 'klamm configs unset broker {name}', or broker:ID for one broker");
     let Some(key) = broker_key(name) else {
-        let successors = missing_successors(Scope::Broker, (name, value.unwrap_or("hidden")), is_set);
+        let successors = missing_successors(Scope::Broker, name, value.unwrap_or("hidden"), is_set);
         return Some(if successors.is_empty() {
             Finding::warning(STEP, format!("klamm does not know {name}, and ignores it"), None)
         } else {

@@ -412,10 +412,12 @@ impl Sender {
         let sent: Vec<(usize, u64)> = batches.iter().map(|&(queue, id, _)| (queue, id)).collect();
         let request = self.request(batches);
         let has_ids = request.topic_data.iter().all(|topic| !topic.topic_id.is_zero());
-        let at_most = match has_ids {
-            _ if self.adds_partitions() => ADDS_PARTITIONS_FROM - 1,
-            true => i16::MAX,
-            false => TOPIC_IDS_FROM - 1,
+        let at_most = if self.adds_partitions() {
+            ADDS_PARTITIONS_FROM - 1
+        } else if has_ids {
+            i16::MAX
+        } else {
+            TOPIC_IDS_FROM - 1
         };
         self.has_written();
         let started = connection.version_of::<ProduceRequest>(at_most).and_then(|version| {

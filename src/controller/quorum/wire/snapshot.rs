@@ -67,7 +67,8 @@ pub fn response(
     error: ErrorCode,
     leadership: &Leadership,
     snapshot: SnapshotId,
-    (size, position): (u64, u64),
+    size: u64,
+    position: u64,
     bytes: Bytes,
 ) -> snapshot_response::FetchSnapshotResponse {
     let partition = snapshot_response::PartitionSnapshot {

@@ -354,7 +354,7 @@ fn check_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>) -> Resul
     let is_subset = |owned: &Partitions| {
         owned.flat().all(|(topic, partition)| member.assigned.contains(topic, partition))
     };
-    heartbeats::check_epoch(epoch, (member.epoch, member.previous_epoch), || owned.is_some_and(is_subset))?;
+    heartbeats::check_epoch(epoch, member.epoch, member.previous_epoch, || owned.is_some_and(is_subset))?;
     if member.state == MemberState::Unknown && !owned.is_some_and(Partitions::is_empty) {
         return Err(unknown_state());
     }

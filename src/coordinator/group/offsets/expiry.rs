@@ -150,11 +150,14 @@ mod tests {
 
     /// Runs expiration `days` after the Unix epoch. The default retention is seven days.
     fn expire(shard: &mut Shard, days: i64) {
-        let (image, settings) = (Arc::new(Image::default()), GroupSettings::default());
+        let image = Arc::new(Image::default());
+        let settings = GroupSettings::default();
         let mut generate_id = || Uuid::ZERO;
         for act in [Shard::loaded, Shard::expire] {
             let now = Now { wall_ms: days * DAY_MS, timer_ms: 0 };
-            let (image, settings, generate_id) = (&image, &settings, &mut generate_id);
+            let image = &image;
+            let settings = &settings;
+            let generate_id = &mut generate_id;
             act(shard, StepContext { now, image, settings, record_bytes_max: 1 << 20, generate_id });
         }
     }

@@ -114,7 +114,8 @@ mod tests {
     const PRODUCER: ProducerId = ProducerId(7);
 
     fn handle(shard: &mut Shard, version: i16, request: Request) -> (Response, Effects) {
-        let (image, settings) = (Arc::new(Image::default()), GroupSettings::default());
+        let image = Arc::new(Image::default());
+        let settings = GroupSettings::default();
         let mut generate_id = || Uuid::ZERO;
         let context = StepContext {
             now: Now::default(),

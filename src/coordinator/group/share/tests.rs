@@ -158,7 +158,8 @@ fn rejected_heartbeats_write_nothing() {
 #[test]
 fn sessions_end_by_the_groups_own_timeout_and_the_empty_group_never_expires() {
     let mut fixture = stable_group(1);
-    let (name, value) = ("share.session.timeout.ms".into(), Some("50000".into()));
+    let name = "share.session.timeout.ms".into();
+    let value = Some("50000".into());
     let own = ConfigRecord { resource_type: 32, resource_name: GROUP, name, value, ..Default::default() };
     fixture.change_metadata(vec![own.into()]);
     fixture.reload();

@@ -189,7 +189,7 @@ impl StreamsGroup {
 fn check_progress(known: &Progress, heartbeat: &Heartbeat<'_>) -> Result<(), ApiError> {
     let owned = heartbeat.owned.as_ref();
     let owns_only_assigned = || owned.is_some_and(|owned| owned.is_subset_of(&known.assigned));
-    check_epoch(heartbeat.request.member_epoch, (known.epoch, known.previous_epoch), owns_only_assigned)?;
+    check_epoch(heartbeat.request.member_epoch, known.epoch, known.previous_epoch, owns_only_assigned)?;
     if known.state == MemberState::Unknown && !owned.is_some_and(Tasks::is_empty) {
         return Err(unknown_state());
     }

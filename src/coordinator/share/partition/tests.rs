@@ -69,7 +69,8 @@ impl Leader {
     fn acknowledge(
         &mut self,
         member: &str,
-        (first, last): (i64, i64),
+        first: i64,
+        last: i64,
         verdict: AcknowledgeType,
     ) -> Result<(), AcknowledgeError> {
         let context = ShareContext { now: self.now, settings: &self.settings, delays: self.delays };
@@ -81,7 +82,7 @@ impl Leader {
         let mut count = 0;
         while let acquired @ [_, ..] = &self.acquire("a", 500)[..] {
             for &(first, last, _) in acquired {
-                self.acknowledge("a", (first, last), AcknowledgeType::Accept).unwrap();
+                self.acknowledge("a", first, last, AcknowledgeType::Accept).unwrap();
                 count += last - first + 1;
             }
             self.write();
@@ -107,11 +108,11 @@ fn a_lock_expires_unless_renewed_and_a_late_acknowledgement_is_rejected() {
     assert_eq!(leader.acquire("a", 10), [(0, 9, 1)]);
     leader.now.timer_ms = 29_999;
     assert_eq!(leader.acquire("b", 10), []);
-    leader.acknowledge("a", (0, 3), AcknowledgeType::Renew).unwrap();
+    leader.acknowledge("a", 0, 3, AcknowledgeType::Renew).unwrap();
     leader.now.timer_ms = 30_000;
     assert_eq!(leader.acquire("b", 10), [(4, 9, 2)]);
-    assert_eq!(leader.acknowledge("a", (0, 9), AcknowledgeType::Accept), Err(AcknowledgeError::NotHeld(4)));
-    leader.acknowledge("a", (0, 3), AcknowledgeType::Accept).unwrap();
+    assert_eq!(leader.acknowledge("a", 0, 9, AcknowledgeType::Accept), Err(AcknowledgeError::NotHeld(4)));
+    leader.acknowledge("a", 0, 3, AcknowledgeType::Accept).unwrap();
     assert_eq!(leader.share.start_offset(), 4);
 }
 
@@ -120,7 +121,7 @@ fn one_unfinished_record_holds_the_window_at_the_limit_of_locks() {
     let mut leader = Leader::of(5000, []);
     assert_eq!(leader.acquire("slow", 1), [(0, 0, 1)]);
     assert_eq!((leader.drain(), leader.write().complete_count), (1999, 1999));
-    leader.acknowledge("slow", (0, 0), AcknowledgeType::Reject).unwrap();
+    leader.acknowledge("slow", 0, 0, AcknowledgeType::Reject).unwrap();
     assert_eq!(leader.drain(), 3000);
 }
 
@@ -131,7 +132,7 @@ fn a_poison_record_does_not_archive_its_neighbors() {
     while let [(first, last, _), ..] = leader.acquire("a", 10)[..] {
         let verdict =
             if (first..=last).contains(&6) { AcknowledgeType::Release } else { AcknowledgeType::Accept };
-        leader.acknowledge("a", (first, last), verdict).unwrap();
+        leader.acknowledge("a", first, last, verdict).unwrap();
     }
     assert_eq!(leader.share.dead_letters(), [], "not before the share coordinator knows");
     assert_eq!(leader.write().start_offset, 6);

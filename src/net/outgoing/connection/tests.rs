@@ -67,7 +67,8 @@ async fn the_next_address_of_a_name_is_tried_where_one_rejects_or_is_silent() {
     let silent = mock_broker::listen_tcp(|_| MockResponse::Nothing).await;
     let well = mock_broker::listen_tcp(|request| usual(&request)).await;
     let endpoints = vec![Endpoint::Tcp(nobody), Endpoint::Tcp(silent), Endpoint::Tcp(well)];
-    let (peer, options): (Arc<str>, _) = ("name:9092".into(), ConnectionOptions::default());
+    let peer: Arc<str> = "name:9092".into();
+    let options = ConnectionOptions::default();
     // A third of this each; nothing ends when it is up.
     let deadline = options.clock.elapsed() + Duration::from_millis(300);
     let connect = |endpoints| Connection::connect_by_any(&peer, endpoints, &options, deadline);

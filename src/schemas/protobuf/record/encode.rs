@@ -120,7 +120,7 @@ impl Encoder<'_> {
         if let Some(key_kind) = member.key {
             let mut keys = HashMap::new();
             for (key, value) in value.as_object().ok_or_else(|| expected("an object", value))? {
-                let entry = self.entry((key_kind, key.as_str()), member, value, depth, &mut keys);
+                let entry = self.entry(key_kind, key.as_str(), member, value, depth, &mut keys);
                 writer.bytes(member.number, entry.map_err(|error| error.in_key(key))?);
             }
         } else if member.is_list() {
@@ -154,7 +154,8 @@ impl Encoder<'_> {
     /// `keys` has the map's earlier keys by their bytes, because a number has several spellings.
     fn entry<'v>(
         self,
-        (kind, text): (Type, &'v str),
+        kind: Type,
+        text: &'v str,
         member: &Member,
         value: &Json,
         depth: usize,

@@ -15,7 +15,8 @@ fn rows(kind: &str) -> impl Iterator<Item = Vec<&'static str>> {
 /// Each request of the earlier version gets its id again, and its GUID resolves.
 fn assert_responds_as_before(registry: &mut Registry) {
     for row in rows("registered") {
-        let (body, before): (Value, Value) = (row[3].parse().unwrap(), row[4].parse().unwrap());
+        let body: Value = row[3].parse().unwrap();
+        let before: Value = row[4].parse().unwrap();
         let path = format!("POST /subjects/{}", row[1]);
         let found = registry.must(&format!("{path}{}", row[2]), &body);
         assert_eq!(found["id"], before["id"], "{path}");

@@ -55,7 +55,7 @@ pub fn offset_commit(coordinator: &GroupCoordinator, call: Call) -> Result<Reply
         if by_id && let Some(found) = image.topic_by_id(topic.topic_id) {
             topic.name = Str::from(found.name.as_str());
         }
-        split_commit(&image, (&call.authorization, by_id), topic, &mut known, &mut response.topics);
+        split_commit(&image, &call.authorization, by_id, topic, &mut known, &mut response.topics);
     }
     request.topics = known;
     if request.topics.is_empty() {
@@ -77,7 +77,8 @@ pub fn offset_commit(coordinator: &GroupCoordinator, call: Call) -> Result<Reply
 /// Splits a topic's partitions into those to commit and those that are unknown or not authorized.
 pub(super) fn split_commit(
     image: &Image,
-    (authorization, by_id): (&Authorization, bool),
+    authorization: &Authorization,
+    by_id: bool,
     topic: OffsetCommitRequestTopic,
     known: &mut Vec<OffsetCommitRequestTopic>,
     rejected: &mut Vec<OffsetCommitResponseTopic>,

@@ -66,7 +66,7 @@ pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError
     };
     let Verification::Due(query, guard) = query else {
         let guard = (query == Verification::Open).then_some(None);
-        let pending = broker.groups.commit_transactional_offsets((client, version), commit, guard);
+        let pending = broker.groups.commit_transactional_offsets(client, version, commit, guard);
         return Ok(reply_with(call, pending, finish));
     };
     call.forget_frame();
@@ -75,7 +75,7 @@ pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError
         let codes = broker.verifier.verify(&query).await;
         let pending = match codes.first().copied().unwrap_or(ErrorCode::NetworkException) {
             ErrorCode::None => {
-                broker.groups.commit_transactional_offsets((client, version), commit, Some(Some(guard)))
+                broker.groups.commit_transactional_offsets(client, version, commit, Some(Some(guard)))
             }
             // Clients retry after this code without looking up the coordinator again.
             ErrorCode::NetworkException => PendingOutcome::Now(Err(ErrorCode::CoordinatorLoadInProgress)),
@@ -104,7 +104,7 @@ fn to_offset_commit(
         } else {
             topic.topic_id = image.topic(&topic.name).map(|found| found.id).unwrap_or_default();
         }
-        split_commit(&image, (authorization, by_id), topic, &mut known, &mut rejected);
+        split_commit(&image, authorization, by_id, topic, &mut known, &mut rejected);
     }
     let commit = TransactionalCommit {
         producer_id: ProducerId(request.producer_id),

@@ -307,7 +307,7 @@ impl Job {
             if self.call.version >= HINTS_FROM && response.error_code != 0 {
                 let (name, _) = &self.topics[part.topic];
                 response.current_leader =
-                    hints.look_up(&broker.core, (name, part.index), response.error_code).into();
+                    hints.look_up(&broker.core, name, part.index, response.error_code).into();
             }
             responses[part.topic].partition_responses.push(response);
         }

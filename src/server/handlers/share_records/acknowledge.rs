@@ -29,7 +29,7 @@ pub fn acknowledge(shares: &Arc<SharePartitionManager>, mut call: Call) -> Resul
             }));
         }
     };
-    let settled = settle(shares, &call, (&turn, request.share_session_epoch), acknowledgements_of(&request));
+    let settled = settle(shares, &call, &turn, request.share_session_epoch, acknowledgements_of(&request));
     call.forget_frame();
     let shares = Arc::clone(shares);
     Ok(Reply::Later(Box::pin(async move {

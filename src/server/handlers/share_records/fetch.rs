@@ -47,7 +47,7 @@ pub fn fetch(
         Ok(fetch) => fetch,
         Err(failure) => return Ok(Reply::Later(Box::pin(reject(shares, call, failure, deadline)))),
     };
-    let settled = settle(&shares, &call, (&fetch.turn, request.share_session_epoch), acknowledgements);
+    let settled = settle(&shares, &call, &fetch.turn, request.share_session_epoch, acknowledgements);
     Ok(Reply::Later(Box::pin(async move {
         let acknowledged = settled.await;
         fetch.wait_for_records(&shares, deadline).await;

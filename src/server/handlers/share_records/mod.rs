@@ -76,7 +76,8 @@ fn find(
 fn settle(
     shares: &Arc<SharePartitionManager>,
     call: &Call,
-    (turn, epoch): (&SessionRequest, i32),
+    turn: &SessionRequest,
+    epoch: i32,
     acknowledgements: Vec<PartitionAcknowledgements>,
 ) -> impl Future<Output = Outcomes> + Send + use<> {
     let take = |(id, acknowledgements): PartitionAcknowledgements| -> Result<Receipt, ApiError> {

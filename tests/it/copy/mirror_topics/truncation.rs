@@ -83,7 +83,7 @@ async fn an_ordinary_topic_fails_back_and_is_promoted_again() {
     nodes.output_of(&["produce", TOPIC], "b\n");
     nodes.output_of(&["produce", TOPIC], "never copied\n");
     let west = MirrorSource { cluster_id: "west".to_owned(), ..copy.topic.source.clone() };
-    copy.mirrors.demote((TOPIC, ID), MirrorState::Mirror, &west).await.unwrap();
+    copy.mirrors.demote(TOPIC, ID, MirrorState::Mirror, &west).await.unwrap();
     assert!(nodes.klamm(&["produce", TOPIC], "refused\n").code != Some(0));
     assert_eq!(consumed(&nodes), "0:a 1:b 2:never copied ");
     copy.mirrors.cut(&copy.partition(), ID, Offset(2)).await.unwrap();

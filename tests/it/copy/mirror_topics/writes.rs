@@ -113,7 +113,7 @@ async fn a_consumer_can_continue_from_a_commit_with_an_epoch_that_no_copied_batc
     let broker = TestBroker::start().await;
     let copy = Copy::create_on(&broker, &[]).await;
     copy.write(0, &[stored(0, 3, &["a", "b"])]).await;
-    copy.mirrors.raise_epochs((TOPIC, ID), &[(0, LeaderEpoch(40))].into()).await.unwrap();
+    copy.mirrors.raise_epochs(TOPIC, ID, &[(0, LeaderEpoch(40))].into()).await.unwrap();
     assert!(copy.mirrors.describe(None).await.unwrap()[0].partitions[0].leader_epoch >= LeaderEpoch(40));
     let partitions = vec![OffsetForLeaderPartition { leader_epoch: 40, ..Default::default() }];
     let topics = vec![OffsetForLeaderTopic { topic: TOPIC.into(), partitions, ..Default::default() }];
@@ -145,7 +145,7 @@ async fn retention_applies_to_a_mirror_but_not_to_a_topic_that_is_being_restored
         eventually("retention runs", is_gone).await;
     }
     assert_eq!(restore.log().await.start, Offset(0));
-    restore.mirrors.demote((TOPIC, ID), MirrorState::Mirror, &restore.topic.source).await.unwrap();
+    restore.mirrors.demote(TOPIC, ID, MirrorState::Mirror, &restore.topic.source).await.unwrap();
     eventually("the mirror expires", || async { (restore.log().await.start == Offset(1)).then_some(()) })
         .await;
     assert_eq!(restore.write(1, &[stored(1, 0, &["new"])]).await, 2);

@@ -68,7 +68,8 @@ impl Broker {
 /// Sends `count` requests, several at a time, and returns what `look` makes of each response.
 async fn call_many<R: Request, T>(
     client: &mut Client,
-    (version, count): (i16, usize),
+    version: i16,
+    count: usize,
     request: impl Fn(usize) -> R,
     look: impl Fn(R::Response) -> T,
 ) -> Vec<T> {

@@ -32,8 +32,7 @@ async fn fetch_sessions_end_at_their_slots() {
     let broker = Broker::start(&[]);
     let mut client = broker.connect().await;
     client.create_topic("t", 100, &[]).await;
-    let ids =
-        call_many(&mut client, (12, 1_100), |_| fetch("t", 0..100), |response| response.session_id).await;
+    let ids = call_many(&mut client, 12, 1_100, |_| fetch("t", 0..100), |response| response.session_id).await;
     assert_eq!(ids.iter().filter(|id| **id != 0).count(), 1_000);
     broker.memory.never_grew_by(64);
 }
@@ -71,7 +70,8 @@ async fn share_sessions_end_at_their_limit() {
     let topic = client.create_topic("t", 100, &[]).await;
     let codes = call_many(
         &mut client,
-        (1, 2_001),
+        1,
+        2_001,
         |member| share_fetch(member, topic, 100),
         |it| name_of(it.error_code),
     )
@@ -122,7 +122,7 @@ async fn pushed_metrics_displace_older_ones() {
     let metrics = field(1, &field(2, &(0..1_000).flat_map(gauge).collect::<Vec<_>>()));
     let mut client = broker.connect().await;
     let granted =
-        call_many(&mut client, (0, 10_000), |_| GetTelemetrySubscriptionsRequest::default(), |it| it).await;
+        call_many(&mut client, 0, 10_000, |_| GetTelemetrySubscriptionsRequest::default(), |it| it).await;
     for granted in &granted[..200] {
         let push = PushTelemetryRequest {
             client_instance_id: granted.client_instance_id,

@@ -38,7 +38,8 @@ async fn coordinator() -> (Broker, Client) {
 /// Sends `count` requests, all of which must succeed once the coordinator has loaded.
 async fn store<R: Request>(
     client: &mut Client,
-    (version, count): (i16, usize),
+    version: i16,
+    count: usize,
     request: impl Fn(usize) -> R,
     code: impl Fn(R::Response) -> i16,
 ) {
@@ -46,7 +47,7 @@ async fn store<R: Request>(
         name_of(code(client.call(version, &request(count)).await)) != "COORDINATOR_LOAD_IN_PROGRESS"
     })
     .await;
-    let codes = call_many(client, (version, count), request, code).await;
+    let codes = call_many(client, version, count, request, code).await;
     assert_eq!(codes.into_iter().find(|code| *code != 0).map(name_of), None);
 }
 
@@ -67,7 +68,7 @@ async fn ten_thousand_groups_with_a_member_and_ten_offsets_each() {
             ..Default::default()
         }
     };
-    store(&mut client, (8, 10_000), commit, |it| it.topics[0].partitions[0].error_code).await;
+    store(&mut client, 8, 10_000, commit, |it| it.topics[0].partitions[0].error_code).await;
     let join = |group: usize| ConsumerGroupHeartbeatRequest {
         group_id: format!("group-{group}").into(),
         member_id: "member".into(),
@@ -76,7 +77,7 @@ async fn ten_thousand_groups_with_a_member_and_ten_offsets_each() {
         topic_partitions: Some(Vec::new()),
         ..Default::default()
     };
-    store(&mut client, (1, 10_000), join, |it| it.error_code).await;
+    store(&mut client, 1, 10_000, join, |it| it.error_code).await;
     broker.memory.never_grew_by(112);
 }
 
@@ -88,7 +89,7 @@ async fn ten_thousand_transactional_ids() {
         transaction_timeout_ms: 60_000,
         ..Default::default()
     };
-    store(&mut client, (4, 10_000), init, |it| it.error_code).await;
+    store(&mut client, 4, 10_000, init, |it| it.error_code).await;
     broker.memory.never_grew_by(32);
 }
 
@@ -96,7 +97,7 @@ async fn ten_thousand_transactional_ids() {
 async fn fifty_thousand_producer_ids() {
     let (broker, mut client) = coordinator().await;
     let produce = |id: usize| produce_request("t", 0, -1, idempotent((id as i64, 0), 0, &[b"x"]));
-    store(&mut client, (12, 50_000), produce, |it| it.responses[0].partition_responses[0].error_code).await;
+    store(&mut client, 12, 50_000, produce, |it| it.responses[0].partition_responses[0].error_code).await;
     broker.memory.never_grew_by(48);
 }
 

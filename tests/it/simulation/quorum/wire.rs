@@ -72,7 +72,8 @@ pub fn response(response: Response) -> Response {
                 error,
                 &leadership,
                 snapshot,
-                (size, position),
+                size,
+                position,
                 bytes,
             )))
         }

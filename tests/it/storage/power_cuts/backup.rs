@@ -48,7 +48,8 @@ struct Source {
 
 /// Two records.
 fn batch(offset: i64, epoch: i32, producer: i64, is_transactional: bool) -> Bytes {
-    let (id, base_sequence) = (ProducerId(producer), i32::try_from(offset).unwrap());
+    let id = ProducerId(producer);
+    let base_sequence = i32::try_from(offset).unwrap();
     let state = ProducerState { id, epoch: ProducerEpoch(0), base_sequence, is_transactional };
     let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(epoch)).by(state);
     for number in 0..2 {
@@ -145,7 +146,8 @@ impl Source {
         };
         let mut target =
             DirectoryTarget::new(Arc::<FaultyDisk>::clone(disk), Path::new(DIR), settings, drop)?;
-        let (description, mut report) = (self.description(), Report { complete: true, ..Report::default() });
+        let description = self.description();
+        let mut report = Report { complete: true, ..Report::default() };
         target.prepare(&description).await?;
         for (name, given) in &self.topics {
             report.gaps.extend(copy(&mut target, partition(name), given).await?);
@@ -185,14 +187,17 @@ async fn copy(
             .await?;
         position = target.positions(&requested).await?.remove(0)?;
     }
-    let (mut from, mut gaps) = (position.end, Vec::new());
+    let mut from = position.end;
+    let mut gaps = Vec::new();
     for batch in given.batches.iter().filter(|batch| header(batch).base_offset.0 >= position.end) {
-        let (base, next) = (header(batch).base_offset.0, header(batch).next_offset().0);
+        let base = header(batch).base_offset.0;
+        let next = header(batch).next_offset().0;
         let has_gap = position.complete_at_ms.is_some() && from < given.start.min(base);
         let gap =
             has_gap.then(|| Gap { topic: partition.topic.clone(), partition: 0, from, to: given.start });
         gaps.extend(gap.clone());
-        let (batches, source_start) = (batch.clone(), given.start);
+        let batches = batch.clone();
+        let source_start = given.start;
         let run =
             Run { partition: partition.clone(), from, batches, next, leader_epoch: None, source_start, gap };
         target.write(&[run]).await?.remove(0)?;
@@ -209,7 +214,8 @@ fn records(disk: &Arc<FaultyDisk>) -> anyhow::Result<BTreeMap<String, Vec<BatchH
         reader.dirs()?.iter().filter(|directory| !directory.partition.topic.as_str().starts_with("__"))
     {
         let Some(log) = reader.log(&directory.partition)? else { continue };
-        let (mut cursor, mut headers) = (log.cursor(log.log_start_offset()?), Vec::new());
+        let mut cursor = log.cursor(log.log_start_offset()?);
+        let mut headers = Vec::new();
         while let Some(bytes) = cursor.read(1 << 20, Offset(i64::MAX))? {
             headers
                 .extend(batches(&bytes).map(|batch| batch.unwrap().header).filter(|it| it.record_count > 0));
@@ -259,8 +265,11 @@ async fn check_resumed(disk: &Arc<FaultyDisk>, source: &Source, expected: &str) 
 
 #[test]
 fn a_backup_can_be_served_and_continued_after_a_power_cut_at_every_call() {
-    let (runtime, mut count, seeds) = (Runtime::new().unwrap(), Count::default(), seeds(0));
-    let (mut disk, mut before) = (FaultyDisk::new(), Vec::new());
+    let runtime = Runtime::new().unwrap();
+    let mut count = Count::default();
+    let seeds = seeds(0);
+    let mut disk = FaultyDisk::new();
+    let mut before = Vec::new();
     for (number, source) in history().iter().enumerate() {
         disk.record();
         let gaps = runtime.block_on(source.back_up(&disk)).unwrap();
@@ -297,16 +306,20 @@ fn a_backup_can_be_served_and_continued_after_a_power_cut_at_every_call() {
 
 #[test]
 fn a_backup_that_meets_a_full_disk_fails_and_can_be_continued() {
-    let (runtime, history, start) = (Runtime::new().unwrap(), history(), FaultyDisk::new());
+    let runtime = Runtime::new().unwrap();
+    let history = history();
+    let start = FaultyDisk::new();
     runtime.block_on(history[0].back_up(&start)).unwrap();
     let whole = start.restart(Survival::Everything);
     runtime.block_on(history[1].back_up(&whole)).unwrap();
-    let (calls, expected) = (whole.calls(), contents(&whole).unwrap());
+    let calls = whole.calls();
+    let expected = contents(&whole).unwrap();
     for call in (1..calls).step_by(if seeds(0) == 0 { 23 } else { 1 }) {
         let disk = start.restart(Survival::Everything);
         disk.fail_call(call, Failure::ENOSPC);
         let has_failed = runtime.block_on(history[1].back_up(&disk)).is_err();
-        let (failed_call, disk) = (disk.failed_call(), disk.restart(Survival::Nothing));
+        let failed_call = disk.failed_call();
+        let disk = disk.restart(Survival::Nothing);
         if has_failed {
             let resumed = runtime.block_on(check_resumed(&disk, &history[1], &expected));
             resumed.unwrap_or_else(|error| panic!("{failed_call:?}: {error:#}"));

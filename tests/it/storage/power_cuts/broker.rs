@@ -90,7 +90,7 @@ impl Acknowledged {
         self.note(Fact::Topic(name.to_owned(), Some(false)));
     }
 
-    async fn trim(&mut self, client: &mut Client, (topic, partition): (&str, i32), offset: i64) {
+    async fn trim(&mut self, client: &mut Client, topic: &str, partition: i32, offset: i64) {
         self.trimmed.insert((topic.to_owned(), partition), offset);
         let requested = DeleteRecordsPartition { partition_index: partition, offset, ..Default::default() };
         let requested =
@@ -143,8 +143,8 @@ async fn life(acknowledged: &mut Acknowledged) {
         acknowledged.produce(&mut client, ("t", 0), Some(sequence)).await;
     }
     acknowledged.delete(&mut client, "gone").await;
-    acknowledged.trim(&mut client, ("t", 0), 3).await;
-    acknowledged.trim(&mut client, ("t", 1), 1).await;
+    acknowledged.trim(&mut client, "t", 0, 3).await;
+    acknowledged.trim(&mut client, "t", 1, 1).await;
     acknowledged.produce(&mut client, ("t", 1), None).await;
     broker.shutdown().await.unwrap();
     let broker = start(&acknowledged.disk).await.unwrap();
@@ -231,7 +231,7 @@ async fn check(acknowledged: &Acknowledged, moment: &CrashPoint, survival: Survi
 }
 
 /// Runs `work` to its end, then cuts the power at every `step`th call.
-fn cut(name: &str, work: &impl AsyncFn(&mut Acknowledged), (step, few): (usize, u64)) {
+fn cut(name: &str, work: &impl AsyncFn(&mut Acknowledged), step: usize, few: u64) {
     let runtime = Runtime::new().unwrap();
     let mut acknowledged = Acknowledged::new();
     acknowledged.disk.record();
@@ -259,10 +259,10 @@ fn cut(name: &str, work: &impl AsyncFn(&mut Acknowledged), (step, few): (usize, 
 
 #[test]
 fn a_first_start_survives_a_power_cut_at_every_call() {
-    cut("a first start of a broker", &first_start, (1, 1));
+    cut("a first start of a broker", &first_start, 1, 1);
 }
 
 #[test]
 fn what_a_broker_has_acknowledged_is_there_after_a_power_cut() {
-    cut("the life of a broker", &life, (5, 0));
+    cut("the life of a broker", &life, 5, 0);
 }

@@ -204,7 +204,7 @@ fn guarded(runtime: &Runtime, work: impl Future<Output = Result<(), String>>) ->
 }
 
 /// Lets every `step`th call of a life fail that begins on `disk`, in each way.
-fn fail_everywhere(count: &mut Count, name: &str, (disk, before): (&Arc<FaultyDisk>, &Acknowledged)) {
+fn fail_everywhere(count: &mut Count, name: &str, disk: &Arc<FaultyDisk>, before: &Acknowledged) {
     let runtime = Runtime::new().unwrap();
     let whole = disk.restart(Survival::Everything);
     guarded(&runtime, work(&whole, &mut before.clone())).unwrap();
@@ -240,13 +240,13 @@ fn a_call_that_fails_under_a_broker_costs_its_directory_and_nothing_acknowledged
     let mut count = Count::default();
     let disk = FaultyDisk::new();
     let mut acknowledged = Acknowledged::nothing();
-    fail_everywhere(&mut count, "first start", (&disk, &acknowledged));
+    fail_everywhere(&mut count, "first start", &disk, &acknowledged);
     // The lives that begin on what was there are for the long run.
     if seeds(0) > 0 {
         guarded(&runtime, work(&disk, &mut acknowledged)).unwrap();
-        fail_everywhere(&mut count, "after a clean stop", (&disk, &acknowledged));
+        fail_everywhere(&mut count, "after a clean stop", &disk, &acknowledged);
         let unclean = Arc::clone(&acknowledged.before_stop);
-        fail_everywhere(&mut count, "after a kill", (&unclean, &acknowledged));
+        fail_everywhere(&mut count, "after a kill", &unclean, &acknowledged);
     }
     count.finish("calls that fail under a broker");
 }

@@ -44,8 +44,10 @@ pub(super) struct Classic {
 
 impl Classic {
     pub(super) fn new(instance: Option<String>, topics: Vec<String>) -> Self {
-        let (id, owned) = (String::new(), BTreeSet::new());
-        let (watched, seen) = (BTreeSet::new(), Vec::new());
+        let id = String::new();
+        let owned = BTreeSet::new();
+        let watched = BTreeSet::new();
+        let seen = Vec::new();
         Self { id, instance, topics, owned, generation: -1, phase: Phase::Joins, watched, seen }
     }
 

@@ -98,7 +98,8 @@ impl Consumer {
         if self.sends_full_request || self.owned_changed || self.epoch == 0 {
             request.topic_partitions = Some(wire(&self.owned));
         }
-        (self.sends_full_request, self.owned_changed) = (false, false);
+        self.sends_full_request = false;
+        self.owned_changed = false;
         request
     }
 

@@ -31,7 +31,8 @@ fn active(tasks: &Tasks) -> Vec<i32> {
 fn a_new_process_takes_an_even_share_and_nothing_else_moves() {
     for_each_seed(|seed| {
         let mut random = Random::new(seed);
-        let (tasks, standbys) = (stateful(1 + random.below(40)), random.below(3));
+        let tasks = stateful(1 + random.below(40));
+        let standbys = random.below(3);
         let mut members = vec![member(0)];
         let mut before = rebalance(&mut members, &tasks, standbys);
         for process in 1..8 {
@@ -54,7 +55,8 @@ fn a_new_process_takes_an_even_share_and_nothing_else_moves() {
 
 #[test]
 fn a_standby_takes_over_before_a_member_with_offsets_and_that_before_the_others() {
-    let (tasks, mut members) = (stateful(1), [0, 1, 2, 3].map(member));
+    let tasks = stateful(1);
+    let mut members = [0, 1, 2, 3].map(member);
     let task = &tasks[0].task;
     members[1].reported.offsets.insert(task.clone(), 5);
     members[2].reported.offsets.insert(task.clone(), 9);

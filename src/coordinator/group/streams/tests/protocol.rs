@@ -30,7 +30,8 @@ fn written(fixture: &mut Fixture) -> Vec<i16> {
 
 /// One thread that runs all four tasks.
 fn running() -> (Fixture, Thread) {
-    let (mut fixture, mut thread) = (Fixture::new(), Thread::new("m", "p"));
+    let mut fixture = Fixture::new();
+    let mut thread = Thread::new("m", "p");
     for topic in [SOURCE, REPARTITION, CHANGELOG] {
         fixture.create_topic(topic, 2);
     }
@@ -43,7 +44,8 @@ fn running() -> (Fixture, Thread) {
 
 #[test]
 fn a_groups_life_writes_kafkas_records_in_kafkas_order() {
-    let (mut fixture, mut thread) = (Fixture::new(), Thread::new("m", "p"));
+    let mut fixture = Fixture::new();
+    let mut thread = Thread::new("m", "p");
     fixture.create_topic(SOURCE, 2);
     assert_eq!(beat(&mut fixture, &mut thread), [5, 3]);
     assert_eq!((written(&mut fixture), thread.epoch), (vec![19, 23, 17, 22], 1));

@@ -203,7 +203,8 @@ impl Run {
 
     fn check(&self) {
         let Some(group) = self.fixture.streams_group() else { return };
-        let (mut active, mut open) = (BTreeMap::new(), BTreeMap::new());
+        let mut active = BTreeMap::new();
+        let mut open = BTreeMap::new();
         for thread in self.threads.iter().filter(|thread| group.members.contains_key(&thread.id)) {
             for (role, task, _) in thread.open.iter() {
                 let other = if role == Role::Active { active.insert(task, &thread.id) } else { None };

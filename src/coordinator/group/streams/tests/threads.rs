@@ -71,7 +71,8 @@ impl Thread {
             ..Default::default()
         };
         if self.epoch == 0 {
-            (request.topology, request.process_id) = (Some(topology()), Some(self.process.clone()));
+            request.topology = Some(topology());
+            request.process_id = Some(self.process.clone());
             request.rebalance_timeout_ms = 30_000;
         }
         if self.reported.take().as_ref() != Some(&self.open) {
@@ -88,10 +89,13 @@ impl Thread {
     /// Opens new tasks at once, and revokes in its own time. After an error it closes all and joins again.
     pub(super) fn hear(&mut self, response: &StreamsGroupHeartbeatResponse) {
         if response.error_code != 0 {
-            (self.epoch, self.assigned, self.open) = (0, Tasks::default(), Tasks::default());
+            self.epoch = 0;
+            self.assigned = Tasks::default();
+            self.open = Tasks::default();
             return;
         }
-        (self.epoch, self.reported) = (response.member_epoch, Some(self.open.clone()));
+        self.epoch = response.member_epoch;
+        self.reported = Some(self.open.clone());
         let (Some(active), Some(standby), Some(warmup)) =
             (&response.active_tasks, &response.standby_tasks, &response.warmup_tasks)
         else {
