@@ -75,25 +75,8 @@ fn is_whole(name: &str, klamm: impl Fn(&[&str]) -> String) {
 }
 
 #[test]
-fn what_an_earlier_version_left_stopped_or_killed_is_opened_whole() {
-    for name in ["stopped", "killed"] {
-        let root = released("2991e4f.tar.zst", &[name]);
-        let dir = tempfile::tempdir().unwrap();
-        fs::rename(root.path().join(name), dir.path()).unwrap();
-        let serving = Server::on(dir, &["--set", "log.retention.ms=-1"]);
-        is_whole(name, |arguments| serving.run(arguments).succeeded());
-    }
-}
-
-#[test]
-fn the_nodes_of_an_earlier_version_are_a_cluster_again() {
-    serves_as_a_cluster(&released("2991e4f.tar.zst", &["n1", "n2", "n3"]));
-}
-
-/// The directories `n1` to `n3` in `dir`.
-fn serves_as_a_cluster(dir: &TempDir) {
-    static FIXED_PORTS: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
-    let _alone = FIXED_PORTS.lock();
+fn the_cluster_of_the_first_release_opens_whole() {
+    let dir = released("2991e4f.tar.zst", &["n1", "n2", "n3"]);
     let mut nodes = Nodes::none();
     // Where their log says that the voters are.
     nodes.controllers = vec![17_931, 17_932, 17_933];
@@ -114,11 +97,6 @@ fn a_node_of_the_first_release_opens_whole_stopped_or_killed() {
         let serving = Server::on(dir, &["--set", "log.retention.ms=-1"]);
         is_whole(name, |arguments| serving.run(arguments).succeeded());
     }
-}
-
-#[test]
-fn the_cluster_of_the_first_release_opens_whole() {
-    serves_as_a_cluster(&released("2991e4f.tar.zst", &["n1", "n2", "n3"]));
 }
 
 fn lines(numbers: impl Iterator<Item = i64>) -> String {
