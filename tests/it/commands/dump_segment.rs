@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use crate::support::klamm;
+use crate::support::random::{Random, is_whole};
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -57,18 +58,19 @@ fn kafka_dump(path: &Path) -> KafkaDump {
     KafkaDump { name, args, stdout, broke_off, stderr_message }
 }
 
-fn all_kafka_dumps() -> Vec<KafkaDump> {
+fn kafka_dumps() -> Vec<KafkaDump> {
     let mut files = Vec::new();
     files_below(&root().join("testdata/kafka/dump"), &mut files);
     files.sort();
     assert!(files.len() > 400, "testdata/kafka/dump is there");
-    files.iter().map(|path| kafka_dump(path)).collect()
+    let mut random = Random::new();
+    files.iter().filter(|_| is_whole() || random.one_in(4)).map(|path| kafka_dump(path)).collect()
 }
 
 #[test]
 fn prints_what_kafka_dump_log_prints_to_the_letter() {
     let mut differing = Vec::new();
-    for case in all_kafka_dumps() {
+    for case in kafka_dumps() {
         let args: Vec<&str> = case.args.iter().map(String::as_str).collect();
         let ours = dump(&args).stdout;
         // Where Kafka broke off, its last line may be half a line.
@@ -90,7 +92,7 @@ fn prints_what_kafka_dump_log_prints_to_the_letter() {
 
 #[test]
 fn finds_the_damage_that_kafka_finds_and_nothing_in_sound_directories() {
-    for case in all_kafka_dumps() {
+    for case in kafka_dumps() {
         let args: Vec<&str> = case.args.iter().map(String::as_str).collect();
         let output = dump(&args);
         let text = String::from_utf8_lossy(&case.stdout);

@@ -2,6 +2,16 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+/// Whether exhaustive tests try every case, as in `.ci/run --whole`, instead of a sample.
+pub fn is_whole() -> bool {
+    std::env::var_os("KLAMM_WHOLE").is_some()
+}
+
+/// The number of cases for this run.
+pub fn sampled<T>(sample: T, whole: T) -> T {
+    if is_whole() { whole } else { sample }
+}
+
 /// SplitMix64: small, fast, and the same everywhere.
 pub struct Random {
     state: u64,

@@ -29,6 +29,7 @@ use world::World;
 
 use crate::simulation::planted_bugs::{assert_detected, outcome};
 use crate::simulation::quorum::log::Flaw as QuorumFlaw;
+use crate::support::random::sampled;
 
 /// How many seeds run where nothing else is said.
 const SEEDS: u64 = 1_000;
@@ -115,7 +116,7 @@ fn runs(seeds: std::ops::Range<u64>, how: Run) -> Sums {
 
 #[test]
 fn a_cluster_loses_nothing_that_it_acknowledged() {
-    run_all(SEEDS, STEPS, false, &[]);
+    run_all(sampled(SEEDS / 4, SEEDS), STEPS, false, &[]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use klamm_types::{LeaderEpoch, Offset, Uuid};
 use log::{Directory, Flaw, MemoryLog};
 use world::{Weather, World};
 
-use crate::support::random::Random;
+use crate::support::random::{Random, sampled};
 
 /// How many seeds a test runs where nothing else is said.
 const SEEDS: u64 = 60;
@@ -89,7 +89,7 @@ fn planted_bugs_violate_their_invariants() {
 /// believing what no majority knows.
 #[test]
 fn kafka_15489_a_leader_that_is_cut_off_from_the_majority_resigns() {
-    for seed in 0..20 {
+    for seed in 0..sampled(2, 20) {
         let mut world = calm_quorum(seed, 3, 0);
         let leaders = world.leaders();
         assert_eq!(leaders.len(), 1, "seed {seed}");
@@ -111,14 +111,14 @@ fn calm_quorum(seed: u64, voters: usize, observers: usize) -> World {
 
 #[test]
 fn a_new_cluster_of_one_controller_has_a_leader() {
-    for seed in 0..20 {
+    for seed in 0..sampled(2, 20) {
         assert_eq!(calm_quorum(seed, 1, 2).leaders(), [0], "seed {seed}");
     }
 }
 
 #[test]
 fn kip_853_a_voter_that_lost_its_directory_becomes_a_voter_again() {
-    for seed in 0..20 {
+    for seed in 0..sampled(2, 20) {
         let mut world = calm_quorum(seed, 3, 0);
         let wiped = (world.leaders()[0] + 1) % 3;
         assert!(world.votes(wiped, 3), "seed {seed}");
@@ -131,7 +131,7 @@ fn kip_853_a_voter_that_lost_its_directory_becomes_a_voter_again() {
 
 #[test]
 fn a_controller_is_added_and_the_active_one_removed_under_load() {
-    for seed in 0..20 {
+    for seed in 0..sampled(2, 20) {
         let mut world = calm_quorum(seed, 3, 1);
         world.change_voters(3);
         world.run_for(10_000);
@@ -148,7 +148,7 @@ fn a_controller_is_added_and_the_active_one_removed_under_load() {
 
 #[test]
 fn kip_1186_a_controller_joins_the_voters_where_it_is_configured_to() {
-    for seed in 0..20 {
+    for seed in 0..sampled(2, 20) {
         let mut world = calm_quorum(seed, 1, 2);
         assert!(world.votes(0, 1), "seed {seed}: nobody joins who was not told to");
         world.let_join();

@@ -40,8 +40,9 @@ fn kip_101_acknowledged_records_survive_every_change_of_leaders() {
 }
 
 macro_rules! found {
-    ($($name:ident: $flaw:expr, $invariant:literal;)*) => {
+    ($($(#[$attribute:meta])* $name:ident: $flaw:expr, $invariant:literal;)*) => {
         $(#[test]
+        $(#[$attribute])*
         fn $name() {
             let run = |seed| World::new(seed, Some($flaw), false).run_and_recover(STEPS);
             crate::simulation::planted_bugs::assert_detected($flaw, $invariant, SEEDS_TO_FIND, run);
@@ -54,6 +55,7 @@ found! {
     kafka_6361_kip_279_a_single_look_for_the_divergence_is_found: Flaw::AsksOnce, "committed at";
     kafka_7415_a_leader_without_an_epochs_start_is_found: Flaw::NotesNoEpochStart, "offset in range";
     kafka_14139_kip_903_a_wiped_replica_that_comes_back_by_an_old_fetch_is_found: Flaw::IgnoresBrokerEpochs, "was committed";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
     kafka_15221_eligibility_judged_on_two_states_is_found: Flaw::MixesReplicaStates, "was committed";
     kafka_18106_kafka_18635_an_unclean_restart_that_stays_eligible_is_found: Flaw::TrustsUncleanRestarts, "was committed";
     kip_966_a_commit_below_min_isr_is_found: Flaw::CommitsBelowMinIsr, "was committed";

@@ -1,9 +1,9 @@
 //! Every command against every fault in every kind of file, with and without the clean mark; and against disks that are
 //! swapped or missing.
 //!
-//! Each damaged directory gets `consume`, `produce`, and some of the other commands in turn. `KLAMM_WHOLE_MATRIX=1` gives
-//! it all of them; `KLAMM_DAMAGE_SEED=N` flips other bits and takes other turns; `KLAMM_DAMAGE_FILE=TEXT` damages only
-//! the files whose path has that text.
+//! A quarter of the damaged directories get `consume`, `produce`, and some of the other commands in turn; with
+//! `KLAMM_WHOLE=1` each gets all of them. `KLAMM_DAMAGE_SEED=N` takes other directories, bits and turns;
+//! `KLAMM_DAMAGE_FILE=TEXT` damages only the files whose path has that text.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +16,7 @@ use super::faults::{Fault, targets};
 use super::fixture::{CLEAN_MARK, Files, START, committed, files_of, on, sound, write_files};
 use crate::support::CommandOutput;
 use crate::support::in_process::{TestBroker, batch};
-use crate::support::random::Random;
+use crate::support::random::{Random, is_whole, sampled};
 
 /// How many of the readers a damaged directory gets, unless it gets all.
 const READERS_IN_TURN: usize = 5;
@@ -31,7 +31,6 @@ struct Cell {
 }
 
 fn cells(seed: u64) -> Vec<Cell> {
-    let is_whole = std::env::var_os("KLAMM_WHOLE_MATRIX").is_some();
     let mut random = Random::from_seed(seed);
     let mut cells = Vec::new();
     for (file_number, file) in targets().into_iter().enumerate() {
@@ -39,8 +38,7 @@ fn cells(seed: u64) -> Vec<Cell> {
         {
             for is_clean in [true, false] {
                 let turn = seed as usize + file_number + fault_number + usize::from(is_clean) * 3;
-                let (readers, writers) =
-                    if is_whole { (READERS.len(), WRITERS.len()) } else { (READERS_IN_TURN, 1) };
+                let (readers, writers) = sampled((READERS_IN_TURN, 1), (READERS.len(), WRITERS.len()));
                 let readers =
                     READERS.into_iter().cycle().skip(turn * READERS_IN_TURN % READERS.len()).take(readers);
                 let writers = WRITERS.into_iter().cycle().skip(turn % WRITERS.len()).take(writers);
@@ -108,7 +106,8 @@ fn every_command_keeps_the_rule_under_every_fault() {
     let outputs = sound_outputs();
     assert_eq!(outputs[CONSUME.line], committed(START..80));
     let only = std::env::var("KLAMM_DAMAGE_FILE").unwrap_or_default();
-    let waiting = Mutex::new(cells(seed).into_iter().filter(|cell| cell.file.contains(&only)));
+    let is_tried = |cell: &Cell| cell.file.contains(&only) && (is_whole() || cell.chance < u64::MAX / 4);
+    let waiting = Mutex::new(cells(seed).into_iter().filter(is_tried));
     let broken = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         // Writers mostly wait for the disk.

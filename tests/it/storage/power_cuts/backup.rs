@@ -281,9 +281,9 @@ fn a_backup_can_be_served_and_continued_after_a_power_cut_at_every_call() {
         assert!(number == 2 || before.iter().all(|header| after.contains(header)), "only --keep deletes");
         before.retain(|header| after.contains(header));
         count.workloads += 1;
-        // Without the variable, every fifth, and those between the syncs of a rename across directories.
+        // A sample has every 13th, and those between the syncs of a rename across directories.
         let is_tried = |at: usize, moment| {
-            seeds > 0 || at.is_multiple_of(5) || format!("{moment:?}").ends_with("__cluster_metadata-0")
+            seeds > 0 || at.is_multiple_of(13) || format!("{moment:?}").ends_with("__cluster_metadata-0")
         };
         for (_, moment) in moments.iter().enumerate().filter(|(at, moment)| is_tried(*at, *moment)) {
             count.moments += 1;

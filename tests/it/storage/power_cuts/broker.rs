@@ -259,7 +259,7 @@ fn cut(name: &str, work: &impl AsyncFn(&mut Acknowledged), step: usize, few: u64
 
 #[test]
 fn a_first_start_survives_a_power_cut_at_every_call() {
-    cut("a first start of a broker", &first_start, 1, 1);
+    cut("a first start of a broker", &first_start, 3, 0);
 }
 
 #[test]

@@ -18,11 +18,12 @@ use check::check;
 use klamm_test_support::faulty_disk::{CrashPoint, Survival};
 use run::Run;
 
-use crate::support::random::Random;
+use crate::support::random::{Random, sampled};
 
-/// How many seeds each random test takes.
+/// How many seeds each random test takes. With 0, a test also leaves out some system calls.
 fn seeds(few: u64) -> u64 {
-    std::env::var("KLAMM_POWER_CUTS").map_or(few, |text| text.parse().expect("KLAMM_POWER_CUTS is a number"))
+    std::env::var("KLAMM_POWER_CUTS")
+        .map_or(sampled(few, few + 1), |text| text.parse().expect("KLAMM_POWER_CUTS is a number"))
 }
 
 /// What was tried.
