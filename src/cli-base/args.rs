@@ -57,6 +57,16 @@ pub struct Timeout {
     pub is_given: bool,
 }
 
+impl Timeout {
+    /// For a command that reads records and ends by itself. By default it outlasts a leader's failover, so only an
+    /// explicit timeout limits the wait for an unresponsive broker.
+    pub fn limit_reading(self, options: &mut ClientOptions) {
+        if self.is_given {
+            options.unresponsive_timeout = Some(self.time.max(UNRESPONSIVE_TIMEOUT_MIN));
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 struct TimeoutParser;
 

@@ -124,7 +124,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let mut sink = setup.sink(output.is_terminal())?;
     sink.renderer.selection.key = Some(search.key.clone());
     let mut absence = None;
-    let exit = setup.run(sink, output, |config, sink, output| {
+    let exit = setup.run(sink, output, |mut config, sink, output| {
+        args.connection.timeout.limit_reading(&mut config.client);
         Reader::run(&args.connection, None, config, sink, output, |reader| {
             absence = get(args, &search, setup.is_for_people, reader)?;
             Ok(())

@@ -24,7 +24,7 @@ pub struct ClientOptions {
     /// How long a broker may be unresponsive before the client checks with another whether it was fenced.
     pub liveness_timeout: Duration,
     /// How long a broker may refuse connections or respond to nothing, across all attempts and calls, before calls to it
-    /// fail with [`ClientError::NoBroker`]. Produce, a consumer's Fetch and JoinGroup keep their own limits.
+    /// fail with [`ClientError::NoBroker`]. Produce and JoinGroup keep their own limits.
     pub unresponsive_timeout: Option<Duration>,
     pub backoff: Backoff,
     /// The timeout of a call including its retries.

@@ -19,6 +19,9 @@ use klamm_types::parse_duration;
 
 use crate::copying::{self, CopyArgs, SelectionArgs, exit_of, print_report};
 
+/// How long a partition may fail without '--timeout': long enough for a failover or a restart.
+const PATIENCE: Duration = Duration::from_secs(60);
+
 /// An open log has three files, and its indexes cache up to 20 KiB.
 const OPEN_FILES_MAX: u64 = 600;
 
@@ -104,6 +107,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) -> anyhow::Result<Exit> {
+    let timeout = args.connection.timeout;
     let options = Options {
         bytes_per_second_max: args.copy.bytes_per_second_max(),
         follow: args.follow.then_some(args.interval),
@@ -112,7 +116,7 @@ async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) 
         divergence_remedy: "run again with '--cut' to continue, which keeps those records in a topic of their own",
         recopies_compacted: false,
         source_compacts: true,
-        patience: Duration::from_secs(60),
+        patience: if timeout.is_given { timeout.time } else { PATIENCE },
     };
     let catalog = Backup::open(RealDisk::new(), &args.backup)?.map(|it| it.catalog).unwrap_or_default();
     let source = Arc::new(BackupSource::new(

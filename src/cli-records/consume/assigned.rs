@@ -24,7 +24,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) fn run(
     args: &Args,
     files: Option<Directory>,
-    config: ClientConfig,
+    mut config: ClientConfig,
     sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
@@ -35,6 +35,9 @@ pub(super) fn run(
     sink.renderer.selection.filters.extend(options.range.window().map(Filter::Timestamp));
     if sink.is_done() {
         return Ok(Exit::Done);
+    }
+    if options.ends {
+        args.connection.timeout.limit_reading(&mut config.client);
     }
     Reader::run(&args.connection, files, config, sink, output, |reader| {
         reader.idle = args.idle;

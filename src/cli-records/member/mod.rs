@@ -49,6 +49,9 @@ impl GroupSession {
                 options.session_timeout = DIRECTORY_SESSION_TIMEOUT;
             }
         }
+        if ends {
+            connection.timeout.limit_reading(&mut config.client);
+        }
         config.consumer.retries_forever = true;
         let retries_forever = !ends && !connection.timeout.is_given;
         let (cluster, embedded) = connection.connect(config.client.clone()).await?;

@@ -165,7 +165,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         // Whatever it contains by now is new.
         history.last = None;
     }
-    setup.run(sink, output, |config, sink, output| {
+    setup.run(sink, output, |mut config, sink, output| {
+        if args.exit {
+            args.connection.timeout.limit_reading(&mut config.client);
+        }
         Reader::run(&args.connection, None, config, sink, output, |reader| {
             tail(args, requested, &history, setup.is_for_people, reader)
         })

@@ -286,11 +286,21 @@ impl Cluster {
         connection: &Connection,
         pending: Pending<R>,
     ) -> Result<R::Response, ConnectionError> {
+        self.long_poll(connection, pending, Duration::ZERO).await
+    }
+
+    /// Like [`Self::response`], for a request that a healthy broker may hold for `wait`.
+    pub(crate) async fn long_poll<R: Request>(
+        &self,
+        connection: &Connection,
+        pending: Pending<R>,
+        wait: Duration,
+    ) -> Result<R::Response, ConnectionError> {
         let start = self.clock().elapsed();
         let response = tokio::select! {
             biased;
             response = pending.response() => response,
-            error = self.until_unresponsive(connection, R::KEY) => Err(error),
+            error = self.until_unresponsive(connection, R::KEY, wait) => Err(error),
         };
         match &response {
             Ok(_) => self.record_success(connection.peer()),
@@ -309,6 +319,7 @@ impl Cluster {
         &'a self,
         connection: &'a Connection,
         api: ApiKey,
+        wait: Duration,
     ) -> Boxed<'a, ConnectionError> {
         Box::pin(async move {
             let Some(timeout) = self.unresponsive_timeout() else { return std::future::pending().await };
@@ -320,6 +331,7 @@ impl Cluster {
                 // A rejection is a response too. If the broker has died, `connection` breaks by itself.
                 let _ = Connection::connect(&address, &options).await;
             };
+            self.clock().wait(wait).await;
             loop {
                 tokio::select! {
                     biased;

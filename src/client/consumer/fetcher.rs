@@ -71,10 +71,14 @@ pub(super) async fn run(
             }
         }
         let data = match start_fetch(&context, &connection, &states) {
-            Ok(pending) => tokio::select! {
-                data = context.cluster.await_response((broker, &connection), pending.response()) => data.map_err(ClientError::from),
-                () = context.events.closed() => return,
-            },
+            Ok(pending) => {
+                let cluster = &context.cluster;
+                let response = cluster.long_poll(&connection, pending, context.options.fetch_wait_max);
+                tokio::select! {
+                    data = cluster.await_response((broker, &connection), response) => data.map_err(ClientError::from),
+                    () = context.events.closed() => return,
+                }
+            }
             Err(error) => Err(error),
         };
         let outcome = match data.and_then(check) {

@@ -96,7 +96,8 @@ pub(super) async fn run(
 /// an end offset.
 async fn locate(context: &FetchContext, state: &mut PartitionState, unknown: &mut Unknown) -> Located {
     let cluster = &context.cluster;
-    if state.failures >= FAILURES_MAX
+    let is_given_up = state.failures > 0 && matches!(state.last_failure, Some(ClientError::NoBroker { .. }));
+    if (is_given_up || state.failures >= FAILURES_MAX)
         && let Some(error) = state.last_failure.clone()
         && let Some(failed) = fail_or_delay(context, state, error).await
     {

@@ -323,7 +323,7 @@ impl Engine<'_> {
             (State::Stopped(_), _) => return,
             (_, Some(PartitionError::Transient(why))) => why.as_str(),
             (_, None) if is_reading && self.options.follow.is_some() => return,
-            (_, None) if bounds.is_none() => "the source's partition has no leader",
+            (_, None) if bounds.is_none() => "the source's partition has no leader that responds",
             (State::Waiting(_), None) => return,
             (_, None) => return partition.set_state(State::Waiting(Duration::ZERO)),
         };

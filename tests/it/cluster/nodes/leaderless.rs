@@ -1,4 +1,6 @@
-//! A partition without a leader holds commands up for as long as `--timeout` says, and is named.
+//! A partition without a leader, or with a suspended one, holds commands up for as long as `--timeout` says, and is named.
+
+use nix::sys::signal::Signal;
 
 use crate::support::nodes::Nodes;
 use crate::support::{NO_CLIENT_TIMEOUTS, Process, klamm};
@@ -28,5 +30,30 @@ async fn commands_end_in_time_and_name_a_partition_that_nobody_leads() {
         waiting.args(command).args(["--timeout", "1s", "-b", &nodes.bootstrap()]).args(NO_CLIENT_TIMEOUTS);
         let errors = Process::start(&mut waiting).wait().failed(1);
         assert!(errors.contains("t-1"), "{command:?}: {errors}");
+    }
+}
+
+#[tokio::test]
+async fn readers_that_end_give_up_on_a_suspended_leader_after_the_timeout() {
+    let nodes = Nodes::start_with(&["--set", "broker.session.timeout.ms=900000"]);
+    assert_eq!(nodes.create(0, "t", 1, 1).await, 0);
+    nodes.output_of(&["produce", "t", "-K", ":"], "key:value\n");
+    let leader = nodes.partitions(0, "t", "it is led", |it| it.leader_id >= 0).await[0].leader_id;
+    let suspended = nodes.index_of(leader);
+    nodes.signal(suspended, Signal::SIGSTOP);
+    let [silent, healthy] = [suspended, (suspended + 1) % 3].map(|index| nodes.nodes[index].client);
+    let backup = tempfile::tempdir().unwrap();
+
+    for command in [
+        &["get", "t", "key"][..],
+        &["consume", "t", "-e"],
+        &["tail", "t", "-e"],
+        &["backup", backup.path().to_str().unwrap()],
+    ] {
+        let mut waiting = klamm();
+        waiting.args(command).args(["--timeout", "1s", "-b", &format!("127.0.0.1:{healthy}")]);
+        let errors = Process::start(waiting.args(NO_CLIENT_TIMEOUTS)).wait().failed(1);
+        let cause = if command[0] == "backup" { "gave up after 1s".to_owned() } else { format!(":{silent}") };
+        assert!(errors.contains(&cause), "{command:?}: {errors}");
     }
 }
