@@ -4,7 +4,7 @@ use anyhow::{anyhow, bail};
 use clap::Subcommand;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
-use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::exit::{Exit, block_on, in_one_line};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
@@ -192,7 +192,7 @@ impl<'a> Printer<'a> {
             Ok(found) => found,
             Err(error) => {
                 self.failed = true;
-                output.error(format_args!("{error:#}"));
+                output.error(in_one_line(&error));
                 return Ok(());
             }
         };
@@ -259,7 +259,7 @@ impl Plan {
                 return Ok(());
             }
             Ok(_) => output.error(format_args!("{partition}: its start and end offsets are unknown")),
-            Err(error) => output.error(format_args!("{error:#}")),
+            Err(error) => output.error(in_one_line(&error)),
         }
         self.failed = true;
         Ok(())

@@ -6,6 +6,7 @@ use std::path::Path;
 use klamm_config::properties;
 use klamm_observe::printable;
 
+use crate::exit::in_one_line;
 use crate::{providers, text_file};
 
 /// A client properties file, in Java's syntax.
@@ -18,7 +19,7 @@ pub struct Properties {
 
 impl Properties {
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        let text = text_file::read(path).map_err(|error| printable(&format!("{error:#}")).into_owned())?;
+        let text = text_file::read(path).map_err(|error| printable(&in_one_line(&error)).into_owned())?;
         let (bootstraps, pairs) = properties::parse(&text)
             .map_err(|error| format!("{}: {error}", path.display()))?
             .into_iter()

@@ -6,6 +6,7 @@ use std::path::Path;
 use klamm_client::ClientConfig;
 use klamm_security::jaas::{self, Entry};
 
+use crate::exit::in_one_line;
 use crate::text_file;
 
 const CLIENT_SECTION: &str = "KafkaClient";
@@ -43,8 +44,8 @@ impl JavaOptions {
     /// The login modules of the JAAS file by section; none if no file is named.
     pub fn jaas_sections(&self) -> Result<BTreeMap<String, Vec<Entry>>, String> {
         let Some(path) = self.jaas_path() else { return Ok(BTreeMap::new()) };
-        let text =
-            text_file::read(path).map_err(|error| format!("the JAAS file in KAFKA_OPTS: {error:#}"))?;
+        let text = text_file::read(path)
+            .map_err(|error| format!("the JAAS file in KAFKA_OPTS: {}", in_one_line(&error)))?;
         jaas::parse_file(&text, |name| self.property(name).map(str::to_owned))
             .map_err(|error| format!("{} (KAFKA_OPTS): {error}", path.display()))
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::bail;
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::exit::{Exit, block_on, in_one_line};
 use klamm_cli_base::groups::delete_group;
 use klamm_cli_base::groups::view::GroupView;
 use klamm_cli_base::output::Output;
@@ -108,7 +108,7 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 Ok(()) => output.info(format_args!("group {name} deleted")),
                 Err(error) => {
                     failed = true;
-                    output.error(format_args!("{error:#}"));
+                    output.error(in_one_line(&error));
                 }
             }
         }

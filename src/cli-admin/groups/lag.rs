@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::exit::{Exit, StdoutClosed, block_on};
+use klamm_cli_base::exit::{Exit, StdoutClosed, block_on, in_one_line};
 use klamm_cli_base::groups::view::Progress;
 use klamm_cli_base::lag_limit::{Limit, parse_limit};
 use klamm_cli_base::output::{Output, Table};
@@ -89,7 +89,7 @@ pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
                 Err(error) if StdoutClosed::is_in(&error) => return Err(error),
                 // Keep watching while a broker restarts.
                 Err(error) => {
-                    output.error(format_args!("{error:#}"));
+                    output.error(in_one_line(&error));
                     Exit::Failed
                 }
             };

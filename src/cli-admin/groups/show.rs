@@ -1,7 +1,7 @@
 //! `groups list`, `groups describe` and `groups members`.
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::groups::view::{GroupListing, GroupView, MemberView, Tasks};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::format_partitions;
@@ -175,7 +175,7 @@ pub(super) async fn views(
             }
             Err(error) => {
                 failed = true;
-                output.error(format_args!("{error:#}"));
+                output.error(in_one_line(&error));
             }
         }
     }

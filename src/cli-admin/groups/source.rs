@@ -6,6 +6,7 @@ use std::time::Duration;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::directory::unread;
+use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::groups::requests;
 use klamm_cli_base::groups::stored::StoredGroups;
 use klamm_cli_base::groups::view::{GroupListing, GroupView, Progress};
@@ -244,7 +245,7 @@ impl Source {
                     stored.directory.report_damage_at(partition, point);
                     let found = stored.directory.offset_at(partition, point);
                     let offset = found.map(|found| found.offset.map_or(-1, |offset| offset.0));
-                    (partition.clone(), offset.map_err(|error| format!("{error:#}")))
+                    (partition.clone(), offset.map_err(|error| in_one_line(&error)))
                 };
                 return partitions.iter().map(of).collect();
             }

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use anyhow::bail;
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::exit::Exit;
+use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_types::{TopicName, TopicPartition};
 
@@ -135,7 +135,7 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
                 Ok(active) => selected.push((start, active)),
                 Err(error) => {
                     failed = true;
-                    output.error(format_args!("{error:#}"));
+                    output.error(in_one_line(&error));
                 }
             }
         }

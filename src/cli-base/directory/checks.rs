@@ -12,6 +12,7 @@ use klamm_types::{Offset, TopicName, TopicPartition, Uuid, plural};
 
 use super::findings::{Finding, Severity};
 use super::{Directory, TRANSACTION_LOG};
+use crate::exit::in_one_line;
 
 /// Fails if `dir` is a partition directory, and suggests its log directory instead.
 pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
@@ -122,7 +123,9 @@ impl Directory {
             Ok(found) => found,
             // A writer has just deleted the partition.
             Err(_) if !self.has_partition_dir(partition) => Vec::new(),
-            Err(error) => vec![Finding::new(Severity::Failure, format!("{partition}: {error:#}"))],
+            Err(error) => {
+                vec![Finding::new(Severity::Failure, format!("{partition}: {}", in_one_line(&error)))]
+            }
         }
     }
 

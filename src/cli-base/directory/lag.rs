@@ -6,13 +6,14 @@ use klamm_client::{Assignment, ConsumerEvent, Position, Unread};
 use klamm_types::{TopicPartition, Uuid};
 
 use super::{Directory, PartitionReader};
+use crate::exit::in_one_line;
 
 const READ_ONE_BYTES: usize = 4 << 10;
 
 /// The first unread record at `position`, by the rules of [`klamm_client::Cluster::unread`].
 pub fn unread(directory: &Arc<Directory>, position: &Position) -> Unread {
     let first = || first_unread(directory, &position.partition, position.offset(), position.end);
-    position.unread().unwrap_or_else(|| first().unwrap_or_else(|error| Unread::Unknown(format!("{error:#}"))))
+    position.unread().unwrap_or_else(|| first().unwrap_or_else(|error| Unread::Unknown(in_one_line(&error))))
 }
 
 fn first_unread(

@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 
 use super::client::Registry;
 use super::fetch::is_unknown_id;
+use crate::exit::in_one_line;
 use crate::output::warn_directly;
 
 /// The nesting up to which keys are compared.
@@ -131,8 +132,9 @@ impl Decoder {
     pub fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, String> {
         let mut part = |side, name: &str| {
             let part = self.part(topic, record, side);
-            part.map(Option::unzip)
-                .map_err(|error| format!("the {name}: {error:#} ('--no-schemas' turns decoding off)"))
+            part.map(Option::unzip).map_err(|error| {
+                format!("the {name}: {} ('--no-schemas' turns decoding off)", in_one_line(&error))
+            })
         };
         let (key_id, key) = part(Side::Key, "key")?;
         let (value_id, value) = part(Side::Value, "value")?;

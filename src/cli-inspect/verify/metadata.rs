@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::directory::read_image;
+use klamm_cli_base::exit::in_one_line;
 use klamm_log_reader::LogReader;
 use klamm_log_reader::verify::{
     Finding, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, Remedy,
@@ -38,7 +39,7 @@ pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(KnownMetad
     let (mut known, finding) = match read_image(&**disk, &log) {
         Ok(image) => (known(&image, directory), None),
         Err(error) => {
-            let what = format!("the cluster's metadata cannot be read: {error:#}");
+            let what = format!("the cluster's metadata cannot be read: {}", in_one_line(&error));
             let known = KnownMetadata { is_unreadable: true, ..KnownMetadata::default() };
             (known, Some(Finding::damage(dir.clone(), what, Remedy::Manual(ADVICE))))
         }

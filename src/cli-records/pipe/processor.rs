@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::exit::Exit;
+use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::format::input::{Splitter, Take};
 use klamm_cli_base::format::seconds_warning;
 use klamm_cli_base::output::Output;
@@ -287,7 +287,7 @@ impl Processor<'_> {
             // The lookup has already backed off, so retry immediately.
             Err(error) if error.downcast_ref::<ClientError>().is_some_and(ClientError::is_retriable) => {
                 if !std::mem::replace(&mut self.state.has_warned, true) {
-                    self.output.warn(format_args!("{error:#}; retrying"));
+                    self.output.warn(format_args!("{}; retrying", in_one_line(&error)));
                 }
                 self.begin();
             }

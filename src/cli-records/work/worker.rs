@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
-use klamm_cli_base::exit::{Exit, Signals};
+use klamm_cli_base::exit::{Exit, Signals, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_client::{
     AcknowledgeType, AcquireMode, Acquired, ClientError, ConsumerOptions, OffsetRange, ShareConsumer,
@@ -118,7 +118,7 @@ impl<'a> Worker<'a> {
         while self.left > 0 || self.running > 0 {
             if let Err(error) = self.step(&mut signals).await {
                 if !self.has_failed {
-                    self.output.error(format_args!("{error:#}"));
+                    self.output.error(in_one_line(&error));
                 }
                 self.left = 0;
                 self.has_failed = true;
@@ -156,7 +156,7 @@ impl<'a> Worker<'a> {
                      them will be redelivered",
                     self.args.group
                 )),
-                Err(error) => self.output.error(format_args!("{error:#}")),
+                Err(error) => self.output.error(in_one_line(&error)),
             }
         }
         if self.args.exit {

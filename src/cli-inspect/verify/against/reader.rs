@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_cli_base::exit::in_one_line;
 use klamm_client::{Cluster, up_convert};
 use klamm_log_reader::LogCursor;
 use klamm_protocol::ErrorCode;
@@ -46,7 +47,7 @@ impl Reader {
             Store::Directory(directory) => {
                 let log = directory
                     .log(&partition.partition)
-                    .map_err(|error| Unread::Failed(format!("{error:#}")))?;
+                    .map_err(|error| Unread::Failed(in_one_line(&error)))?;
                 let log = log.ok_or_else(|| Unread::Failed(directory.absence(&partition.partition).text))?;
                 Source::Files(Box::new(log.cursor(Offset(position))))
             }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
+use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::output::Output;
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST};
 use klamm_client::{BrokerError, Cluster, ClusterMetadata, Topics};
@@ -107,7 +108,7 @@ impl Side {
                 let bounds = |one| {
                     anyhow::Ok((directory.offset_at(one, EARLIEST)?, directory.offset_at(one, LATEST)?))
                 };
-                let of = |one| bounds(one).map(range).map_err(|error| format!("{error:#}"));
+                let of = |one| bounds(one).map(range).map_err(|error| in_one_line(&error));
                 partitions.iter().map(|one| (one.clone(), of(one))).collect()
             }
         }

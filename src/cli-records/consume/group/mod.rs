@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
-use klamm_cli_base::exit::{Exit, StdoutClosed};
+use klamm_cli_base::exit::{Exit, StdoutClosed, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::admin::EARLIEST;
@@ -330,7 +330,7 @@ impl Member<'_> {
                 if self.retries_forever && error.downcast_ref().is_some_and(ClientError::is_retriable) =>
             {
                 if !has_warned {
-                    self.output.warn(format_args!("{error:#}; retrying"));
+                    self.output.warn(format_args!("{}; retrying", in_one_line(&error)));
                 }
                 self.initializing = partitions;
                 self.initialize_at = Some(self.clock.elapsed() + INITIALIZE_BACKOFF);
