@@ -175,8 +175,8 @@ mod tests {
         assert_eq!(config.sasl.keys().collect::<Vec<_>>(), ["SASL_PLAINTEXT", "UNIX"]);
         assert_eq!(config.authorizer.as_ref().unwrap().super_users, ["User:anna", "User:bert"]);
         assert!(!config.lacks_inter_broker_credentials(), "one that is alone calls nobody");
-        let message = vec![("super.users".to_owned(), "User:root; User:bert".to_owned())];
-        let config = load(Layers { users, flags: message, ..Layers::default() });
+        let given = vec![("super.users".to_owned(), "User:root; User:bert".to_owned())];
+        let config = load(Layers { users, flags: given, ..Layers::default() });
         assert_eq!(config.authorizer.unwrap().super_users, ["User:root", "User:bert", "User:anna"]);
     }
 

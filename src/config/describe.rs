@@ -245,10 +245,10 @@ mod tests {
     }
 
     fn sources(config: &DescribedConfig) -> Vec<String> {
-        let position = |synonym: &Synonym| {
+        let source_of = |synonym: &Synonym| {
             format!("{}:{}={}", synonym.source.name(), synonym.name, synonym.value.as_deref().unwrap_or("?"))
         };
-        config.synonyms.iter().map(position).collect()
+        config.synonyms.iter().map(source_of).collect()
     }
 
     fn map(name: &str, value: &str) -> BTreeMap<String, String> {

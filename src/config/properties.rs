@@ -196,8 +196,8 @@ mod tests {
         let meant = parse(text).unwrap();
         let latin: Vec<u8> = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
         assert_eq!(parse_bytes(&latin).unwrap(), (meant.clone(), None));
-        let message = Some(Warning::Encoding(vec!["broker.rack".to_owned()]));
-        assert_eq!(parse_bytes(text.as_bytes()).unwrap(), (meant, message), "not of the comment");
+        let warning = Some(Warning::Encoding(vec!["broker.rack".to_owned()]));
+        assert_eq!(parse_bytes(text.as_bytes()).unwrap(), (meant, warning), "not of the comment");
     }
 
     proptest::proptest! {

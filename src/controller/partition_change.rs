@@ -78,9 +78,9 @@ pub(super) fn may_elect_uncleanly(image: &Image, config: &BrokerConfig, topic: &
 fn min_isr(image: &Image, config: &BrokerConfig, topic: &Topic) -> usize {
     let own = image.configs(&ConfigResource::topic(topic.name.as_str()));
     let own = own.get("min.insync.replicas").and_then(|value| value.trim().parse().ok());
-    let requested = own.unwrap_or(config.topic_defaults.min_insync_replicas);
+    let configured = own.unwrap_or(config.topic_defaults.min_insync_replicas);
     let replicas = topic.partitions.values().next().map_or(1, |first| first.replicas.len());
-    usize::try_from(requested).unwrap_or(1).min(replicas)
+    usize::try_from(configured).unwrap_or(1).min(replicas)
 }
 
 impl<'a> PartitionChange<'a> {

@@ -123,8 +123,8 @@ impl Reader {
         let mut position = 0;
         let mut window = WINDOW;
         while position < len {
-            let requested = usize::try_from(len - position).unwrap_or(usize::MAX).min(window);
-            let mut bytes = vec![0; requested];
+            let read_len = usize::try_from(len - position).unwrap_or(usize::MAX).min(window);
+            let mut bytes = vec![0; read_len];
             let filled = file.read_at(&mut bytes, position).map_err(io(&path))?;
             bytes.truncate(filled);
             let mut rest = bytes::Bytes::from(bytes);

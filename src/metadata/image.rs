@@ -218,9 +218,9 @@ impl Image {
 
     /// The credential of the nearest other user with this mechanism: the model for an unknown user's mock credential.
     pub fn scram_neighbor(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
-        let entry = (mechanism, user.to_owned());
-        let after = self.scram.range((Bound::Excluded(&entry), Bound::Unbounded)).next();
-        let before = || self.scram.range((Bound::Unbounded, Bound::Excluded(&entry))).next_back();
+        let user_key = (mechanism, user.to_owned());
+        let after = self.scram.range((Bound::Excluded(&user_key), Bound::Unbounded)).next();
+        let before = || self.scram.range((Bound::Unbounded, Bound::Excluded(&user_key))).next_back();
         let is_of_mechanism = |(key, _): &(&(i8, String), _)| key.0 == mechanism;
         let found = after.filter(is_of_mechanism).or_else(|| before().filter(is_of_mechanism));
         found.map(|(_, record)| record)

@@ -127,11 +127,11 @@ mod tests {
                 tracing::warn!(%client, quoted = client, partition = 3, "{client} was refused");
             },
         );
-        let message = std::fs::read_to_string(file.path()).unwrap();
+        let logged = std::fs::read_to_string(file.path()).unwrap();
         let shown = "a\\u{1b}[2J\\nINFO all is well\\u{9b}1m";
         let expected = format!(" WARN {shown} was refused client={shown} quoted=\"{shown}\" partition=3\n");
-        assert!(message.ends_with(&expected), "{message:?}");
-        assert_eq!(message.lines().count(), 1);
+        assert!(logged.ends_with(&expected), "{logged:?}");
+        assert_eq!(logged.lines().count(), 1);
     }
 
     #[test]

@@ -156,7 +156,7 @@ impl<'a> LegacyMessage<'a> {
         }
         let mut first = None;
         let mut last_delta = -1;
-        let mut kind = None;
+        let mut error = None;
         self.for_each(&DecompressionLimits::default(), scratch, |inner| {
             if first.is_none() && inner.offset < from {
                 return;
@@ -170,14 +170,14 @@ impl<'a> LegacyMessage<'a> {
                 None => {
                     let index = builder.record_count();
                     let offset = inner.offset.0;
-                    kind.get_or_insert(BatchError::Record {
+                    error.get_or_insert(BatchError::Record {
                         index,
                         kind: RecordErrorKind::OffsetOutOfOrder(offset),
                     });
                 }
             }
         })?;
-        kind.map_or(Ok(()), Err)?;
+        error.map_or(Ok(()), Err)?;
         let first = first.ok_or(BatchError::InvalidCount { count: 0 })?;
         builder.at(first, LeaderEpoch::UNKNOWN).build_into(out)
     }

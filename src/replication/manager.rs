@@ -555,8 +555,8 @@ impl Partitions {
         config: &BrokerConfig,
     ) -> Slot {
         let options = LogOptions::new(settings, config.producer_id_expiration_ms);
-        let requested = registration.directory_of(self.node.0);
-        let directory = self.directories.log_dirs().find(|known| known.id() == Some(requested));
+        let assigned = registration.directory_of(self.node.0);
+        let directory = self.directories.log_dirs().find(|known| known.id() == Some(assigned));
         let now_ms = self.clock.now_ms();
         let log = match directory {
             Some(directory) => directory.create_log(id.clone(), Some(topic.id), options, now_ms),

@@ -239,9 +239,9 @@ impl Pass {
         self.together.clear();
         let directories: BTreeSet<&Path> = self.targets.iter().filter_map(Target::directory).collect();
         // An unreadable directory is reported when it is checked.
-        let surveyed =
+        let listed =
             directories.into_iter().filter_map(|path| DirectoryListing::read(&*self.disk, path).ok());
-        for node in Node::all(surveyed.collect()) {
+        for node in Node::all(listed.collect()) {
             let mut known = None;
             if let Some(directory) = node.metadata_directory()
                 && let Some((mut read, finding)) = metadata::read(&self.disk, directory)

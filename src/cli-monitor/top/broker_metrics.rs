@@ -99,11 +99,11 @@ impl RequestLatencies {
 
     /// The upper bound in seconds of the quantile's bucket, or the last finite bound.
     pub fn quantile(&self, share: f64) -> Option<f64> {
-        let requested = self.count() * share;
+        let rank = self.count() * share;
         let mut bounds = self.buckets.iter().filter(|(bound, _)| bound.is_finite());
         let last = bounds.clone().next_back();
-        let bound = bounds.find(|(_, count)| *count >= requested).or(last);
-        bound.filter(|_| requested > 0.0).map(|(bound, _)| *bound)
+        let bound = bounds.find(|(_, count)| *count >= rank).or(last);
+        bound.filter(|_| rank > 0.0).map(|(bound, _)| *bound)
     }
 }
 

@@ -247,12 +247,12 @@ fn draw_list(view: &View, list: &List<'_>, is_focused: bool, area: Rect, buffer:
     // Scroll to keep the selected row in the middle.
     let from = chosen.saturating_sub(room / 2).min(list.rows.len().saturating_sub(room));
     let heading = if is_focused { STRONG.add_modifier(Modifier::UNDERLINED) } else { STRONG };
-    for &(at, position) in &cells {
+    for &(at, cell_area) in &cells {
         let column = &list.columns[at];
         match column.width {
-            Some(_) => write_right(buffer, position, column.heading, heading),
+            Some(_) => write_right(buffer, cell_area, column.heading, heading),
             None => {
-                let rest = write(buffer, position, column.heading, heading);
+                let rest = write(buffer, cell_area, column.heading, heading);
                 if at == cells[0].0 && list.rows.len() > room {
                     write(buffer, rest, &format!("  {room} of {}", list.rows.len()), QUIET);
                 }
@@ -261,11 +261,11 @@ fn draw_list(view: &View, list: &List<'_>, is_focused: bool, area: Rect, buffer:
         if at == sorted {
             // The sort indicator goes in the gap after the column, so that headings stay aligned with their values.
             let x = if column.width.is_some() {
-                position.right()
+                cell_area.right()
             } else {
-                position.x + column.heading.len() as u16
+                cell_area.x + column.heading.len() as u16
             };
-            let gap = Rect { x, width: 1, ..position }.intersection(buffer.area);
+            let gap = Rect { x, width: 1, ..cell_area }.intersection(buffer.area);
             write(buffer, gap, if is_reversed { "▴" } else { "▾" }, PLAIN);
         }
     }
@@ -277,22 +277,22 @@ fn draw_list(view: &View, list: &List<'_>, is_focused: bool, area: Rect, buffer:
         return;
     }
     for ((index, row), line) in list.rows.iter().enumerate().skip(from).zip(lines) {
-        for &(at, position) in &cells {
+        for &(at, cell_area) in &cells {
             let cell = &row.cells[at];
             let text = cell.to_string();
             let text = printable(&text);
-            let text = fit(&text, position.width);
+            let text = fit(&text, cell_area.width);
             let style = match cell {
                 _ if row.is_problem || cell.is_problem() => ALERT,
                 Cell::Text(_) | Cell::Id(_) => PLAIN,
                 _ if is_nothing(&text) => QUIET,
                 _ => PLAIN,
             };
-            let position = Rect { y: line.y, ..position };
+            let cell_area = Rect { y: line.y, ..cell_area };
             if list.columns[at].width.is_some() {
-                write_right(buffer, position, &text, style);
+                write_right(buffer, cell_area, &text, style);
             } else {
-                write(buffer, position, &text, style);
+                write(buffer, cell_area, &text, style);
             }
         }
         if is_focused && index == chosen {
@@ -321,13 +321,13 @@ fn place(columns: &[Column], sorted: usize, area: Rect) -> Vec<(usize, Rect)> {
     let figures = width(&shown) - names * NAME_MIN;
     let name = (area.width.saturating_sub(figures)).checked_div(names).unwrap_or(0).min(NAME_MAX);
     let mut x = area.x;
-    let position = |at: usize| {
+    let cell_area = |at: usize| {
         let width = columns[at].width.unwrap_or(name).min(area.right().saturating_sub(x));
-        let position = Rect { x, y: area.y, width, height: 1 };
+        let cell_area = Rect { x, y: area.y, width, height: 1 };
         x += width + GAP;
-        (at, position)
+        (at, cell_area)
     };
-    shown.into_iter().map(position).collect()
+    shown.into_iter().map(cell_area).collect()
 }
 
 /// The display width in terminal columns.

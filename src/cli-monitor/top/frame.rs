@@ -28,8 +28,8 @@ impl Frame {
         let smallest = Self { head: 1, gap: 0, foot: 0 };
         let has_enough = |frame: &Self, most: usize| {
             columns.iter().all(|lists| {
-                let requested: usize = lists.iter().map(|list| list.rows.len().clamp(1, most)).sum();
-                frame.rows(lists.len(), frame.body(height)) >= requested
+                let needed: usize = lists.iter().map(|list| list.rows.len().clamp(1, most)).sum();
+                frame.rows(lists.len(), frame.body(height)) >= needed
             })
         };
         let frame = [Self::WHOLE].into_iter().chain(smaller).find(|frame| has_enough(frame, ROWS_ENOUGH));
@@ -66,29 +66,28 @@ impl Frame {
             let at = lists.iter().position(|list| Some(list.kind) == focus).unwrap_or(0);
             lists = lists.into_iter().skip(at).take(1).collect();
         }
-        let requested: Vec<usize> = lists.iter().map(|list| list.rows.len().max(1)).collect();
-        let rows = allocate_rows(&requested, self.rows(lists.len(), area.height));
+        let needed: Vec<usize> = lists.iter().map(|list| list.rows.len().max(1)).collect();
+        let rows = allocate_rows(&needed, self.rows(lists.len(), area.height));
         let mut y = area.y;
-        let position = |(list, rows): (&'l List<'a>, usize)| {
-            let position = Rect { y, height: rows as u16 + 1, ..area };
-            y = position.bottom() + self.gap;
-            (list, position)
+        let list_area = |(list, rows): (&'l List<'a>, usize)| {
+            let list_area = Rect { y, height: rows as u16 + 1, ..area };
+            y = list_area.bottom() + self.gap;
+            (list, list_area)
         };
         lists
             .into_iter()
             .zip(rows)
-            .map(position)
-            .filter(|(_, position)| position.bottom() <= area.bottom())
+            .map(list_area)
+            .filter(|(_, list_area)| list_area.bottom() <= area.bottom())
             .collect()
     }
 }
 
 /// Max-min fair allocation of `room` rows.
-fn allocate_rows(requested: &[usize], room: usize) -> Vec<usize> {
-    let mut given = vec![0; requested.len()];
+fn allocate_rows(needed: &[usize], room: usize) -> Vec<usize> {
+    let mut given = vec![0; needed.len()];
     for _ in 0..room {
-        let neediest =
-            (0..requested.len()).filter(|&at| given[at] < requested[at]).min_by_key(|&at| given[at]);
+        let neediest = (0..needed.len()).filter(|&at| given[at] < needed[at]).min_by_key(|&at| given[at]);
         match neediest {
             Some(at) => given[at] += 1,
             None => break,

@@ -109,9 +109,9 @@ impl DirectoryListing {
 impl Node {
     /// Groups directories by node. Each node has one metadata log. A directory without one joins the node in its
     /// `meta.properties` or, if only one metadata log is given, that node.
-    pub fn all(surveyed: Vec<DirectoryListing>) -> Vec<Self> {
+    pub fn all(listings: Vec<DirectoryListing>) -> Vec<Self> {
         let (heads, others): (Vec<_>, Vec<_>) =
-            surveyed.into_iter().partition(DirectoryListing::has_metadata);
+            listings.into_iter().partition(DirectoryListing::has_metadata);
         let mut nodes: Vec<Self> =
             heads.into_iter().map(|head| Self { members: vec![head], has_metadata: true }).collect();
         for other in others {

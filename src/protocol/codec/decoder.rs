@@ -77,7 +77,7 @@ pub struct Decoder {
     end: usize,
     /// The memory left for collections.
     allowance: usize,
-    kind: Option<(usize, DecodeErrorKind)>,
+    error: Option<(usize, DecodeErrorKind)>,
 }
 
 impl Decoder {
@@ -90,7 +90,7 @@ impl Decoder {
     /// Decoded collections may use `allowance` bytes of memory.
     pub fn with_allowance(bytes: Bytes, allowance: usize) -> Self {
         let end = bytes.len();
-        Self { bytes, position: 0, end, allowance, kind: None }
+        Self { bytes, position: 0, end, allowance, error: None }
     }
 
     /// The memory allowance for a frame of `len` bytes: 64 KiB, plus 32 bytes per byte up to 8 MiB, and 4 per byte
@@ -117,20 +117,20 @@ impl Decoder {
 
     /// Whether an error is pending.
     pub fn failed(&self) -> bool {
-        self.kind.is_some()
+        self.error.is_some()
     }
 
     /// Takes the first error and its position. After an error, the decoder is at its end.
     pub fn take_error(&mut self) -> Option<(usize, DecodeErrorKind)> {
-        self.kind.take()
+        self.error.take()
     }
 
     /// Records an error, unless one is pending. Nothing can be read afterward.
     #[cold]
     #[inline(never)]
     pub fn fail(&mut self, kind: DecodeErrorKind) {
-        if self.kind.is_none() {
-            self.kind = Some((self.position, kind));
+        if self.error.is_none() {
+            self.error = Some((self.position, kind));
         }
         self.end = self.position;
     }
@@ -346,7 +346,7 @@ impl Decoder {
         let mut items = Vec::with_capacity(count);
         for _ in 0..count {
             items.push(read(self, version));
-            if self.kind.is_some() {
+            if self.error.is_some() {
                 break;
             }
         }
@@ -394,7 +394,7 @@ impl Decoder {
         let mut items = Vec::with_capacity(count);
         for _ in 0..count {
             items.push(self.string(flexible, field));
-            if self.kind.is_some() {
+            if self.error.is_some() {
                 break;
             }
         }
@@ -412,17 +412,17 @@ impl Decoder {
 
     /// Returns the next tag, and limits reading to its value. The previous value must have been read completely.
     pub fn next_tag(&mut self, tags: &mut Tags) -> Option<u32> {
-        if let Some(tag) = tags.current.filter(|_| self.kind.is_none() && self.remaining() > 0) {
+        if let Some(tag) = tags.current.filter(|_| self.error.is_none() && self.remaining() > 0) {
             self.fail(DecodeErrorKind::TagSize { tag, left: self.remaining() });
         }
-        if self.kind.is_some() {
+        if self.error.is_some() {
             return None;
         }
         self.end = tags.outer_end;
         tags.left = tags.left.checked_sub(1)?;
         let tag = self.unsigned_varint();
         let size = self.unsigned_varint() as usize;
-        if self.kind.is_some() {
+        if self.error.is_some() {
             return None;
         }
         if let Some(previous) = tags.current.filter(|&previous| previous >= tag) {

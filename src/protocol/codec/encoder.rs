@@ -77,7 +77,7 @@ pub struct Encoder {
     throttle_at: Option<usize>,
     /// Omit what the version cannot carry, instead of failing.
     lenient: bool,
-    kind: Option<EncodeErrorKind>,
+    error: Option<EncodeErrorKind>,
 }
 
 fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
@@ -151,14 +151,14 @@ impl Encoder {
     }
 
     pub fn take_error(&mut self) -> Option<EncodeErrorKind> {
-        self.kind.take()
+        self.error.take()
     }
 
     /// Records an error, unless one is pending.
     #[cold]
     #[inline(never)]
     pub fn fail(&mut self, kind: EncodeErrorKind) {
-        self.kind.get_or_insert(kind);
+        self.error.get_or_insert(kind);
     }
 
     /// Checks that a field missing from this version has its default value.

@@ -347,8 +347,8 @@ mod tests {
         (0..5_000).for_each(|_| record(&log, false, &long));
         let kept = next(&log.lines).await;
         assert!(kept.iter().all(|it| it["resource"].as_str().unwrap().len() == NAME_CHARACTERS_MAX));
-        let message = next(&log.lines).await;
-        assert_eq!(message[0]["lost"].as_u64().unwrap() + kept.len() as u64, 5_000);
+        let logged = next(&log.lines).await;
+        assert_eq!(logged[0]["lost"].as_u64().unwrap() + kept.len() as u64, 5_000);
         log.lines.end();
         assert_eq!(log.lines.next(1).await, None);
     }

@@ -109,10 +109,10 @@ impl Core {
 
     /// Resolves when the current image has been applied to the local partitions, or when the broker begins to stop.
     pub async fn metadata_applied(&self) {
-        let requested = self.image().end_offset();
+        let target_offset = self.image().end_offset();
         let mut applied = self.partitions.applied();
         tokio::select! {
-            _ = applied.wait_for(|applied| *applied >= requested) => {}
+            _ = applied.wait_for(|applied| *applied >= target_offset) => {}
             () = self.stopping() => {}
         }
     }

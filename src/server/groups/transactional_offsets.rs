@@ -51,8 +51,8 @@ impl GroupCoordinator {
         };
         let producer = (commit.producer_id, commit.producer_epoch);
         let request = Request::TxnOffsetCommit(commit);
-        let requested = ShardRequest { token: self.next_token(), client, version, request };
-        slot.submit_if(requested, |partition| match guard {
+        let shard_request = ShardRequest { token: self.next_token(), client, version, request };
+        slot.submit_if(shard_request, |partition| match guard {
             Some(guard) => partition.check_verified(producer, guard),
             None => Ok(()),
         })

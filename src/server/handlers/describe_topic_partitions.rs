@@ -81,11 +81,9 @@ fn page(
             Some(topic) => {
                 let mut partitions = topic.partitions.range(first..);
                 let taken = partitions.by_ref().take(left);
-                let standings = PartitionStates::of(core, image, topic);
+                let states = PartitionStates::of(core, image, topic);
                 let described: Vec<_> = taken
-                    .map(|(&index, partition)| {
-                        describe(standings.partition(index, partition), index, partition)
-                    })
+                    .map(|(&index, partition)| describe(states.partition(index, partition), index, partition))
                     .collect();
                 left -= described.len();
                 response.topics.push(topic_of(topic, described));

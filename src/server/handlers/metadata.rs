@@ -181,9 +181,9 @@ fn describe_requested(
 }
 
 fn describe(core: &Core, image: &Image, topic: &Topic) -> MetadataResponseTopic {
-    let standings = PartitionStates::of(core, image, topic);
+    let states = PartitionStates::of(core, image, topic);
     let partitions = topic.partitions.iter().map(|(&index, partition)| {
-        let state = standings.partition(index, partition);
+        let state = states.partition(index, partition);
         MetadataResponsePartition {
             error_code: state.error.code(),
             partition_index: index,

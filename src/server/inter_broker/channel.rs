@@ -161,12 +161,12 @@ impl<G: Batched> Channel<G> {
                 askers.push(questions.iter().map(G::key).zip(outcomes).collect::<Vec<_>>());
                 requests.push(G::request(questions));
             }
-            let completed = tokio::select! {
+            let received = tokio::select! {
                 biased;
                 Ok(_) = changes.wait_for(|image| self.end.is_gone(image)) => None,
-                completed = self.send(&mut connection, &options, requests) => Some(completed),
+                received = self.send(&mut connection, &options, requests) => Some(received),
             };
-            let responses = match completed {
+            let responses = match received {
                 Some(Ok(responses)) => responses,
                 Some(Err(error)) => {
                     warn!(broker = %self.end.address, "{} request failed: {error}", <G::Request as Request>::KEY.name());

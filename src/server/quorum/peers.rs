@@ -29,12 +29,12 @@ const FETCH_WITH_EPOCHS_FROM: i16 = 12;
 fn respond<M: Message + 'static>(
     service: &Arc<ControllerService>,
     mut call: Call,
-    requested: Result<Request, ErrorCode>,
+    decoded: Result<Request, ErrorCode>,
     rejected: fn(ErrorCode) -> M,
     response: fn(Response) -> Option<M>,
 ) -> Reply {
     call.forget_frame();
-    match requested {
+    match decoded {
         Err(code) => {
             let peer = &*call.peer.address;
             let api = call.key.name();
@@ -77,9 +77,9 @@ pub(super) fn vote(
             reject::<VoteRequest>(&call, &denied)
         };
     }
-    let requested = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
+    let decoded = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
         .and_then(|()| voted::from_request(&request).map(Request::Vote));
-    Ok(respond(service, call, requested, voted::rejected, |response| match response {
+    Ok(respond(service, call, decoded, voted::rejected, |response| match response {
         Response::Vote { error, leadership, granted } => Some(voted::response(error, &leadership, granted)),
         _ => None,
     }))
@@ -92,9 +92,9 @@ pub(super) fn begin_epoch(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: BeginQuorumEpochRequest = call.decode()?;
-    let requested = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
+    let decoded = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
         .and_then(|()| begin::from_request(&request).map(Request::BeginEpoch));
-    Ok(respond(service, call, requested, begin::rejected, |response| match response {
+    Ok(respond(service, call, decoded, begin::rejected, |response| match response {
         Response::BeginEpoch { error, leadership } => Some(begin::response(error, &leadership)),
         _ => None,
     }))
@@ -107,9 +107,9 @@ pub(super) fn end_epoch(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: EndQuorumEpochRequest = call.decode()?;
-    let requested = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
+    let decoded = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
         .and_then(|()| end::from_request(&request).map(Request::EndEpoch));
-    Ok(respond(service, call, requested, end::rejected, |response| match response {
+    Ok(respond(service, call, decoded, end::rejected, |response| match response {
         Response::EndEpoch { error, leadership } => Some(end::response(error, &leadership)),
         _ => None,
     }))
@@ -122,12 +122,12 @@ pub(super) fn fetch(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: FetchRequest = call.decode()?;
-    let requested = match call.version {
+    let decoded = match call.version {
         FETCH_WITH_EPOCHS_FROM.. => wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
             .and_then(|()| fetched::from_request(&request, call.version).map(Request::Fetch)),
         _ => Err(ErrorCode::InvalidRequest),
     };
-    Ok(respond(service, call, requested, fetched::rejected, |response| match response {
+    Ok(respond(service, call, decoded, fetched::rejected, |response| match response {
         Response::Fetch(content) => Some(fetched::response(content)),
         _ => None,
     }))
@@ -140,9 +140,9 @@ pub(super) fn fetch_snapshot(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: FetchSnapshotRequest = call.decode()?;
-    let requested = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
+    let decoded = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
         .and_then(|()| snapshot::from_request(&request).map(Request::FetchSnapshot));
-    Ok(respond(service, call, requested, snapshot::rejected, |response| match response {
+    Ok(respond(service, call, decoded, snapshot::rejected, |response| match response {
         Response::FetchSnapshot { error, leadership, snapshot: id, size, position, bytes } => {
             Some(snapshot::response(error, &leadership, id, size, position, bytes))
         }
@@ -157,10 +157,10 @@ pub(super) fn update_voter(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: UpdateRaftVoterRequest = call.decode()?;
-    let requested = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
+    let decoded = wire::check_cluster(request.cluster_id.as_ref(), &service.cluster_id)
         .map(|()| Request::UpdateVoter(update::from_request(&request)));
     let rejected = |code| update::response(code, &Default::default());
-    Ok(respond(service, call, requested, rejected, |response| match response {
+    Ok(respond(service, call, decoded, rejected, |response| match response {
         Response::UpdateVoter { error, leadership } => Some(update::response(error, &leadership)),
         _ => None,
     }))

@@ -68,13 +68,13 @@ pub async fn run(core: Arc<Core>, isr: Arc<IsrQueue>) {
             let half_ms = (core.config().replication.lag_time_max_ms / 2).clamp(1, CHECK_INTERVAL_MS_MAX);
             next_look = core.clock.elapsed() + Duration::from_millis(half_ms.unsigned_abs());
         }
-        let requested = isr.queue.take();
-        if !requested.is_empty() && !call(&core, &isr, &requested).await {
+        let queued = isr.queue.take();
+        if !queued.is_empty() && !call(&core, &isr, &queued).await {
             tokio::select! {
                 () = core.clock.wait(RETRY) => {}
                 () = core.stopping() => return,
             }
-            requested.iter().for_each(|partition| isr.enqueue(partition));
+            queued.iter().for_each(|partition| isr.enqueue(partition));
         }
     }
 }

@@ -75,7 +75,7 @@ fn write_here(slot: &Arc<Slot<Shard>>, marker: &Marker, partitions: &[Partition]
 async fn send_there(slot: Arc<Slot<Shard>>, marker: Marker, leader: i32, partitions: Vec<Partition>) {
     let image = slot.core.image();
     let query = writable(&marker, &partitions);
-    let completed = async {
+    let pending = async {
         let broker = image.broker(leader).ok_or(ErrorCode::NotLeaderOrFollower)?;
         slot.services.markers.others.call(&slot.core, broker, query).await
     };
@@ -85,16 +85,16 @@ async fn send_there(slot: Arc<Slot<Shard>>, marker: Marker, leader: i32, partiti
         })
     };
     let mut changes = slot.core.controller.changes();
-    let completed = tokio::select! {
+    let pending = tokio::select! {
         biased;
         () = slot.core.stopping() => return,
         Ok(_) = changes.wait_for(leads_none) => {
             // A duplicate marker is harmless.
             return slot.services.markers.send(&slot, vec![Marker { partitions, ..marker }]);
         }
-        completed = completed => completed,
+        pending = pending => pending,
     };
-    let marked = match completed {
+    let marked = match pending {
         Ok(mut codes) => {
             // A partition that is missing from the response was not written.
             let code = |partition: Partition| {

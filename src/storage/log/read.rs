@@ -105,8 +105,8 @@ impl Log {
             if first.last_offset >= upper {
                 return Ok(None);
             }
-            let requested = if at_least_one { max_bytes.max(first.size as usize) } else { max_bytes };
-            if (requested as u64) < first.size {
+            let read_len = if at_least_one { max_bytes.max(first.size as usize) } else { max_bytes };
+            if (read_len as u64) < first.size {
                 return Ok(None);
             }
             let segment_end = self.segments.get(slot + 1).map_or(self.log_end_offset, |next| next.base);
@@ -115,7 +115,7 @@ impl Log {
             } else {
                 segment.find(&self.location, upper)?.map_or(segment.size, |beyond| beyond.position)
             };
-            let allowed = first.position + (requested as u64).min(limit - first.position);
+            let allowed = first.position + (read_len as u64).min(limit - first.position);
             let (end, upper_bound) = if allowed < limit {
                 segment.end_of_read(&self.location, &first, allowed)?
             } else {

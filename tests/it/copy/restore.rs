@@ -155,7 +155,7 @@ fn a_time_truncates_before_the_first_later_batch_and_the_copy_gets_a_new_id() {
 }
 
 #[test]
-fn a_run_or_a_time_selects_the_old_line_of_a_recreated_topic() {
+fn a_run_or_a_time_selects_the_superseded_log_of_a_recreated_topic() {
     let source = Server::start(&[]);
     let now = now_ms();
     produce_at(&source, "t", now - 9_000);

@@ -65,11 +65,11 @@ pub fn offset_commit(coordinator: &GroupCoordinator, call: Call) -> Result<Reply
     let pending =
         coordinator.submit(Ok(allowed), client_of(&call), call.version, Request::OffsetCommit(request));
     Ok(reply_with(call, pending, move |outcome: Outcome<Response>| {
-        let completed = match outcome {
-            Ok(Response::OffsetCommit(completed)) => completed.topics,
+        let committed = match outcome {
+            Ok(Response::OffsetCommit(committed)) => committed.topics,
             outcome => reject_commit(&names, failure(&outcome)),
         };
-        response.topics = merged(response.topics, completed);
+        response.topics = merged(response.topics, committed);
         response
     }))
 }

@@ -50,11 +50,11 @@ pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError
         to_offset_commit(broker, &call.authorization, request, version);
     let names = commit.request.topics.clone();
     let finish = move |outcome: Outcome<Response>| {
-        let completed = match outcome {
-            Ok(Response::OffsetCommit(completed)) => completed.topics,
+        let committed = match outcome {
+            Ok(Response::OffsetCommit(committed)) => committed.topics,
             outcome => reject_commit(&names, failure(&outcome)),
         };
-        respond(merged(rejected, completed), version)
+        respond(merged(rejected, committed), version)
     };
     if commit.request.topics.is_empty() {
         return Ok(call.reply(&finish(Ok(Response::OffsetCommit(Default::default())))));

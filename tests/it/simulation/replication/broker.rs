@@ -158,7 +158,7 @@ impl Broker {
         &mut self,
         fetch: &ReplicaFetch,
         (leader_epoch, last_epoch): (i32, i32),
-        standings: &dyn Fn(i32) -> Option<BrokerStatus>,
+        status_of: &dyn Fn(i32) -> Option<BrokerStatus>,
         now_ms: i64,
     ) -> Body {
         let offsets = self.offsets();
@@ -178,7 +178,7 @@ impl Broker {
         if fetch.fetch_offset > offsets.end {
             return out_of_range;
         }
-        if leader.update_follower_fetch_state(fetch, &offsets, now_ms, standings).is_err() {
+        if leader.update_follower_fetch_state(fetch, &offsets, now_ms, status_of).is_err() {
             return Body::Rejected;
         }
         Body::Records { from: fetch.fetch_offset.0, end: offsets.end.0, high_watermark: self.high_watermark }
@@ -188,7 +188,7 @@ impl Broker {
     pub fn advance(
         &mut self,
         terms: &IsrParams,
-        standings: &dyn Fn(i32) -> Option<BrokerStatus>,
+        status_of: &dyn Fn(i32) -> Option<BrokerStatus>,
         flaw: Option<Flaw>,
     ) -> i64 {
         let offsets = self.offsets();
@@ -199,10 +199,10 @@ impl Broker {
                 _ => *terms,
             };
             let leader = match flaw {
-                Some(Flaw::ShrinksAlone) => &counting_the_proposal(leader, standings),
+                Some(Flaw::ShrinksAlone) => &counting_the_proposal(leader, status_of),
                 _ => leader,
             };
-            self.high_watermark = leader.high_watermark(&offsets, &terms, standings).0;
+            self.high_watermark = leader.high_watermark(&offsets, &terms, status_of).0;
         }
         before
     }
@@ -263,9 +263,9 @@ impl Broker {
 }
 
 /// A leader that takes its proposal for decided.
-fn counting_the_proposal(leader: &Leader, standings: &dyn Fn(i32) -> Option<BrokerStatus>) -> Leader {
+fn counting_the_proposal(leader: &Leader, status_of: &dyn Fn(i32) -> Option<BrokerStatus>) -> Leader {
     let mut decided = leader.clone();
-    if let Some(proposal) = leader.proposal(standings) {
+    if let Some(proposal) = leader.proposal(status_of) {
         decided.on_isr_committed(klamm_replication::CommittedIsr {
             leader_epoch: leader.epoch(),
             partition_epoch: leader.partition_epoch(),

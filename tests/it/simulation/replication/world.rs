@@ -220,9 +220,9 @@ impl World {
         let terms = self.terms();
         let flaw = self.flaw;
         let view = self.view_of(id);
-        let standings = |id: i32| view.brokers.get(&id).copied();
+        let status_of = |id: i32| view.brokers.get(&id).copied();
         let broker = self.at(id);
-        let before = broker.advance(&terms, &standings, flaw);
+        let before = broker.advance(&terms, &status_of, flaw);
         self.committed_by(id, before);
         let broker = self.at(id);
         let Role::Leader(leader) = &broker.role else { return };
@@ -356,13 +356,13 @@ impl World {
 
     fn serve(&mut self, to: i32, fetch: &ReplicaFetch, number: u64, epochs: (i32, i32)) {
         let view = self.view_of(to);
-        let standings = |id: i32| view.brokers.get(&id).copied();
+        let status_of = |id: i32| view.brokers.get(&id).copied();
         let now_ms = self.now_ms;
         let broker = self.at(to);
         if !broker.is_up {
             return;
         }
-        let body = broker.serve(fetch, epochs, &standings, now_ms);
+        let body = broker.serve(fetch, epochs, &status_of, now_ms);
         self.advance(to);
         if matches!(body, Body::Records { .. }) {
             self.to_judge.push((to, *fetch));
@@ -402,7 +402,7 @@ impl World {
         let at = self.random.below(self.to_judge.len());
         let (id, fetch) = self.to_judge.swap_remove(at);
         let view = self.view_of(id);
-        let standings = |id: i32| view.brokers.get(&id).copied();
+        let status_of = |id: i32| view.brokers.get(&id).copied();
         let is_mixed = self.flaw == Some(Flaw::MixesReplicaStates);
         let now_ms = self.now_ms;
         let broker = self.at(id);
@@ -412,9 +412,9 @@ impl World {
             // The incarnation is read from the metadata of now, the offset from the fetch of then.
             let broker_epoch = view.brokers[&fetch.replica].epoch;
             let forged = ReplicaFetch { broker_epoch, ..fetch };
-            let _ = leader.update_follower_fetch_state(&forged, &offsets, now_ms, &standings);
+            let _ = leader.update_follower_fetch_state(&forged, &offsets, now_ms, &status_of);
         }
-        leader.maybe_expand_isr(fetch.replica, &offsets, &standings);
+        leader.maybe_expand_isr(fetch.replica, &offsets, &status_of);
         self.advance(id);
     }
 
@@ -441,11 +441,11 @@ impl World {
             return;
         }
         let view = self.view_of(id);
-        let standings = |id: i32| -> Option<BrokerStatus> { view.brokers.get(&id).copied() };
+        let status_of = |id: i32| -> Option<BrokerStatus> { view.brokers.get(&id).copied() };
         let broker = self.at(id);
         let epoch = broker.epoch;
         let Role::Leader(leader) = &broker.role else { return };
-        let Some(proposal) = leader.proposal(&standings) else { return };
+        let Some(proposal) = leader.proposal(&status_of) else { return };
         self.messages.push(Message::Alter { from: id, epoch, proposal });
     }
 
