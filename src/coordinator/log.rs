@@ -29,7 +29,13 @@ pub fn batches_of(
     compression: Compression,
     batch_bytes_max: usize,
 ) -> Result<Vec<Bytes>, LogError> {
-    batches_by(ProducerState::NONE, records, (now_ms, compression, batch_bytes_max))
+    build_batches(
+        ProducerState::NONE,
+        records.iter().map(GroupRecord::encode),
+        now_ms,
+        compression,
+        batch_bytes_max,
+    )
 }
 
 impl Effects {
@@ -43,23 +49,23 @@ impl Effects {
         let in_transaction =
             |(id, epoch)| ProducerState { id, epoch, base_sequence: 0, is_transactional: true };
         let producer = self.producer.map_or(ProducerState::NONE, in_transaction);
-        batches_by(producer, &self.records, (now_ms, compression, batch_bytes_max))
+        build_batches(
+            producer,
+            self.records.iter().map(GroupRecord::encode),
+            now_ms,
+            compression,
+            batch_bytes_max,
+        )
     }
-}
-
-fn batches_by(
-    producer: ProducerState,
-    records: &[GroupRecord],
-    options: (i64, Compression, usize),
-) -> Result<Vec<Bytes>, LogError> {
-    build_batches(producer, records.iter().map(GroupRecord::encode), options)
 }
 
 /// Each batch has at most `batch_bytes_max` bytes, unless a single record is larger.
 pub(crate) fn build_batches(
     producer: ProducerState,
     records: impl Iterator<Item = Result<(Bytes, Option<Bytes>), EncodeError>>,
-    (now_ms, compression, batch_bytes_max): (i64, Compression, usize),
+    now_ms: i64,
+    compression: Compression,
+    batch_bytes_max: usize,
 ) -> Result<Vec<Bytes>, LogError> {
     let mut builder = BatchBuilder::new(compression).by(producer);
     let mut batches = Vec::with_capacity(1);

@@ -157,7 +157,8 @@ impl SessionCache {
     pub fn begin(
         &self,
         version: i16,
-        (session_id, epoch): (i32, i32),
+        session_id: i32,
+        epoch: i32,
         items: Vec<FetchItem>,
         forgotten: &[(TopicKey, i32)],
         now_ms: i64,
@@ -429,7 +430,7 @@ mod tests {
         ids: (i32, i32),
         items: Vec<FetchItem>,
     ) -> Result<FetchContext, ErrorCode> {
-        cache.begin(12, ids, items, &[], 0)
+        cache.begin(12, ids.0, ids.1, items, &[], 0)
     }
 
     /// A session over a-0 and b-0, after a full response.
@@ -471,7 +472,7 @@ mod tests {
         let rejected = |result: Result<FetchContext, ErrorCode>| result.unwrap_err();
         assert_eq!(rejected(begin(&cache, (id, 2), vec![])), ErrorCode::InvalidFetchSessionEpoch);
         assert_eq!(rejected(begin(&cache, (id ^ 1, 1), vec![])), ErrorCode::FetchSessionIdNotFound);
-        let with_ids = cache.begin(13, (id, 1), vec![], &[], 0);
+        let with_ids = cache.begin(13, id, 1, vec![], &[], 0);
         assert_eq!(rejected(with_ids), ErrorCode::FetchSessionTopicIdError);
         let first = begin(&cache, (id, 1), vec![]).unwrap();
         let second = begin(&cache, (id, 2), vec![]).unwrap();
@@ -491,7 +492,7 @@ mod tests {
         assert!(cache.is_empty());
         let id = opened(&cache);
         let forgotten: Vec<_> = ["a", "b"].map(|t| (item(t, 0, 0).topic, 0)).into();
-        let context = cache.begin(12, (id, 1), vec![], &forgotten, 0).unwrap();
+        let context = cache.begin(12, id, 1, vec![], &forgotten, 0).unwrap();
         assert_eq!(cache.finish(context, &[], Reader::Consumer, 0).unwrap(), (0, vec![]));
         assert!(cache.is_empty());
     }
@@ -501,7 +502,7 @@ mod tests {
         let cache = SessionCache::new(1, 1);
         let id = opened(&cache);
         let open_at = |now_ms| {
-            let context = cache.begin(12, (0, 0), vec![item("c", 0, 0)], &[], now_ms).unwrap();
+            let context = cache.begin(12, 0, 0, vec![item("c", 0, 0)], &[], now_ms).unwrap();
             cache.finish(context, &[outcome(0, 0)], Reader::Consumer, now_ms).unwrap().0
         };
         assert_eq!(open_at(EVICTION_MS), 0, "the client goes on without a session");
@@ -515,7 +516,7 @@ mod tests {
         let open = |reader, partitions, now_ms| {
             let items = (0..partitions).map(|partition| item("t", partition, 0)).collect::<Vec<_>>();
             let outcomes = vec![outcome(0, 0); items.len()];
-            let context = cache.begin(12, (0, 0), items, &[], now_ms).unwrap();
+            let context = cache.begin(12, 0, 0, items, &[], now_ms).unwrap();
             cache.finish(context, &outcomes, reader, now_ms).unwrap().0
         };
         // Whether the session exists. The check itself counts as a use.

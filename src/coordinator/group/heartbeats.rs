@@ -80,7 +80,7 @@ pub(super) fn check_ids(
 }
 
 /// `key` is the setting that limits the group to `max` members.
-pub(super) fn check_size((key, max): (&str, usize), size: usize, is_member: bool) -> Result<(), ApiError> {
+pub(super) fn check_size(key: &str, max: usize, size: usize, is_member: bool) -> Result<(), ApiError> {
     if size >= max && !is_member {
         return Err(ApiError::new(
             ErrorCode::GroupMaxSizeReached,

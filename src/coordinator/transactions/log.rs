@@ -16,7 +16,7 @@ pub fn batches_of(
     batch_bytes_max: usize,
 ) -> Result<Vec<Bytes>, LogError> {
     let encoded = records.iter().map(TransactionRecord::encode);
-    build_batches(ProducerState::NONE, encoded, (now_ms, Compression::NONE, batch_bytes_max))
+    build_batches(ProducerState::NONE, encoded, now_ms, Compression::NONE, batch_bytes_max)
 }
 
 /// Applies the records at or after `from` to a shard. A truncated last batch is left for the next call. Returns the

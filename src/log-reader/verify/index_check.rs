@@ -242,16 +242,20 @@ impl IndexCheck {
             return Ok(self.report);
         }
         let Self { offset_path, time_path, offsets, times, mut report, .. } = self;
-        let severity = (self.severity, self.unfinished_severity);
-        let state = (is_growing, self.may_end_in_zeros);
+        let rules = TailRules {
+            severity: self.severity,
+            unfinished_severity: self.unfinished_severity,
+            is_growing,
+            may_end_in_zeros: self.may_end_in_zeros,
+        };
         if let Some(mut offsets) = offsets {
-            left_over(&mut offsets, &offset_path, severity, state, &mut report, |entry| entry.offset)?;
+            left_over(&mut offsets, &offset_path, rules, &mut report, |entry| entry.offset)?;
         }
         if let Some(mut times) = times {
             if self.begins_in_1970 && times.slot() == 0 && times.len() == TIME_ENTRY_SIZE {
                 times.next();
             }
-            left_over(&mut times, &time_path, severity, state, &mut report, |entry| entry.offset)?;
+            left_over(&mut times, &time_path, rules, &mut report, |entry| entry.offset)?;
             report.is_unclosed = self.may_end_in_zeros && times.position() < times.len();
             report.time_slots = report.time_slots.map(|(from, _)| (from, times.slot()));
         }
@@ -259,15 +263,25 @@ impl IndexCheck {
     }
 }
 
+/// How the end of an index is judged.
+#[derive(Clone, Copy)]
+struct TailRules {
+    severity: Severity,
+    /// For entries beyond the end of the log.
+    unfinished_severity: Severity,
+    is_growing: bool,
+    may_end_in_zeros: bool,
+}
+
 /// Checks what follows the last index entry that points into the log.
 fn left_over<T: Entry, const N: usize>(
     entries: &mut Entries<T, N>,
     path: &Path,
-    (severity, unfinished_severity): (Severity, Severity),
-    (is_growing, may_end_in_zeros): (bool, bool),
+    rules: TailRules,
     report: &mut IndexReport,
     offset: impl Fn(&T) -> Offset,
 ) -> io::Result<()> {
+    let TailRules { severity, unfinished_severity, is_growing, may_end_in_zeros } = rules;
     let finding = |what: String| Finding::damage(path, what, Remedy::RebuildIndex).with_severity(severity);
     let at = entries.position();
     let mut beyond = None;

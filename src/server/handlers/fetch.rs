@@ -52,12 +52,18 @@ pub fn handle(broker: &Arc<Broker>, _: &mut Session, mut call: Call) -> Result<R
     let request: FetchRequest = call.decode()?;
     let items = items_of(&request, call.version);
     let forgotten = forgotten_of(&request, call.version);
-    let session = (request.session_id, request.session_epoch);
-    let context =
-        match broker.sessions.begin(call.version, session, items, &forgotten, broker.core.clock.now_ms()) {
-            Ok(context) => context,
-            Err(error) => return Ok(call.reply(&rejected(error))),
-        };
+    let now_ms = broker.core.clock.now_ms();
+    let context = match broker.sessions.begin(
+        call.version,
+        request.session_id,
+        request.session_epoch,
+        items,
+        &forgotten,
+        now_ms,
+    ) {
+        Ok(context) => context,
+        Err(error) => return Ok(call.reply(&rejected(error))),
+    };
     call.forget_frame();
     let fetch = Fetch::new(broker, call, &request, context);
     let attempt = fetch.read(broker, true);

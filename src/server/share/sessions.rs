@@ -125,7 +125,8 @@ impl SharePartitionManager {
     /// `group.share.max.share.sessions`.
     pub fn open(
         self: &Arc<Self>,
-        (group, member): (AuthorizedGroup<'_>, &str),
+        group: AuthorizedGroup<'_>,
+        member: &str,
         connection: &mut Option<Arc<ShareConnection>>,
     ) -> Result<(), ApiError> {
         let mut groups = self.groups.lock();
@@ -151,7 +152,8 @@ impl SharePartitionManager {
     /// Begins the next request of a session, after checking its epoch.
     pub fn turn(
         &self,
-        (group, member): (AuthorizedGroup<'_>, &str),
+        group: AuthorizedGroup<'_>,
+        member: &str,
         epoch: i32,
     ) -> Result<SessionRequest, ApiError> {
         let settings = self.delivery_settings(group.name());

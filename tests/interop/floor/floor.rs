@@ -143,10 +143,12 @@ impl Floor {
                 continue;
             }
             if from == to {
-                (from, to) = (0, 0);
+                from = 0;
+                to = 0;
             } else if buffer.len() - from < size {
                 buffer.copy_within(from..to, 0);
-                (from, to) = (0, to - from);
+                to -= from;
+                from = 0;
             }
             if buffer.len() < size {
                 buffer.resize(size.next_power_of_two(), 0);
@@ -286,7 +288,8 @@ impl Log {
         drop(end);
         self.file.sync_data().unwrap();
         let mut end = self.end.lock().unwrap();
-        (end.synced_offset, end.is_syncing) = (up_to, false);
+        end.synced_offset = up_to;
+        end.is_syncing = false;
         self.sync_ended.notify_all();
     }
 

@@ -347,7 +347,7 @@ pub(super) fn not_a_consumer_group(group_id: &str) -> ApiError {
 }
 
 fn check_size(step: &Step<'_>, size: usize, is_member: bool) -> Result<(), ApiError> {
-    heartbeats::check_size(("group.consumer.max.size", step.settings.consumer_max_size), size, is_member)
+    heartbeats::check_size("group.consumer.max.size", step.settings.consumer_max_size, size, is_member)
 }
 
 fn check_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>) -> Result<(), ApiError> {

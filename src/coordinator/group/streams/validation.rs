@@ -169,8 +169,9 @@ impl StreamsGroup {
                 Err(unreleased_instance(member_id, instance_id, holder))
             };
         }
-        let limit = ("group.streams.max.size", step.settings.streams.max_size);
-        check_size(limit, self.members.len(), self.members.contains_key(member_id)).map(|()| None)
+        let max = step.settings.streams.max_size;
+        check_size("group.streams.max.size", max, self.members.len(), self.members.contains_key(member_id))
+            .map(|()| None)
     }
 
     /// The progress of the member that has sent a request other than a join.

@@ -152,7 +152,7 @@ pub fn batches_of(
     batch_bytes_max: usize,
 ) -> Result<Vec<Bytes>, LogError> {
     let encoded = records.iter().map(StateRecord::encode);
-    build_batches(ProducerState::NONE, encoded, (now_ms, compression, batch_bytes_max))
+    build_batches(ProducerState::NONE, encoded, now_ms, compression, batch_bytes_max)
 }
 
 /// Applies the complete batches at or after `from` to a shard, and returns the offset after the last. A malformed

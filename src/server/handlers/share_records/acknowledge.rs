@@ -43,14 +43,14 @@ fn begin(
     call: &Call,
     request: &ShareAcknowledgeRequest,
 ) -> Result<SessionRequest, ApiError> {
-    let who = identify(shares, call, request.group_id.as_deref(), request.member_id.as_deref())?;
+    let (group, member) = identify(shares, call, request.group_id.as_deref(), request.member_id.as_deref())?;
     if request.share_session_epoch == OPENING_EPOCH {
         return Err(ApiError::new(
             ErrorCode::InvalidShareSessionEpoch,
             "only ShareFetch can open a share session",
         ));
     }
-    let mut turn = shares.turn(who, request.share_session_epoch)?;
+    let mut turn = shares.turn(group, member, request.share_session_epoch)?;
     turn.is_uncounted =
         request.share_session_epoch == CLOSING_EPOCH && uncounted::is_in(&request.unknown_tags);
     Ok(turn)

@@ -117,7 +117,8 @@ impl Fetch {
         request: &ShareFetchRequest,
         acknowledges: bool,
     ) -> Result<Self, ApiError> {
-        let who = identify(shares, call, request.group_id.as_deref(), request.member_id.as_deref())?;
+        let (group, member) =
+            identify(shares, call, request.group_id.as_deref(), request.member_id.as_deref())?;
         let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
         if request.is_renew_ack && limits != [0; 4] {
             return Err(invalid(
@@ -129,13 +130,13 @@ impl Fetch {
             if acknowledges {
                 return Err(invalid("the request that opens a share session cannot carry acknowledgements"));
             }
-            shares.open(who, &mut session.shares)?;
+            shares.open(group, member, &mut session.shares)?;
         }
         let quota_bytes = call.charge.as_ref().map_or(usize::MAX, Charge::fetch_bytes_max);
         let bytes = usize::try_from(request.max_bytes).unwrap_or(0);
         let bytes = bytes.min(shares.core.config().fetch_max_bytes as usize).min(quota_bytes);
         let mut fetch = Self {
-            turn: shares.turn(who, epoch)?,
+            turn: shares.turn(group, member, epoch)?,
             slots: Vec::new(),
             parts: BTreeMap::new(),
             room: ResponseSpace { bytes, is_empty: true },
