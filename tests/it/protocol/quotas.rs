@@ -22,6 +22,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
+use crate::support::Deadline;
 use crate::support::in_process::{Client, TestBroker, batch, name_of, now_ms, produce_request};
 
 /// What [`Client`] calls itself.
@@ -73,7 +74,9 @@ impl Fixture {
     async fn passes_until<T>(&self, future: impl Future<Output = T>) -> (T, Duration) {
         let start = self.clock.elapsed();
         let moving = async {
+            let deadline = Deadline::new("the throttled request is served");
             loop {
+                deadline.check();
                 tokio::task::yield_now().await;
                 self.clock.advance(Duration::from_millis(1));
             }
