@@ -54,6 +54,10 @@ pub(super) fn valid_prefix(
             valid.damage = Some(ConsumeError::Corrupt { offset, next, why });
             break;
         }
+        // Nothing confirms a gap before the last batch. The broker checks it once that batch is the first of a response.
+        if base > offset && following.is_none() && previous_end == offset {
+            break;
+        }
         valid.bytes += batch.bytes.len();
         previous_end = end;
         // A broker may include a batch before the position; it does not move the position.

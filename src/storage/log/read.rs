@@ -96,10 +96,17 @@ impl Log {
         }
         for slot in self.segment_slot(from)..self.segments.len() {
             let segment = &self.segments[slot];
-            let found = if known.is_some() { known.take() } else { segment.find(&self.location, from)? };
+            let segment_end = self.segments.get(slot + 1).map_or(self.log_end_offset, |next| next.base);
+            let follows_gap = |batch: &ScannedBatch| batch.base_offset > from && batch.header.is_some();
+            let mut found =
+                if known.is_some() { known.take() } else { segment.find(&self.location, from)? };
+            if let Some(batch) = found.filter(follows_gap) {
+                found =
+                    segment.confirm_gap(&self.location, from, batch, segment_end, self.may_have_gaps())?;
+            }
             // After the last batch of a segment, continue with the next segment.
             let Some(first) = found else { continue };
-            if first.base_offset > from && first.header.is_some() {
+            if follows_gap(&first) {
                 self.log_gap(slot, from..first.base_offset);
             }
             if first.last_offset >= upper {
@@ -109,7 +116,6 @@ impl Log {
             if (read_len as u64) < first.size {
                 return Ok(None);
             }
-            let segment_end = self.segments.get(slot + 1).map_or(self.log_end_offset, |next| next.base);
             let limit = if upper >= segment_end {
                 segment.size
             } else {
@@ -132,11 +138,15 @@ impl Log {
         Ok(None)
     }
 
+    /// Whether the log is or was compacted.
+    fn may_have_gaps(&self) -> bool {
+        self.options.compact || self.cleaner_point.is_some()
+    }
+
     /// Logs, once per segment, that a read skipped a gap that compaction cannot explain. The read succeeds: the
     /// protocol cannot report the gap, and an error would block the consumer forever.
     fn log_gap(&self, slot: usize, gap: Range<Offset>) {
-        let is_compacted = self.options.compact || self.cleaner_point.is_some();
-        if !is_compacted && !self.segments[slot].has_logged_gap.replace(true) {
+        if !self.may_have_gaps() && !self.segments[slot].has_logged_gap.replace(true) {
             let why = "a reader skips a gap in a log that was never compacted";
             tracing::error!("{}", Damage::new(DamageKind::Missing, &self.location.dir, gap, why));
         }

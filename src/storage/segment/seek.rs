@@ -109,6 +109,34 @@ impl Segment {
         }
     }
 
+    /// Checks a batch that starts after the requested offset `from` against what follows it, because no checksum covers a
+    /// base offset. If that is corrupt, fails, or returns the right batch if `from` is certainly past the corrupt one.
+    pub(crate) fn confirm_gap(
+        &self,
+        location: &LogLocation,
+        from: Offset,
+        found: ScannedBatch,
+        segment_end: Offset,
+        is_compacted: bool,
+    ) -> Result<Option<ScannedBatch>, StorageError> {
+        let mut window = [0; LOOKUP_WINDOW];
+        let mut scanner = self.scan(location, found.end(), &mut window)?;
+        let next = if found.end() < self.size {
+            scanner.next_base_offset().map_err(|error| self.read_error(location, error))?
+        } else {
+            Some(segment_end)
+        };
+        let Some(next) = next.filter(|next| *next <= found.last_offset) else { return Ok(Some(found)) };
+        // After a gap that compaction has left, the next batch may be the corrupt one.
+        let is_past = next == from || (!is_compacted && self.base < next && next < from);
+        if is_past && let Ok(later) = scanner.seek(from) {
+            return Ok(later);
+        }
+        let why = format!("the batch's base offset {} is out of order", found.base_offset);
+        let damage = Damage::new(DamageKind::Corrupt, &location.dir, from..next.max(from), why);
+        Err(damage.in_file(location.file(self.base, Suffix::Log)).at(found.position).into())
+    }
+
     /// The last indexed position of a complete batch that starts at or before `offset`, or 0.
     pub(crate) fn confirmed_position(
         &self,

@@ -288,6 +288,26 @@ fn the_cleaner_does_not_hide_that_the_only_segment_was_emptied() {
 }
 
 #[test]
+fn a_corrupt_base_offset_at_the_end_of_a_segment_makes_a_group_skip_nothing() {
+    let cwd = WorkingDir::new();
+    cwd.klamm(&["topics", "create", "t", "-d", "d"]).succeeded();
+    cwd.produce("0", "a", 1);
+    let file = cwd.path(&segment("d/t-0", 0));
+    let second_batch = fs::metadata(&file).unwrap().len();
+    cwd.produce("0", "b", 1);
+    cwd.klamm(&["configs", "set", "topic:t", "segment.ms=1", "-d", "d"]).succeeded();
+    cwd.produce("0", "c", 20);
+    File::options().write(true).open(file).unwrap().write_at(&[9], second_batch + 7).unwrap();
+
+    let consume = ["consume", "t", "-g", "g", "-e", "-d", "d"];
+    let output = cwd.klamm(&consume);
+    assert!(matches!(output.code, Some(1 | 3)) && output.err.contains("offset 1"), "{output:?}");
+    assert_eq!(output.out, "a0\n");
+    cwd.klamm(&["groups", "reset", "g", "t:0", "--to", "2", "--execute", "-d", "d"]).succeeded();
+    assert_eq!(cwd.klamm(&consume).out.lines().count(), 20);
+}
+
+#[test]
 fn retention_of_the_segment_before_a_lost_one_does_not_hide_the_loss() {
     let cwd = WorkingDir::with_topic(&[]);
     cwd.save("input", "old");
