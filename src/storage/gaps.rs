@@ -151,11 +151,8 @@ impl<'a> GapDetector<'a> {
         if self.state.is_compacted() && !self.is_beyond_cleaner_point(gap) {
             return Ok(EXPLAINED);
         }
-        // The cleaner's checkpoint is written after its segments.
-        let may_have_crashed = self.state.is_compacted() && self.state.directory == State::Unclean;
-        let kind = if may_have_crashed { DamageKind::Possible } else { DamageKind::Missing };
         if self.state.is_compacted() && !self.is_copy() && self.starts_with_filler(gap.end)? {
-            return Ok(lost(kind));
+            return Ok(lost(DamageKind::Missing));
         }
         let Some(required) = self.signs_required(is_inside) else { return Ok(lost(DamageKind::Missing)) };
         if gap.start < self.compacted_until {
@@ -166,8 +163,10 @@ impl<'a> GapDetector<'a> {
             self.compacted_until = until;
             return Ok(GapVerdict::Explained { until });
         }
+        // The cleaner's checkpoint is written after its segments.
+        let may_have_crashed = self.state.is_compacted() && self.state.directory == State::Unclean;
         let is_undecided = self.state.policy == CleanupPolicy::Unknown && signs > 0;
-        Ok(lost(if is_undecided { DamageKind::Possible } else { kind }))
+        Ok(lost(if may_have_crashed || is_undecided { DamageKind::Possible } else { DamageKind::Missing }))
     }
 
     /// A segment in the gap whose time index shows that it had records.

@@ -282,9 +282,13 @@ fn the_cleaner_does_not_hide_that_the_only_segment_was_emptied() {
 
     let output = cwd.klamm(&["topics", "create", "other", "-d", "d"]);
     assert!(output.err.contains("00000000000000000000.log") && output.err.contains("empty"), "{output:?}");
+    fs::remove_file(cwd.path("d/.kafka_cleanshutdown")).unwrap();
     for output in cwd.read_all() {
         assert_eq!(output.code, Some(3), "{output:?}");
     }
+    cwd.klamm(&["verify", "--repair", "d"]);
+    cwd.produce("1", "other", 1);
+    assert_eq!(cwd.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]).succeeded(), "a0\nb0\nc0\n");
 }
 
 #[test]
