@@ -26,7 +26,7 @@ pub(super) fn describe(
             let mut group = DescribedGroup { group_id: requested.group_id.clone(), ..Default::default() };
             match authorization.group(Operation::Describe, &requested.group_id) {
                 Ok(allowed) => {
-                    group.unknown_tags = encode(&partitions(shares, authorization, allowed.name()))
+                    group.unknown_tags = encode(&partitions(shares, authorization, allowed.name()));
                 }
                 Err(denied) => group.error_code = ErrorCode::from(denied).code(),
             }
