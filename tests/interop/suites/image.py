@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from containers import HOST, HOSTNAME, Container, Image
-from harness import HERE, PEERS_HOME, Book, Mismatch, World, expect, expect_in
+from harness import HERE, PEERS_HOME, ROOT, Book, Mismatch, World, expect, expect_in, shorten
 
 MODULES = HERE / "drivers/modules"
 SIZE_MAX = 20_000_000
@@ -27,7 +27,7 @@ def cases(world: World, book: Book) -> None:
     starts = book.case("the modules say how they start a container", modules)
     if not image or not starts:
         return
-    book.case("it is small", small, image)
+    book.case("it is small", small, world.folder / "shipped")
     for start in starts:
         book.case(start["name"], serves_clients, image, start)
     book.case("without a variable", alone, image, "")
@@ -40,8 +40,12 @@ def cases(world: World, book: Book) -> None:
     book.case("many starts", many_starts, image, starts, int(os.environ.get("IMAGE_STARTS", "20")))
 
 
-def small(image: Image) -> None:
-    size = image.archive.stat().st_size
+def small(folder: Path) -> None:
+    """The image as it is shipped: with the binary of `packages/binary`, which is smaller than the one under test."""
+    packed = subprocess.run([ROOT / "packages/image", folder], capture_output=True, text=True)
+    if packed.returncode != 0:
+        raise Mismatch(f"packages/image: exit {packed.returncode}\n    {shorten(packed.stderr)}")
+    size = Path(packed.stdout.strip()).stat().st_size
     print(f"        {size:,} bytes", flush=True)
     if size > SIZE_MAX:
         raise Mismatch(f"{size:,} bytes are more than {SIZE_MAX:,}")

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from harness import ROOT, Book, Mismatch, World, expect, expect_in, klamm, shorten, wait_until
+from harness import ROOT, Book, Mismatch, World, expect, expect_in, klamm, shorten, stripped_klamm, wait_until
 
 PYTEST = """
 import klamm
@@ -83,7 +83,7 @@ def run(*command: Any, **options: Any) -> str:
 
 def make(kind: str, folder: Path) -> Path:
     """One script makes one package, and prints its path."""
-    command: list[str | Path] = [ROOT / "packages" / kind, "--binary", klamm(), folder]
+    command: list[str | Path] = [ROOT / "packages" / kind, "--binary", stripped_klamm(folder / "binary"), folder]
     package = Path(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.strip())
     print(f"        {package.name}: {package.stat().st_size / 1e6:.1f} MB", flush=True)
     return package
@@ -178,12 +178,14 @@ def release() -> str:
 
 
 def verify_unit(root: Path) -> None:
-    """systemd knows every line of the unit file. It looks for the program where it is in the new system."""
+    """systemd knows every line of the unit files. It looks for the program where it is in the new system."""
     if shutil.which("systemd-analyze"):
-        unit = root / "klamm.service"
-        unit.write_text((root / "usr/lib/systemd/system/klamm.service").read_text().replace("/usr/bin/klamm", f"{root}/usr/bin/klamm"))
-        expect("systemd-analyze on the unit", run("systemd-analyze", "verify", "--man=no", unit), "")
-        unit.unlink()
+        units = [root / name for name in ("klamm.service", "klamm-backup.service", "klamm-backup.timer")]
+        for unit in units:
+            unit.write_text((root / "usr/lib/systemd/system" / unit.name).read_text().replace("/usr/bin/klamm", f"{root}/usr/bin/klamm"))
+        expect("systemd-analyze on the units", run("systemd-analyze", "verify", "--man=no", *units), "")
+        for unit in units:
+            unit.unlink()
 
 
 def lint(package: Path) -> None:
