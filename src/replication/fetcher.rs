@@ -18,7 +18,7 @@ use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use klamm_protocol::{ErrorCode, Records};
-use klamm_storage::EpochEnd;
+use klamm_storage::{EpochEnd, LogDirectory, StorageError};
 use klamm_types::{BrokerId, Clock, LeaderEpoch, Offset, duration_of_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -30,6 +30,7 @@ use super::follower::{FetchPosition, FetchedData, FollowerAppend};
 use super::follower_session::{Key, Session, SessionResponse, key_of};
 use super::leader::LogOffsets;
 use super::partition::{Partition, PartitionError};
+use super::refetch::Refetch;
 use super::throttle::Throttle;
 
 /// The special timestamps of ListOffsets.
@@ -66,6 +67,8 @@ pub trait FetcherContext: Send + Sync + 'static {
     fn clock(&self) -> &Arc<dyn Clock>;
     /// Whether this broker's replica is in the ISR.
     fn is_in_sync(&self, partition: &Partition) -> bool;
+    /// The log directory that has the partition's log.
+    fn directory_of(&self, partition: &Partition) -> Option<Arc<LogDirectory>>;
     /// Reports an error that may indicate a disk failure.
     fn note_failure(&self, partition: &Partition, error: &PartitionError);
     /// Checkpoints the log start offsets of all partitions. Blocks until they are durable.
@@ -115,6 +118,10 @@ pub(super) struct ReplicaFetcher {
     delayed: HashMap<Key, Duration>,
     /// Consecutive leadership errors per partition.
     leader_mismatches: HashMap<Key, u32>,
+    /// The compacted partitions whose logs are being fetched again. A log is not `Sync` without a lock.
+    refetches: HashMap<Key, Mutex<Refetch>>,
+    /// When the fetcher began to fill the logs of compacted partitions that were empty.
+    begun_ms: HashMap<Key, i64>,
     /// The leader is unreachable, and that has been logged.
     is_disconnected: bool,
     /// The earliest time to cancel another fetch in flight.
@@ -141,6 +148,8 @@ impl ReplicaFetcher {
             partitions: HashMap::new(),
             delayed: HashMap::new(),
             leader_mismatches: HashMap::new(),
+            refetches: HashMap::new(),
+            begun_ms: HashMap::new(),
             is_disconnected: false,
             may_cancel_at: Duration::ZERO,
             has_unstored_starts: false,
@@ -195,6 +204,8 @@ impl ReplicaFetcher {
                 Command::End(key) => {
                     self.delayed.remove(&key);
                     self.leader_mismatches.remove(&key);
+                    self.refetches.remove(&key);
+                    self.begun_ms.remove(&key);
                     self.session.forget(key);
                     self.partitions.remove(&key);
                 }
@@ -251,9 +262,10 @@ impl ReplicaFetcher {
         self.store_log_starts().await;
         let config = self.context.config();
         let positions = |key: &Key| {
-            self.partitions
-                .get(key)
-                .and_then(|partition| Some((partition.position()?, partition.id().clone())))
+            let partition = self.partitions.get(key)?;
+            let own = partition.position()?;
+            let again = self.refetches.get(key).and_then(|refetch| refetch.lock().position(own));
+            Some((again.unwrap_or(own), partition.id().clone()))
         };
         let mut request = self.session.request(self.leader, positions);
         if self.session.is_empty() {
@@ -356,14 +368,21 @@ impl ReplicaFetcher {
         data: PartitionData,
     ) {
         let Some(partition) = self.partitions.get(&key).cloned() else { return };
-        let outcome = match ErrorCode::from_wire(data.error_code) {
-            ErrorCode::None => self.append_records(&partition, key, requested, data).await,
-            ErrorCode::OffsetOutOfRange => {
+        let code = ErrorCode::from_wire(data.error_code);
+        let refetch =
+            self.refetches.remove(&key).map(Mutex::into_inner).filter(|it| it.position(*requested).is_some());
+        let outcome = match (code, refetch) {
+            (ErrorCode::None, Some(refetch)) => self.refetch(refetch, &partition, requested, data).await,
+            (ErrorCode::None, None) => self.append_records(&partition, key, requested, data).await,
+            // The error says nothing about the partition's own log, which is fetched next.
+            (ErrorCode::OffsetOutOfRange, Some(_)) => Ok(false),
+            (ErrorCode::OffsetOutOfRange, None) => {
                 self.session.touch(key);
                 self.has_unstored_starts = true;
                 self.resume(connection, &partition, requested).await
             }
-            code => {
+            (code, refetch) => {
+                self.refetches.extend(refetch.map(|refetch| (key, Mutex::new(refetch))));
                 debug!(partition = %partition.id(), leader = %self.leader, "the leader returned a fetch error for the partition: {}", code.name());
                 if is_leadership_error(code) {
                     return self.delay_for_leader_mismatch(key);
@@ -403,18 +422,15 @@ impl ReplicaFetcher {
             }
             return Ok(true);
         }
-        let bytes = match &data.records {
-            Some(Records::Inline(bytes)) => bytes.clone(),
-            _ => bytes::Bytes::new(),
-        };
-        let sent = FetchedData {
-            bytes: &bytes,
-            high_watermark: Offset(data.high_watermark),
-            log_start_offset: Offset(data.log_start_offset),
-        };
+        let sent = fetched_data(&data);
+        if let Some(refetch) = self.begin_refetch(partition, requested, &sent, now_ms)? {
+            self.refetches.insert(key, Mutex::new(refetch));
+            self.session.touch(key);
+            return Ok(true);
+        }
         let begins_later = sent.log_start_offset > requested.log_start_offset;
         self.has_unstored_starts |= begins_later;
-        if !bytes.is_empty() || begins_later {
+        if !sent.bytes.is_empty() || begins_later {
             self.session.touch(key);
         }
         let taken = partition.append_fetched(requested, &sent, now_ms)?;
@@ -426,7 +442,62 @@ impl ReplicaFetcher {
                 Err(_) => return Ok(false),
             }
         }
-        Ok(!self.should_throttle(partition, bytes.len()))
+        Ok(!self.should_throttle(partition, sent.bytes.len()))
+    }
+
+    /// `None` if the response may be appended to the partition's own log.
+    fn begin_refetch(
+        &mut self,
+        partition: &Partition,
+        requested: &FetchPosition,
+        sent: &FetchedData<'_>,
+        now_ms: i64,
+    ) -> Result<Option<Refetch>, StorageError> {
+        // The cleaner stays below the high watermark, and so behind every in-sync replica.
+        if requested.fetch_offset >= sent.high_watermark
+            || !partition.config().cleanup_policy.compact
+            || self.context.is_in_sync(partition)
+        {
+            return Ok(None);
+        }
+        let key = key_of(partition);
+        if requested.fetch_offset == requested.log_start_offset {
+            self.begun_ms.insert(key, now_ms);
+            return Ok(None);
+        }
+        if !partition.may_miss_tombstones(requested, sent, self.begun_ms.get(&key).copied(), now_ms)? {
+            return Ok(None);
+        }
+        let Some(directory) = self.context.directory_of(partition) else { return Ok(None) };
+        Refetch::begin(partition, directory, requested, sent.log_start_offset, now_ms).map(Some)
+    }
+
+    async fn refetch(
+        &mut self,
+        mut refetch: Refetch,
+        partition: &Arc<Partition>,
+        requested: &FetchPosition,
+        data: PartitionData,
+    ) -> Result<bool, PartitionError> {
+        let key = key_of(partition);
+        self.session.touch(key);
+        if data.diverging_epoch.end_offset >= 0 {
+            return Ok(false);
+        }
+        let size = fetched_data(&data).bytes.len();
+        let now_ms = self.context.clock().now_ms();
+        let requested = *requested;
+        let shared = Arc::clone(partition);
+        let taking = spawn_blocking(move || {
+            let goes_on = refetch.take(&shared, &requested, &fetched_data(&data), now_ms)?;
+            Ok::<_, PartitionError>(goes_on.then_some(refetch))
+        });
+        let Ok(taken) = taking.await else { return Ok(false) };
+        match taken? {
+            Some(refetch) => drop(self.refetches.insert(key, Mutex::new(refetch))),
+            None => self.has_unstored_starts = true,
+        }
+        Ok(!self.should_throttle(partition, size))
     }
 
     /// Records the bytes of a throttled replica, and returns whether it must wait before fetching more.
@@ -490,6 +561,17 @@ impl ReplicaFetcher {
         let response = connection.call(&request).await.ok()?;
         let outcome = response.topics.first()?.partitions.first()?;
         (outcome.error_code == 0 && outcome.offset >= 0).then_some(Offset(outcome.offset))
+    }
+}
+
+fn fetched_data(data: &PartitionData) -> FetchedData<'_> {
+    FetchedData {
+        bytes: match &data.records {
+            Some(Records::Inline(bytes)) => bytes,
+            _ => &[],
+        },
+        high_watermark: Offset(data.high_watermark),
+        log_start_offset: Offset(data.log_start_offset),
     }
 }
 

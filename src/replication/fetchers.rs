@@ -250,6 +250,10 @@ mod tests {
             true
         }
 
+        fn directory_of(&self, _: &Partition) -> Option<Arc<klamm_storage::LogDirectory>> {
+            None
+        }
+
         fn note_failure(&self, _: &Partition, _: &PartitionError) {}
 
         fn store_log_starts(&self) {}

@@ -85,12 +85,7 @@ impl Partition {
         }
         let log = &mut locked.log;
         let before = log.high_watermark();
-        let appended = append(log, sent.bytes, requested.leader_epoch, now_ms);
-        // The batches before a rejected one were appended, so this applies after an error too.
-        log.advance_high_watermark(sent.high_watermark);
-        if sent.log_start_offset > log.log_start_offset() {
-            log.delete_records_before(sent.log_start_offset.min(log.high_watermark()))?;
-        }
+        let appended = append_to(log, sent, requested.leader_epoch, now_ms);
         debug_assert!(
             log.high_watermark() <= before.max(sent.high_watermark),
             "{} shows records that its leader has not committed",
@@ -142,12 +137,28 @@ impl Partition {
         Ok(Some(resume))
     }
 
-    fn is_current(&self, locked: &PartitionState, requested: &FetchPosition) -> bool {
+    pub(super) fn is_current(&self, locked: &PartitionState, requested: &FetchPosition) -> bool {
         let Role::Follower(following) = locked.role else { return false };
         following.epoch == requested.leader_epoch
             && following.leader == requested.leader
             && self.check_online().is_ok()
     }
+}
+
+/// Returns the size of the appended batches, and whether the log must be flushed.
+pub(super) fn append_to(
+    log: &mut Log,
+    sent: &FetchedData<'_>,
+    leader_epoch: LeaderEpoch,
+    now_ms: i64,
+) -> Result<(usize, bool), PartitionError> {
+    let appended = append(log, sent.bytes, leader_epoch, now_ms);
+    // The batches before a rejected one were appended, so this applies after an error too.
+    log.advance_high_watermark(sent.high_watermark);
+    if sent.log_start_offset > log.log_start_offset() {
+        log.delete_records_before(sent.log_start_offset.min(log.high_watermark()))?;
+    }
+    appended
 }
 
 /// Appends complete batches. If the log is empty and starts inside the first batch, it is restarted at that batch's

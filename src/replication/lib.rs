@@ -15,6 +15,7 @@ pub mod leader;
 pub mod manager;
 pub mod partition;
 mod recoveries;
+mod refetch;
 mod relocation;
 pub mod replicas;
 mod settings;

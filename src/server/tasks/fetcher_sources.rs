@@ -5,6 +5,7 @@ use std::sync::Arc;
 use klamm_config::BrokerConfig;
 use klamm_net::outgoing::{Address, ConnectionOptions};
 use klamm_replication::{FetcherContext, Partition, PartitionError};
+use klamm_storage::LogDirectory;
 use klamm_types::{BrokerId, Clock};
 
 use crate::core::Core;
@@ -39,6 +40,10 @@ impl FetcherContext for BrokerFetcherContext {
         let id = partition.id();
         let registration = image.partition(id.topic.as_str(), id.partition);
         registration.is_some_and(|registration| registration.isr.contains(&self.0.id.0))
+    }
+
+    fn directory_of(&self, partition: &Partition) -> Option<Arc<LogDirectory>> {
+        self.0.directories.at(&partition.directory()).cloned()
     }
 
     fn note_failure(&self, partition: &Partition, error: &PartitionError) {

@@ -276,6 +276,17 @@ impl LogDirectory {
         Ok(log)
     }
 
+    /// Creates a log that is to replace one in this directory. Its name ends with `-delete` until then, so the next start
+    /// removes it.
+    pub fn create_replacement(&self, of: &Log, unique: Uuid, now_ms: i64) -> Result<Log, StorageError> {
+        let dir = self.path.join(dir_name_for_delete(of.partition(), unique));
+        // The entries in the checkpoints are those of the other log.
+        let context = LogDirContext { checkpoints: Arc::default(), ..self.context.clone() };
+        let log = Log::create(&context, &dir, of.partition().clone(), of.topic_id(), *of.options(), now_ms)?;
+        self.partitions.fetch_add(1, Ordering::Relaxed);
+        Ok(log)
+    }
+
     /// Renames the log's directory, and removes it after `file.delete.delay.ms`.
     pub fn delete_log(&self, log: &mut Log, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
         let dir = log.rename_for_delete(unique)?;

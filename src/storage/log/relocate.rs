@@ -3,12 +3,15 @@
 //!
 //! It is written like a follower's log. When both have the same log end offset, [`Log::adopt_state`] copies the state
 //! that is not in the batches, and [`Log::become_current`] renames it. That rename is the commit point.
+//!
+//! A follower that fetches its whole log again fills a second log in the same way, beside the current one: see [`Log::replace`].
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
-use super::lifecycle::capped_dir_name;
+use super::lifecycle::{capped_dir_name, dir_name_for_stray};
 use super::{Log, MirrorCheckpoint};
 use crate::error::{AppendError, ReadError, StorageError};
 
@@ -102,6 +105,37 @@ impl Log {
         self.has_unwritten_epoch = current.has_unwritten_epoch;
         self.assert_invariants();
         self.flush()
+    }
+
+    /// When the last batch was appended, at the latest: a producer may have given it a later timestamp. `None` if the log is
+    /// empty.
+    pub fn last_append_ms(&self) -> Result<Option<i64>, StorageError> {
+        let Some(last) = self.segments.iter().rfind(|segment| segment.size > 0) else { return Ok(None) };
+        Ok(Some(last.largest_or_modified_ms(&self.location)?.min(last.modified_ms())))
+    }
+
+    /// Prepares an empty log for the leader's batches, with which it is to replace `current`.
+    pub fn begin_replacing(
+        &mut self,
+        current: &Self,
+        start: Offset,
+        now_ms: i64,
+    ) -> Result<(), StorageError> {
+        if start > Offset::ZERO {
+            self.truncate_fully_and_start_at(start, now_ms)?;
+        }
+        self.copy_mode = current.copy_mode;
+        self.set_mirror_checkpoint(current.mirror_checkpoint())
+    }
+
+    /// Takes the name of `current`, in the same log directory. That becomes a stray partition first, so that a crash in
+    /// between deletes neither.
+    pub fn replace(&mut self, current: &mut Self, unique: Uuid) -> Result<(), StorageError> {
+        current.rename_dir(&dir_name_for_stray(&current.partition, unique))?;
+        current.generation.advance();
+        self.options = current.options;
+        self.checkpoints = Arc::clone(&current.checkpoints);
+        self.become_current().map(drop)
     }
 
     /// Durably renames the directory to the partition's name. After an error, it may have either name.

@@ -12,6 +12,7 @@ mod foreign_nodes;
 mod joining;
 mod leaderless;
 mod placement;
+mod refetch;
 mod replicas;
 mod roles;
 mod share_groups;

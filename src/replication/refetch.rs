@@ -1,0 +1,144 @@
+//! Fetches a compacted log again, when its follower was away for longer than `delete.retention.ms`.
+//!
+//! The leader may have removed tombstones and transaction markers that the follower never got. The follower would keep the
+//! deleted records, and the producer's next marker would decide the transaction. So it fills a second log beside its own,
+//! from the leader's log start offset, and swaps the two when that has reached the high watermark. Until then its own log is
+//! unchanged, and an unclean election can still fall back on it.
+
+use std::sync::Arc;
+
+use klamm_record::batches;
+use klamm_storage::gaps::{is_filler, lacks_records};
+use klamm_storage::{Log, LogDirectory, StorageError};
+use klamm_types::{LeaderEpoch, Offset, random};
+use tracing::{error, info, warn};
+
+use super::follower::{FetchPosition, FetchedData, append_to};
+use super::partition::{Partition, PartitionError};
+
+/// Dropping it deletes the second log.
+pub(super) struct Refetch {
+    /// `None` once the swap has begun.
+    log: Option<Log>,
+    directory: Arc<LogDirectory>,
+    leader_epoch: LeaderEpoch,
+    /// The leader has lost records to damage, which the follower's own log may still have.
+    has_fillers: bool,
+}
+
+impl Partition {
+    /// Whether `sent` has holes in which the leader may have removed tombstones or markers. `begun_ms` is when the
+    /// follower began to fill an empty log, if it knows.
+    pub(super) fn may_miss_tombstones(
+        &self,
+        requested: &FetchPosition,
+        sent: &FetchedData<'_>,
+        begun_ms: Option<i64>,
+        now_ms: i64,
+    ) -> Result<bool, StorageError> {
+        let mut next = requested.fetch_offset;
+        let mut headers = batches(sent.bytes).map_while(Result::ok).map(|batch| batch.header);
+        if !headers.any(|header| lacks_records(&header, std::mem::replace(&mut next, header.next_offset()))) {
+            return Ok(false);
+        }
+        let Some(appended_ms) = self.lock().log.last_append_ms()? else { return Ok(false) };
+        let since_ms = begun_ms.map_or(appended_ms, |begun_ms| begun_ms.max(appended_ms));
+        Ok(now_ms.saturating_sub(since_ms) > self.config().delete_retention_ms)
+    }
+}
+
+impl Refetch {
+    pub(super) fn begin(
+        partition: &Partition,
+        directory: Arc<LogDirectory>,
+        requested: &FetchPosition,
+        leader_start: Offset,
+        now_ms: i64,
+    ) -> Result<Self, StorageError> {
+        let log = directory.create_replacement(&partition.lock().log, random::id(), now_ms)?;
+        let mut refetch =
+            Self { log: Some(log), directory, leader_epoch: requested.leader_epoch, has_fillers: false };
+        if let Some(log) = &mut refetch.log {
+            log.begin_replacing(&partition.lock().log, leader_start, now_ms)?;
+        }
+        warn!(
+            partition = %partition.id(), offset = %requested.fetch_offset,
+            "the replica was behind for longer than delete.retention.ms, and the leader has compacted what it missed: \
+             fetching the log again"
+        );
+        Ok(refetch)
+    }
+
+    /// The position in the second log. `None` if the leader epoch has changed, which ends the attempt.
+    pub(super) fn position(&self, own: FetchPosition) -> Option<FetchPosition> {
+        let log = self.log.as_ref().filter(|_| own.leader_epoch == self.leader_epoch)?;
+        Some(FetchPosition {
+            fetch_offset: log.log_end_offset(),
+            last_fetched_epoch: log.leader_epochs().latest().unwrap_or(LeaderEpoch::UNKNOWN),
+            ..own
+        })
+    }
+
+    /// Appends a response, and swaps the logs if it has caught up. Returns whether it goes on. Blocks on the disk.
+    pub(super) fn take(
+        &mut self,
+        partition: &Partition,
+        requested: &FetchPosition,
+        sent: &FetchedData<'_>,
+        now_ms: i64,
+    ) -> Result<bool, PartitionError> {
+        let Some(log) = &mut self.log else { return Ok(false) };
+        self.has_fillers |= batches(sent.bytes).map_while(Result::ok).any(|batch| is_filler(&batch.header));
+        let segments = log.segment_count();
+        append_to(log, sent, self.leader_epoch, now_ms)?;
+        let has_caught_up = log.log_end_offset() >= sent.high_watermark;
+        if has_caught_up || log.segment_count() > segments {
+            log.flush()?;
+            log.limit_open_files();
+        }
+        if has_caught_up {
+            self.swap(partition, requested, now_ms)?;
+        }
+        Ok(!has_caught_up)
+    }
+
+    fn swap(
+        &mut self,
+        partition: &Partition,
+        requested: &FetchPosition,
+        now_ms: i64,
+    ) -> Result<(), StorageError> {
+        let _no_flush = partition.flushing.lock();
+        let moving = partition.future.lock();
+        let mut locked = partition.lock();
+        // A move between log directories has copied a part of the own log.
+        let may_swap = moving.is_none()
+            && partition.is_current(&locked, requested)
+            && **locked.log.directory() == *self.directory.path();
+        let Some(mut log) = self.log.take_if(|_| may_swap) else { return Ok(()) };
+        log.replace(&mut locked.log, random::id())?;
+        let mut own = partition.replace_log(&mut locked, log);
+        drop(locked);
+        partition.notify_all();
+        if self.has_fillers {
+            warn!(
+                partition = %partition.id(),
+                "the log was fetched again; the leader has lost records, so the earlier log is kept in {}", own.dir().display()
+            );
+            return Ok(());
+        }
+        info!(partition = %partition.id(), "the log was fetched again");
+        self.directory.delete_log(&mut own, random::id(), now_ms)
+    }
+}
+
+impl Drop for Refetch {
+    fn drop(&mut self) {
+        // The next start of the broker deletes it too.
+        if let Some(log) = &mut self.log
+            && let Err(error) = self.directory.delete_log(log, random::id(), 0)
+        {
+            error!(partition = %log.partition(), "cannot delete the second log of the partition: {error}");
+        }
+    }
+}

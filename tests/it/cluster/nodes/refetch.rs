@@ -1,0 +1,73 @@
+//! A follower of a compacted log that was away for longer than `delete.retention.ms` fetches the log again.
+
+use nix::sys::signal::Signal;
+
+use crate::support::nodes::Nodes;
+use crate::support::{Process, eventually_blocking, klamm, run};
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+/// Node 3 has `carl` and an open transaction with `anna`. The others have deleted the one, aborted the other, and forgotten both.
+async fn with_a_stale_follower() -> Nodes {
+    let mut nodes = Nodes::start_with(&["--set", "log.cleaner.backoff.ms=50"]);
+    let create = "topics create t --replica-assignment 1:2:3 --config cleanup.policy=compact --config delete.retention.ms=1 \
+        --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+    nodes.output_of(&words(create), "");
+    nodes.output_of(&words("produce t -K :"), "carl:deleted\nkept:first\n");
+    let mut command = klamm();
+    command.args(words("produce t -K : --transactional-id x -b")).arg(nodes.bootstrap());
+    let mut producer = Process::with_input(&mut command, "anna:aborted\n");
+    eventually_blocking("all have the record", || {
+        nodes.klamm(&words("consume t -e --uncommitted"), "").out.contains("aborted")
+    });
+    nodes.stop(2).succeeded();
+    producer.stop_with(Signal::SIGINT);
+    nodes.output_of(&words("produce t -K : --transactional-id x"), "bert:second\n");
+    for key in ["carl", "later"] {
+        nodes.output_of(&words("produce t -K : -Z"), &format!("{key}:\n"));
+        eventually_blocking("the tombstone is removed", || {
+            nodes.output_of(&words("produce t -K : -Z"), "filler:\n");
+            !nodes.output_of(&words("consume t -e -K :"), "").contains(key)
+        });
+    }
+    nodes
+}
+
+fn values_of_third(nodes: &Nodes, flags: &str) -> String {
+    let read = run(klamm().args(words("consume t -e")).args(words(flags)).arg("-d").arg(nodes.dir(2)));
+    read.succeeded().split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test]
+async fn it_joins_the_isr_without_deleted_or_aborted_records() {
+    let mut nodes = with_a_stale_follower().await;
+    nodes.start_all();
+    nodes.all_in_sync("t", 3).await;
+    assert!(nodes.log(2).contains("fetching the log again"), "{}", nodes.log(2));
+    nodes.stop(2).succeeded();
+    assert_eq!(values_of_third(&nodes, ""), "first second");
+    run(klamm().arg("verify").arg(nodes.dir(2))).succeeded();
+    nodes.start_all();
+    nodes.all_in_sync("t", 3).await;
+    nodes.output_of(&words("verify t"), "");
+}
+
+#[tokio::test]
+async fn it_keeps_its_own_log_until_it_has_the_whole_of_the_leaders() {
+    let mut nodes = with_a_stale_follower().await;
+    for key in 0..3 {
+        nodes.output_of(&words("produce t -K :"), &format!("{key}:{}\n", "x".repeat(100_000)));
+    }
+    nodes.output_of(&words("configs set topic:t follower.replication.throttled.replicas=*"), "");
+    nodes.output_of(&words("configs set broker follower.replication.throttled.rate=1"), "");
+    nodes.start_all();
+    nodes.until_logged(2, "fetching the log again").await;
+    nodes.kill(2);
+    assert_eq!(values_of_third(&nodes, "--uncommitted"), "deleted first aborted");
+    nodes.output_of(&words("configs unset topic:t follower.replication.throttled.replicas"), "");
+    nodes.start_all();
+    nodes.all_in_sync("t", 3).await;
+    nodes.output_of(&words("verify t"), "");
+}
