@@ -190,6 +190,9 @@ impl Api {
             RegistryError::Unwritable { failure: WriteFailure::TimedOut, why, .. } => {
                 ApiError::new(50002, format!("Register operation timed out: {why}"))
             }
+            RegistryError::Unwritable { failure: WriteFailure::ReadOnly, why, .. } => {
+                ApiError::new(42205, format!("The registry is read-only: {why}"))
+            }
             _ => ApiError::new(50001, format!("Error in the backend data store: {error}")),
         };
         if *read_in_term != Some(term) {

@@ -53,6 +53,8 @@ pub struct RegistryOptions {
 pub enum WriteFailure {
     TooLarge,
     TimedOut,
+    /// The topic is a mirror, or is being restored.
+    ReadOnly,
     Other,
 }
 
@@ -110,7 +112,13 @@ impl RunningRegistry {
             let mut tasks = JoinSet::new();
             let (log, reader) = Log::open(&cluster, &topic, parent.clone()).await?;
             tasks.spawn(reader);
-            log.catch_up().await?;
+            match log.catch_up().await {
+                Err(RegistryError::Unwritable { failure: WriteFailure::ReadOnly, why, .. }) => {
+                    tracing::info!("the schema registry serves only reads for now: {why}");
+                    log.read_to_end().await?;
+                }
+                caught_up => caught_up?,
+            }
             let identity = Identity {
                 host: host.unwrap_or_else(|| advertised_host(address)),
                 port: address.port(),

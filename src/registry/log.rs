@@ -123,6 +123,18 @@ impl Log {
     /// Appends records, and waits until this process and a supervising broker have read them.
     pub(super) async fn write(&self, records: &[Record]) -> Result<(), RegistryError> {
         let end = self.append(records).await?;
+        self.wait_until_all_have_read(end).await
+    }
+
+    /// Like [`Self::catch_up`] for a topic that takes no writes.
+    pub(super) async fn read_to_end(&self) -> Result<(), RegistryError> {
+        let partition = topic::partition(&self.topic)?;
+        let found = self.cluster.bounds_of(&[partition]).await.into_values().next().transpose()?;
+        let end = found.filter(|(start, end)| start.offset < end.offset).and_then(|(_, end)| end.offset);
+        self.wait_until_all_have_read(end.unwrap_or_default().0).await
+    }
+
+    async fn wait_until_all_have_read(&self, end: i64) -> Result<(), RegistryError> {
         self.wait_until_read(end).await?;
         let Some(parent) = &self.parent else { return Ok(()) };
         Ok(parent.call(&Call::AwaitOffset(end)).await?)
@@ -176,6 +188,7 @@ impl Log {
                 let failure = match &error.cause {
                     DeliveryCause::TimedOut { .. } => WriteFailure::TimedOut,
                     _ if error.code() == Some(ErrorCode::MessageTooLarge) => WriteFailure::TooLarge,
+                    _ if error.code() == Some(ErrorCode::PolicyViolation) => WriteFailure::ReadOnly,
                     _ => WriteFailure::Other,
                 };
                 unwritable(failure, error.to_string())

@@ -11,12 +11,16 @@ use super::{RegistryError, WriteFailure};
 const REPLICAS: usize = 3;
 const CLEANUP_POLICY: &str = "cleanup.policy";
 
-/// Starts a consumer at the beginning of the topic. It waits through outages of the brokers.
-pub fn consume(cluster: &Cluster, topic: &str) -> Result<Consumer, RegistryError> {
+pub(super) fn partition(topic: &str) -> Result<TopicPartition, RegistryError> {
     let name = TopicName::new(topic)
         .map_err(|error| RegistryError::Unreadable { topic: topic.to_owned(), why: error.to_string() })?;
+    Ok(TopicPartition::new(name, 0))
+}
+
+/// Starts a consumer at the beginning of the topic. It waits through outages of the brokers.
+pub fn consume(cluster: &Cluster, topic: &str) -> Result<Consumer, RegistryError> {
     let assignment = Assignment {
-        partition: TopicPartition { topic: name, partition: 0 },
+        partition: partition(topic)?,
         topic_id: Uuid::ZERO,
         start: 0,
         start_epoch: None,
