@@ -734,7 +734,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__backup)
-            opts="-f -b -F -X -h --exclude --follow --interval --keep --cut --release --throttle --json --bootstrap --timeout --command-config --help"
+            opts="-f -b -F -X -h --exclude --follow --interval --keep --cut --metrics --status --fail-above --release --throttle --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -749,6 +749,14 @@ _klamm() {
                     return 0
                     ;;
                 --keep)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --metrics)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --fail-above)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2968,7 +2976,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__mirror__subcmd__run)
-            opts="-r -b -F -X -h --exclude --once --interval --replication-factor --cut --fail-back --execute --save-to --acls --no-acls --throttle --json --from-config --bootstrap --timeout --command-config --from --help"
+            opts="-r -b -F -X -h --exclude --once --interval --replication-factor --cut --fail-back --execute --save-to --metrics --acls --no-acls --throttle --json --from-config --bootstrap --timeout --command-config --from --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2991,6 +2999,10 @@ _klamm() {
                     return 0
                     ;;
                 --save-to)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --metrics)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -5372,7 +5384,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__verify)
-            opts="-d -b -q -j -F -X -h --dir --bootstrap --against --against-config --overlap --json --repair --quiet --threads --timeout --command-config --help"
+            opts="-d -b -q -j -F -X -h --dir --bootstrap --against --against-config --overlap --records --all --json --repair --quiet --threads --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -299,6 +299,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand verify" -l timeout -d 'With 
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l overlap -d 'Compare only the topics, partitions and offsets that both sides have, as when the original has grown since'
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -l records -d 'Compare a directory\'s committed records with those of the cluster, whatever their offsets [default: if a backup\'s topic has another ID in the cluster]'
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -l all -d 'Also compare the topics\' settings, the groups\' offsets and settings, ACLs and quotas'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l json -d 'Print one JSON object per line: a finding, or the summary of a directory'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l repair -d 'Repair what can be repaired, saving removed data in .kept files. The directories must not be in use'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s q -l quiet -d 'Do not show notes; with -b, do not show partitions without differences'
@@ -306,13 +308,16 @@ complete -c klamm -n "__fish_klamm_using_subcommand verify" -s h -l help -d 'Pri
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l exclude -d 'Leave out these topics, in which * matches any text' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l interval -d 'When following, sync and copy groups, settings and new topics this often' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l keep -d 'Delete records that are older than this and that the source has deleted, and topics that it has not had for this long, as in 90d [default: keep everything]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l metrics -d 'When following, serve Prometheus metrics at this address, as in :9309' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l fail-above -d 'With --status, exit with 4 if the last complete run is older than this, as in 26h, or if there is none' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s f -l follow -d 'Keep copying until SIGTERM or SIGINT'
-complete -c klamm -n "__fish_klamm_using_subcommand backup" -l cut -d 'Continue a partition whose source has lost copied records, as in an unclean election, or whose copy has lost records in a repair. The records from there on move to a topic old.N.TOPIC'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l cut -d 'Continue a partition whose source has lost copied records, as in an unclean election, or whose copy has lost records in a repair or has a defect. The records from there on move to a topic old.N.TOPIC'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l status -d 'Copy nothing, but show the runs of DIR, the age of the last complete one, gaps, defects and stopped partitions'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l release -d 'Copy nothing, but let retention, compaction and the expiration of offsets apply to DIR when it is served'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l json -d 'Print the report as JSON; when following, one line for each round'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -341,7 +346,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand restore" -l timeout -d 'Fail
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l produce -d 'Produce the records even into klamm, which does not keep offsets and needs no CLUSTER_ACTION'
-complete -c klamm -n "__fish_klamm_using_subcommand restore" -l partial -d 'Restore what there is of a backup that was not finished, or that has lost records in a repair'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l partial -d 'Restore what there is of a backup that was not finished, has a defect, or has lost records in a repair'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-groups -d 'Do not set the offsets of groups'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l acls -d 'With TOPIC, also copy the ACLs that apply to these topics, limited to them'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-acls -d 'Copy neither ACLs nor quotas [default: all of them without TOPIC, none with TOPIC]'
@@ -356,6 +361,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l interval -d 'How often topics, settings, group offsets, ACLs and quotas are copied' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s r -l replication-factor -d 'The replication factor of new topics [default: the source\'s, or the number of brokers if that is lower]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l save-to -d 'Where records are saved before they are cut, and group offsets before they are failed back' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l metrics -d 'Serve Prometheus metrics at this address, as in :9309' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r

@@ -14,6 +14,7 @@ pub mod groups;
 pub mod internal_topics;
 pub mod java_options;
 pub mod lag_limit;
+pub mod listen;
 pub mod named_clusters;
 pub mod output;
 pub mod partitions;

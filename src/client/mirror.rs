@@ -34,6 +34,14 @@ pub struct MirrorSource {
     pub topic: String,
     /// Zero if the source has no topic IDs.
     pub topic_id: Uuid,
+    pub restore: RestorePoint,
+}
+
+/// What a restore had chosen of a backup when it began to write a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct RestorePoint {
+    pub run: Option<u64>,
+    pub until_ms: Option<i64>,
 }
 
 #[derive(Debug, Clone)]
@@ -482,6 +490,8 @@ fn with_source(
         source_cluster_id: source.cluster_id.as_str().into(),
         source_topic: source.topic.as_str().into(),
         source_topic_id: source.topic_id,
+        restored_run: source.restore.run.and_then(|run| i64::try_from(run).ok()).unwrap_or(-1),
+        restored_until_ms: source.restore.until_ms.unwrap_or(-1),
         ..request
     }
 }
@@ -513,6 +523,10 @@ fn topic_of(topic: DescribedMirrorTopic) -> Result<MirrorTopic, ClientError> {
             cluster_id: topic.source_cluster_id.to_string(),
             topic: topic.source_topic.to_string(),
             topic_id: topic.source_topic_id,
+            restore: RestorePoint {
+                run: u64::try_from(topic.restored_run).ok(),
+                until_ms: Some(topic.restored_until_ms).filter(|ms| *ms >= 0),
+            },
         },
         partitions: topic.partitions.into_iter().map(partition_of).collect(),
     })

@@ -236,6 +236,8 @@ fn begin_copying(state: &mut MirrorPartitionState, request: &AlterMirrorTopicReq
     state.source_topic_id = request.source_topic_id;
     state.source_cluster_id = request.source_cluster_id.detached();
     state.source_topic = request.source_topic.detached();
+    state.restored_run = request.restored_run;
+    state.restored_until_ms = request.restored_until_ms;
 }
 
 /// Whether the topic already is the copy that `request` describes.
@@ -468,6 +470,8 @@ fn described(topic: &Topic) -> DescribedMirrorTopic {
         source_cluster_id: state.source_cluster_id.clone(),
         source_topic: state.source_topic.clone(),
         source_topic_id: state.source_topic_id,
+        restored_run: state.restored_run,
+        restored_until_ms: state.restored_until_ms,
         partitions: topic.partitions.iter().map(partition).collect(),
         ..Default::default()
     }

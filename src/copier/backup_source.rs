@@ -2,6 +2,7 @@
 //! disappears is requested by name. Otherwise it would count as deleted, and `--keep` would remove its copy.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
@@ -21,6 +22,8 @@ pub struct BackupSource {
     source: ClusterSource,
     /// The selected topics that have a copy, until the source says that it does not have them.
     known: Mutex<BTreeSet<TopicName>>,
+    /// Whether the backup has any topic. Otherwise a source without topics is probably the wrong one.
+    has_topics: AtomicBool,
 }
 
 impl BackupSource {
@@ -28,7 +31,12 @@ impl BackupSource {
         let current = catalog.topics.iter().filter(|(_, it)| it.is_current());
         let names = current.filter_map(|(name, _)| TopicName::new(name).ok());
         let known = Mutex::new(names.filter(|name| selection.includes(name)).collect());
-        Self { source: ClusterSource::new(cluster.clone(), selection.clone()), cluster, known }
+        Self {
+            source: ClusterSource::new(cluster.clone(), selection.clone()),
+            cluster,
+            known,
+            has_topics: AtomicBool::new(!catalog.topics.is_empty()),
+        }
     }
 
     async fn read_description(&self) -> Result<Description, CopyError> {
@@ -63,6 +71,12 @@ impl BackupSource {
             }
         }
         *self.known.lock() = known;
+        self.has_topics.fetch_or(!description.topics.is_empty(), Ordering::Relaxed);
+        let is_explained = description.skipped.iter().any(|it| it.kind == SkippedKind::Topic);
+        if !self.has_topics.load(Ordering::Relaxed) && !is_explained {
+            let why = "the source has none that are selected; check '-b' and '--exclude'";
+            description.skipped.push(SkippedItem::failure(SkippedKind::NoTopics, "", why));
+        }
         Ok(description)
     }
 }
@@ -74,6 +88,10 @@ impl Source for BackupSource {
 
     fn route(&self, partition: &TopicPartition) -> i32 {
         self.source.route(partition)
+    }
+
+    fn is_purged<'a>(&'a self, partition: &'a TopicPartition, offset: i64) -> Boxed<'a, bool> {
+        self.source.is_purged(partition, offset)
     }
 
     fn read<'a>(

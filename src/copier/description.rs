@@ -16,7 +16,7 @@ pub struct Description {
     pub time_ms: i64,
     /// Sorted by name.
     pub topics: Vec<Topic>,
-    /// Sorted by name. Only groups with offsets in `topics`, and only those offsets.
+    /// Sorted by name. Only groups with settings, or with offsets in `topics`, and only those offsets.
     pub groups: Vec<Group>,
     /// `None` if they could not be read. Empty if the source has no authorizer.
     pub acls: Option<Vec<Acl>>,
@@ -68,11 +68,31 @@ pub struct Topic {
     /// The partitions' current leader epochs, or -1. Clients of the source may remember them, so a copy that takes over
     /// needs higher ones.
     pub leader_epochs: Vec<i32>,
-    /// The topic's own settings. `None` if they could not be read; a target then keeps those that it has.
+    /// The topic's own settings. `None` if they could not be read; a copy then deletes and compacts nothing.
     pub settings: Option<BTreeMap<String, String>>,
-    /// The settings that decide which records are kept or accepted, if the topic takes them from its brokers'
-    /// configuration and not from Kafka's defaults.
+    /// Those of [`KAFKA_DEFAULTS`] that the topic takes from its brokers' configuration instead.
     pub inherited_settings: BTreeMap<String, String>,
+}
+
+/// The settings that decide which records are kept or accepted, with Kafka's defaults. A copy would keep or accept other
+/// records if it took them from its own brokers.
+pub const KAFKA_DEFAULTS: [(&str, &str); 8] = [
+    ("cleanup.policy", "delete"),
+    ("delete.retention.ms", "86400000"),
+    ("max.compaction.lag.ms", "9223372036854775807"),
+    ("max.message.bytes", "1048588"),
+    ("message.timestamp.type", "CreateTime"),
+    ("min.compaction.lag.ms", "0"),
+    ("retention.bytes", "-1"),
+    ("retention.ms", "604800000"),
+];
+
+/// With these settings, a topic deletes and compacts nothing.
+const KEEPING_EVERYTHING: [(&str, &str); 3] =
+    [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
+
+pub fn kafka_default(key: &str) -> Option<&'static str> {
+    KAFKA_DEFAULTS.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)
 }
 
 /// Settings that describe the source's brokers and replicas, not the topic.
@@ -91,21 +111,24 @@ impl Topic {
             .map(|(number, bounds)| (TopicPartition::new(self.name.clone(), number), *bounds))
     }
 
-    /// The topic's own value, or else the inherited one. `None` stands for Kafka's default.
+    /// The effective value of one of [`KAFKA_DEFAULTS`].
     pub fn setting(&self, key: &str) -> Option<&str> {
         let own = self.settings.as_ref().and_then(|settings| settings.get(key));
-        own.or_else(|| self.inherited_settings.get(key)).map(String::as_str)
+        own.or_else(|| self.inherited_settings.get(key)).map(String::as_str).or_else(|| kafka_default(key))
     }
 
-    /// The settings that make a topic in another cluster behave like this one, if they could be read.
-    pub fn portable_settings(&self) -> Option<BTreeMap<String, String>> {
-        let is_local = |key: &str| {
-            LOCAL_SETTINGS.contains(&key)
-                || LOCAL_SETTING_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+    /// The settings that make a topic behave like this one in a cluster with Kafka's defaults.
+    pub fn portable_settings(&self) -> BTreeMap<String, String> {
+        let Some(own) = &self.settings else {
+            return KEEPING_EVERYTHING.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         };
-        let all = self.inherited_settings.iter().chain(self.settings.as_ref()?);
-        Some(all.filter(|(key, _)| !is_local(key)).map(|(key, value)| (key.clone(), value.clone())).collect())
+        let all = self.inherited_settings.iter().chain(own);
+        all.filter(|(key, _)| is_portable(key)).map(|(key, value)| (key.clone(), value.clone())).collect()
     }
+}
+
+pub(crate) fn is_portable(key: &str) -> bool {
+    !LOCAL_SETTINGS.contains(&key) && !LOCAL_SETTING_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }
 
 /// The offsets of a partition that can be read.
@@ -117,7 +140,7 @@ pub struct Bounds {
     pub end: i64,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Group {
     pub name: String,
     pub kind: GroupKind,
@@ -127,9 +150,10 @@ pub struct Group {
     pub settings: BTreeMap<String, String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum GroupKind {
     /// With the classic or the consumer protocol, or without members.
+    #[default]
     Consumer,
     /// Its offsets are committed like a consumer group's.
     Streams,
@@ -144,6 +168,8 @@ pub struct GroupOffset {
     pub offset: i64,
     pub leader_epoch: Option<i32>,
     pub metadata: String,
+    /// Whether a mirror has written it. Known only of consumer and streams groups in a klamm cluster.
+    pub is_mirrored: bool,
 }
 
 impl GroupOffset {
@@ -175,8 +201,12 @@ pub enum SkippedKind {
     Acl,
     Quota,
     User,
-    /// Tombstones and transaction markers that the source may have removed before they were copied.
-    Tombstones,
+    /// Topics that the source does not list to this client.
+    HiddenTopics,
+    /// The source has nothing to copy.
+    NoTopics,
+    /// A defect that a backup has in its catalog.
+    Defect,
     /// An ACL or a quota that only the target has, and that the source may have removed.
     Removal,
 }
@@ -188,6 +218,19 @@ impl SkippedItem {
 
     pub fn failure(kind: SkippedKind, name: impl fmt::Display, reason: impl fmt::Display) -> Self {
         Self { is_failure: true, ..Self::warning(kind, name, reason) }
+    }
+
+    /// Whether every run reports it, and nothing is wrong.
+    pub fn is_routine(&self) -> bool {
+        self.kind == SkippedKind::User && !self.name.is_empty()
+    }
+
+    /// `items`, with one for all users.
+    pub fn condensed(items: &[Self]) -> Vec<Self> {
+        let (users, mut others): (Vec<_>, Vec<_>) = items.iter().cloned().partition(Self::is_routine);
+        let names: Vec<&str> = users.iter().map(|user| user.name.as_str()).collect();
+        others.extend(users.first().map(|first| Self { name: names.join(", "), ..first.clone() }));
+        others
     }
 
     /// Whether it says that brokers list only the groups that the client may describe.
@@ -212,10 +255,13 @@ impl fmt::Display for SkippedItem {
             }
             SkippedKind::Acl => "ACL",
             SkippedKind::Quota => "quota",
-            SkippedKind::User => "user",
-            SkippedKind::Tombstones => {
-                return write!(f, "tombstones of {} may be missing: {}", self.name, self.reason);
+            SkippedKind::User if self.name.contains(", ") => {
+                return write!(f, "users {} are not copied: {}", self.name, self.reason);
             }
+            SkippedKind::User => "user",
+            SkippedKind::HiddenTopics => return write!(f, "topics may be missing: {}", self.reason),
+            SkippedKind::NoTopics => return write!(f, "no topic is copied: {}", self.reason),
+            SkippedKind::Defect => return f.write_str(&self.reason),
         };
         match self.name.as_str() {
             "" => write!(f, "{noun}s are not copied: {}", self.reason),

@@ -73,7 +73,7 @@ impl fmt::Display for Divergence {
     }
 }
 
-/// The source may have removed tombstones from this offset on before they were copied.
+/// The source may have removed tombstones and transaction markers from this offset on before they were copied.
 #[derive(Debug, Clone, Copy)]
 pub struct MissedTombstones {
     pub offset: i64,

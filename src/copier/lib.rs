@@ -33,10 +33,11 @@ mod source;
 mod target;
 mod throttle;
 
-pub(crate) use description::binding_of;
 pub use description::{
-    Acl, Bounds, Description, Group, GroupKind, GroupOffset, Quota, SkippedItem, SkippedKind, Topic, acl_of,
+    Acl, Bounds, Description, Group, GroupKind, GroupOffset, KAFKA_DEFAULTS, Quota, SkippedItem, SkippedKind,
+    Topic, acl_of, kafka_default,
 };
+pub(crate) use description::{binding_of, is_portable};
 pub use engine::{Stop, copy};
 pub(crate) use error::Context;
 pub use error::{CopyError, PartitionError, ReadError};

@@ -6,7 +6,8 @@ use std::ops::Range;
 
 use klamm_log_reader::LogReader;
 use klamm_log_reader::backup::Topic;
-use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, NO_TIMESTAMP, batches};
+use klamm_record::{BATCH_HEADER_SIZE, batches};
+use klamm_storage::gaps::is_filler;
 use klamm_storage::{DamageKind, Disk, StorageError};
 use klamm_types::{Offset, TopicPartition};
 
@@ -15,11 +16,6 @@ use crate::{Context as _, CopyError};
 const READ_BYTES: usize = 1 << 20;
 /// A segment that a repair has added has one empty batch for each leader epoch, and nothing else.
 const FILLED_SEGMENT_BYTES_MAX: u64 = 64 * BATCH_HEADER_SIZE as u64;
-
-/// Whether a batch only covers offsets. No producer has written it.
-pub fn is_filler(header: &BatchHeader) -> bool {
-    header.record_count == 0 && header.max_timestamp_ms == NO_TIMESTAMP
-}
 
 /// The lost parts of `offsets`, in order. The gaps of `topic` and the source's own empty batches are no losses.
 pub fn find(
@@ -56,7 +52,8 @@ fn repaired(
     let kept = entries.iter().filter(|entry| entry.name.rsplit('.').next() == Some("kept"));
     let kept: BTreeSet<i64> = kept.filter_map(|entry| entry.name.split('.').next()?.parse().ok()).collect();
     // The copier also covers the end of a compacted log with an empty batch.
-    let is_compacted = topic.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+    let is_compacted = topic.has_unread_settings
+        || topic.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
     if is_compacted && kept.is_empty() {
         return Ok(Vec::new());
     }

@@ -13,9 +13,8 @@ pub struct Options {
     pub cuts_diverged: bool,
     /// Ends the message about a partition that has diverged, as in "run again with '--cut' to …".
     pub divergence_remedy: &'static str,
-    /// Whether a compacted partition that may have missed tombstones is cut and copied again. Otherwise that is reported.
-    pub recopies_compacted: bool,
-    /// Whether the source removes tombstones as time passes. A backup does not.
+    /// Whether the source removes tombstones and markers as time passes, which a backup does not. A partition that may have
+    /// missed some is cut and copied again.
     pub source_compacts: bool,
     /// How long a partition may fail before it stops. Not used when following.
     pub patience: Duration,

@@ -28,7 +28,7 @@ pub(super) enum State {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tombstones {
     Watched,
-    /// It is being copied from its start, or the skipped item has been reported.
+    /// It is being copied from its start.
     IgnoredUntilComplete,
 }
 
@@ -56,6 +56,8 @@ pub(super) struct Partition {
     pub(super) has_warned: bool,
     /// Whether the next position is that of a copy that begins again.
     is_emptied: bool,
+    /// Whether the source has created it while the copier was following.
+    pub(super) has_appeared: bool,
 }
 
 impl Partition {
@@ -77,6 +79,7 @@ impl Partition {
             failing_since: None,
             has_warned: false,
             is_emptied: false,
+            has_appeared: false,
         }
     }
 
@@ -90,10 +93,10 @@ impl Partition {
         if let (State::Waiting(at), Some(_)) = (&self.state, self.bounds) { Some(*at) } else { None }
     }
 
-    pub(super) fn plan(&mut self, position: Position, bounds: Bounds) -> Plan {
-        let is_new = self.is_emptied || (position.end == 0 && position.complete_at_ms.is_none());
+    pub(super) fn plan(&mut self, position: Position, bounds: Bounds, now_ms: i64) -> Plan {
+        let is_new = self.is_emptied || (position.is_new && !self.has_appeared);
         let first_offset = *self.first_offset.get_or_insert(if is_new { bounds.start } else { 0 });
-        if position.last.is_none() {
+        if position.start >= position.end {
             self.tombstones = Tombstones::IgnoredUntilComplete;
         }
         self.is_emptied = false;
@@ -101,7 +104,9 @@ impl Partition {
         self.copied = Some(Bounds { start: position.start, end: position.end });
         self.last_timestamp_ms = position.last.map(|last| last.max_timestamp_ms).filter(|&ms| ms >= 0);
         self.complete_at_ms = self.complete_at_ms.max(position.complete_at_ms);
-        let since_ms = self.complete_at_ms.max(self.last_timestamp_ms).unwrap_or(0);
+        // A timestamp in the future does not tell when its batch was appended.
+        let appended_ms = self.last_timestamp_ms.filter(|&ms| ms <= now_ms);
+        let since_ms = self.complete_at_ms.max(position.begun_at_ms).max(appended_ms).unwrap_or(0);
         let tombstones_since_ms = (self.tombstones == Tombstones::Watched).then_some(since_ms);
         Plan { position, bounds, first_offset, tombstones_since_ms }
     }
@@ -229,7 +234,7 @@ impl Partitions {
             let clamped = |offset: &GroupOffset| self.all.get(&offset.topic_partition())?.clamp(offset);
             group.offsets = group.offsets.iter().filter_map(clamped).collect();
         }
-        applicable.groups.retain(|group| !group.offsets.is_empty());
+        applicable.groups.retain(|group| !group.offsets.is_empty() || !group.settings.is_empty());
         applicable
     }
 }

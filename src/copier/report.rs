@@ -18,6 +18,8 @@ pub struct Report {
     pub records: u64,
     pub bytes: u64,
     pub elapsed_ms: u64,
+    /// When the round began to read the source.
+    pub time_ms: i64,
     /// The number of groups with copied offsets.
     pub groups: usize,
     /// Sorted by topic and partition.
@@ -26,6 +28,14 @@ pub struct Report {
     /// Those of the source and of the target.
     #[serde(rename = "omissions")]
     pub skipped: Vec<SkippedItem>,
+}
+
+impl Report {
+    /// Whether a partition has stopped, or something else could not be copied.
+    pub fn has_failed(&self) -> bool {
+        self.partitions.iter().any(|partition| partition.error.is_some())
+            || self.skipped.iter().any(|item| item.is_failure)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -20,6 +20,11 @@ pub trait Source: Send + Sync + 'static {
         0
     }
 
+    /// Whether a Kafka Streams application has deleted the records before `offset`, because it has processed them.
+    fn is_purged<'a>(&'a self, _partition: &'a TopicPartition, _offset: i64) -> Boxed<'a, bool> {
+        Box::pin(std::future::ready(false))
+    }
+
     /// Returns one result for each cursor, in their order. Earlier cursors are served first; those for which
     /// [`ReadLimits::bytes_max`] leaves no room get no bytes.
     fn read<'a>(

@@ -61,8 +61,11 @@ pub struct Position {
     /// `None` if the log is empty or does not have the source's batches. Nothing is compared then.
     pub last: Option<LastBatch>,
     /// [`Description::time_ms`] of the last round that copied this partition to its end, if the target remembers it.
-    /// Without it, an empty copy begins at the source's start and has no gap.
     pub complete_at_ms: Option<i64>,
+    /// When the first of its records was read, if the target remembers it.
+    pub begun_at_ms: Option<i64>,
+    /// Whether the copy begins here. What the source has deleted before is then no gap.
+    pub is_new: bool,
 }
 
 /// Identifies the last batch of a copy.
@@ -106,6 +109,8 @@ pub struct Run {
     /// Records before `batches` that the source deleted before they were copied. A backup stores this first, so that a
     /// kill cannot hide it.
     pub gap: Option<Gap>,
+    /// Instead of `gap`, if the records were [purged](super::Source::is_purged).
+    pub purged: Option<Gap>,
 }
 
 /// Where a copy has to end so that it can continue.
@@ -124,7 +129,7 @@ pub enum CutCause {
     /// The source has lost these records, as in an unclean election.
     Diverged,
     /// The whole partition is copied again.
-    MissedTombstones,
+    Recopy,
 }
 
 /// The result of a round.

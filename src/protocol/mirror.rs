@@ -1,7 +1,28 @@
-//! The enumerations in klamm's own messages for mirror and restore (`messages/mirror.txt`).
+//! The enumerations in klamm's own messages for mirror and restore (`messages/mirror.txt`), and the tagged field that marks
+//! the group offsets which a mirror has written.
+
+use bytes::Bytes;
+
+use crate::UnknownTags;
 
 /// The table of messages that Kafka does not have.
 pub const FAMILY: &str = "mirror";
+
+/// Far above Kafka's own tags, which count from 0.
+const MARK_TAG: u32 = 32_000;
+
+/// The tagged fields of an offset: an empty one if a mirror has written it. In an OffsetFetch request, it asks for the marks.
+pub fn mark(is_mirrored: bool) -> UnknownTags {
+    let mut tags = UnknownTags::default();
+    if is_mirrored {
+        tags.push(MARK_TAG, Bytes::new());
+    }
+    tags
+}
+
+pub fn is_marked(tags: &UnknownTags) -> bool {
+    tags.iter().any(|(tag, _)| tag == MARK_TAG)
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[repr(i8)]

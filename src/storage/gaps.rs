@@ -283,6 +283,12 @@ fn starts_without_key(batch: &BatchRef<'_>) -> bool {
     matches!(records.next(), Some(Ok(record)) if record.key.is_none())
 }
 
+/// Whether a cleaner has removed records of this batch, or between `previous_end` and it.
+pub fn lacks_records(header: &BatchHeader, previous_end: Offset) -> bool {
+    header.base_offset > previous_end
+        || (header.record_count <= header.last_offset_delta && !is_filler(header))
+}
+
 /// Whether a cleaner wrote this batch.
 pub fn shows_compaction(header: &BatchHeader) -> bool {
     let has_gaps = header.record_count <= header.last_offset_delta && !is_filler(header);
@@ -290,7 +296,7 @@ pub fn shows_compaction(header: &BatchHeader) -> bool {
 }
 
 /// Whether this is an empty batch from a repair or from recovery. Unlike the cleaner's, those have no timestamp.
-fn is_filler(header: &BatchHeader) -> bool {
+pub fn is_filler(header: &BatchHeader) -> bool {
     header.record_count == 0 && header.max_timestamp_ms == NO_TIMESTAMP
 }
 

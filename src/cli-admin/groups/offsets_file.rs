@@ -74,6 +74,7 @@ pub fn parse_file(text: &str, group: &str) -> Result<FileOffsets, String> {
             offset,
             leader_epoch: leader_epoch.unwrap_or(-1),
             metadata: metadata.unwrap_or_default(),
+            ..Committed::default()
         };
         if offsets.insert(partition.clone(), committed).is_some() {
             return Err(at(format!("{partition} is given twice")));
@@ -171,7 +172,8 @@ mod tests {
                     {\"group\":\"g\",\"topic\":\"t\",\"partition\":1,\"current\":6,\"lag\":3}\n\
                     {\"group\":\"g\",\"topic\":\"t\",\"partition\":2,\"current\":null}\n\n";
         let read = parse_file(ours, "g").unwrap().offsets;
-        let first = Committed { offset: 5, leader_epoch: 2, metadata: "m".to_owned() };
+        let first =
+            Committed { offset: 5, leader_epoch: 2, metadata: "m".to_owned(), ..Committed::default() };
         assert_eq!((&read[&partition("t", 0)], read[&partition("t", 1)].offset, read.len()), (&first, 6, 2));
     }
 

@@ -344,12 +344,15 @@ async fn commit(
         let metadata = change.metadata.clone();
         // No leader epoch: one from another cluster or from a recreated topic would make a consumer detect a false
         // truncation, or wait forever for a newer leader.
-        offsets.insert(partition, Committed { offset: change.offset, leader_epoch: -1, metadata });
+        offsets.insert(
+            partition,
+            Committed { offset: change.offset, leader_epoch: -1, metadata, ..Committed::default() },
+        );
     }
     let outcomes = if is_share {
         let starts: Vec<_> =
             offsets.into_iter().map(|(partition, start)| (partition, start.offset)).collect();
-        group.alter_share_offsets(&starts).await?
+        group.alter_share_offsets(&starts, false).await?
     } else {
         group.commit(&ConsumerGroupMetadata::default(), &offsets, &BTreeMap::new()).await?
     };

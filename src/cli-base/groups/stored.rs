@@ -165,6 +165,7 @@ impl StoredGroups {
                             offset: value.offset,
                             leader_epoch: value.leader_epoch,
                             metadata: value.metadata.to_string(),
+                            ..Committed::default()
                         };
                         offsets.insert(partition, committed);
                     }

@@ -1,6 +1,8 @@
 //! `klamm backup`: copies a cluster into a log directory.
 
+mod privacy;
 mod release;
+mod status;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,6 +10,7 @@ use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_copier::Options;
 use klamm_copier::backup_source::BackupSource;
@@ -17,7 +20,7 @@ use klamm_storage::RealDisk;
 use klamm_storage::disk::raise_open_files_limit;
 use klamm_types::parse_duration;
 
-use crate::copying::{self, CopyArgs, SelectionArgs, exit_of, print_report};
+use crate::copying::{self, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
 
 /// How long a partition may fail without '--timeout': long enough for a failover or a restart.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -39,6 +42,7 @@ Examples:
   klamm backup -b kafka1:9092 /backups/kafka
   klamm backup -b kafka1:9092 /backups/orders orders 'payments.*'
   klamm backup -b kafka1:9092 /backups/kafka --follow --keep 90d --throttle 20MiB
+  klamm backup --status /backups/kafka --fail-above 26h
   cp -a /backups/kafka data && klamm backup --release data && klamm serve -d data")]
 pub struct Args {
     /// The backup; a new or empty directory begins one
@@ -58,13 +62,25 @@ pub struct Args {
 
     /// Delete records that are older than this and that the source has deleted, and topics that it has not had for this
     /// long, as in 90d [default: keep everything]
-    #[arg(long, value_name = "DURATION", value_parser = parse_keep)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_with_unit)]
     keep: Option<Duration>,
 
     /// Continue a partition whose source has lost copied records, as in an unclean election, or whose copy has lost
-    /// records in a repair. The records from there on move to a topic old.N.TOPIC
+    /// records in a repair or has a defect. The records from there on move to a topic old.N.TOPIC
     #[arg(long)]
     cut: bool,
+
+    /// When following, serve Prometheus metrics at this address, as in :9309
+    #[arg(long, value_name = "[HOST]:PORT", value_parser = parse_listen, requires = "follow")]
+    metrics: Option<String>,
+
+    /// Copy nothing, but show the runs of DIR, the age of the last complete one, gaps, defects and stopped partitions
+    #[arg(long, conflicts_with_all = ["topics", "exclude", "follow", "keep", "cut", "throttle", "release", "bootstrap"])]
+    status: bool,
+
+    /// With --status, exit with 4 if the last complete run is older than this, as in 26h, or if there is none
+    #[arg(long, value_name = "AGE", value_parser = parse_with_unit, requires = "status")]
+    fail_above: Option<Duration>,
 
     /// Copy nothing, but let retention, compaction and the expiration of offsets apply to DIR when it is served
     #[arg(long, conflicts_with_all = ["topics", "exclude", "follow", "keep", "cut", "throttle", "json", "bootstrap"])]
@@ -77,8 +93,8 @@ pub struct Args {
     connection: Connection,
 }
 
-/// Elsewhere a bare number is seconds, but here it would more likely be meant as days.
-fn parse_keep(text: &str) -> Result<Duration, String> {
+/// Elsewhere a bare number is seconds, but here it would more likely be meant as days or hours.
+fn parse_with_unit(text: &str) -> Result<Duration, String> {
     if text.trim().ends_with(char::is_alphabetic) {
         parse_duration(text).map_err(|error| error.to_string())
     } else {
@@ -89,6 +105,9 @@ fn parse_keep(text: &str) -> Result<Duration, String> {
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.release {
         return release::run(&args.backup, output);
+    }
+    if args.status {
+        return status::run(&args.backup, args.fail_above, args.copy.json, output);
     }
     if args.interval.is_zero() {
         return Err(usage("'--interval' must be above 0"));
@@ -114,18 +133,20 @@ async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) 
         follows_start: false,
         cuts_diverged: args.cut,
         divergence_remedy: "run again with '--cut' to continue, which keeps those records in a topic of their own",
-        recopies_compacted: false,
         source_compacts: true,
         patience: if timeout.is_given { timeout.time } else { PATIENCE },
     };
-    let catalog = Backup::open(RealDisk::new(), &args.backup)?.map(|it| it.catalog).unwrap_or_default();
-    let source = Arc::new(BackupSource::new(
-        args.connection.cluster(output).await?,
-        &args.selection.selection(),
-        &catalog,
-    ));
-    drop(catalog);
-    let copied = copying::copy(source, &mut target, &options, args.copy.json, output).await;
+    let selection = args.selection.selection();
+    let backup = Backup::open(RealDisk::new(), &args.backup)?;
+    let last_run =
+        backup.as_ref().filter(|_| args.metrics.is_some()).map(Backup::last_run).transpose()?.flatten();
+    let success_ms = last_run.and_then(|run| run.last_success()).map_or(0, |(_, time_ms)| time_ms);
+    let metrics = Metrics::serve(args.metrics.as_deref(), success_ms, output).await?;
+    let cluster = args.connection.cluster(output).await?;
+    privacy::protect(&args.backup);
+    let source =
+        Arc::new(BackupSource::new(cluster, &selection, &backup.map(|it| it.catalog).unwrap_or_default()));
+    let copied = copying::copy(source, &mut target, &options, args.copy.json, metrics, output).await;
     let closed = target.close();
     let mut report = copied?;
     for gap in closed? {

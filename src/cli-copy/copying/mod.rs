@@ -1,6 +1,7 @@
 //! Runs the copier for a command: with its arguments, messages, progress bars and signals.
 
 mod args;
+mod metrics;
 mod report;
 mod screen;
 mod signals;
@@ -11,7 +12,8 @@ pub use args::{AccessArgs, CopyArgs, SelectionArgs, parse_pattern};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_copier::{Options, Report, Source, Stop, Target};
-pub use report::{exit_of, lag_text, print_report};
+pub use metrics::Metrics;
+pub use report::{exit_of, lag_text, print_report, time_text};
 use screen::Screen;
 pub use signals::block_on;
 
@@ -21,6 +23,7 @@ pub async fn copy(
     target: &mut dyn Target,
     options: &Options,
     json: bool,
+    metrics: Option<Arc<Metrics>>,
     output: &mut Output,
 ) -> anyhow::Result<Report> {
     let mut signal = signals::first_signal()?;
@@ -31,5 +34,5 @@ pub async fn copy(
             None => std::future::pending().await,
         }
     });
-    Ok(klamm_copier::copy(source, target, options, &mut Screen::new(output, json), stop).await?)
+    Ok(klamm_copier::copy(source, target, options, &mut Screen::new(output, json, metrics), stop).await?)
 }

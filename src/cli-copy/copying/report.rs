@@ -9,9 +9,7 @@ use klamm_types::{ByteSize, duration_of_ms, plural, print_duration};
 
 /// A copy that follows its source can only be ended by a signal, so it need not be complete.
 pub fn exit_of(report: &Report, is_following: bool) -> Exit {
-    let has_failed = report.partitions.iter().any(|partition| partition.error.is_some())
-        || report.skipped.iter().any(|item| item.is_failure);
-    if has_failed {
+    if report.has_failed() {
         Exit::Failed
     } else if !report.gaps.is_empty() {
         Exit::Damage
@@ -66,4 +64,9 @@ pub fn lag_text(lag_ms: i64) -> String {
         ..=0 => "0s".to_owned(),
         seconds => print_duration(duration_of_ms(seconds * 1_000)),
     }
+}
+
+/// A time in UTC, in a form that `--until` takes.
+pub fn time_text(time_ms: i64) -> String {
+    jiff::Timestamp::from_millisecond(time_ms).unwrap_or_default().to_string()
 }

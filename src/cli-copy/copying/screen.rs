@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar};
@@ -10,7 +11,7 @@ use klamm_cli_base::partitions::format_partitions;
 use klamm_copier::{Event, Notice, Observer, PartitionEvent, Report, SkippedItem, Status};
 use klamm_types::{ByteSize, TopicName, TopicPartition, plural, print_duration};
 
-use super::lag_text;
+use super::{Metrics, lag_text};
 
 const REDRAW: Duration = Duration::from_millis(200);
 /// Only the topics with the most to copy get their own bars.
@@ -26,6 +27,7 @@ enum Level {
 pub(super) struct Screen<'a> {
     output: &'a mut Output,
     json: bool,
+    metrics: Option<Arc<Metrics>>,
     lines: MultiProgress,
     total: ProgressBar,
     topics: Vec<ProgressBar>,
@@ -39,12 +41,13 @@ pub(super) struct Screen<'a> {
 }
 
 impl<'a> Screen<'a> {
-    pub(super) fn new(output: &'a mut Output, json: bool) -> Self {
+    pub(super) fn new(output: &'a mut Output, json: bool, metrics: Option<Arc<Metrics>>) -> Self {
         let lines = output.progress_lines();
         let total = lines.add(Output::bar_of("{wide_bar} {percent:>3}% {msg}", ""));
         Self {
             output,
             json,
+            metrics,
             lines,
             total,
             topics: Vec::new(),
@@ -118,7 +121,7 @@ impl Observer for Screen<'_> {
         match event {
             Event::Skipped(item) => {
                 if self.listed.insert(item.clone()) {
-                    self.print(if item.is_failure { Level::Error } else { Level::Warning }, item);
+                    self.print(level_of(item), item);
                 }
             }
             Event::Gap(gap) => self.print(Level::Error, gap),
@@ -128,7 +131,9 @@ impl Observer for Screen<'_> {
             Event::TopicPromoted(topic) => {
                 self.print(
                     Level::Info,
-                    format_args!("topic {topic} has been promoted, and is no longer copied"),
+                    format_args!(
+                        "topic {topic} has been promoted, and is no longer copied; '--fail-back' undoes that"
+                    ),
                 );
             }
             Event::Retrying(error) => self.print(Level::Warning, format_args!("{error}; retrying")),
@@ -147,6 +152,9 @@ impl Observer for Screen<'_> {
     }
 
     fn round_committed(&mut self, report: &Report) -> io::Result<()> {
+        if let Some(metrics) = &self.metrics {
+            metrics.update(report);
+        }
         if !self.json {
             return Ok(());
         }
@@ -163,6 +171,16 @@ impl Observer for Screen<'_> {
     }
 }
 
+fn level_of(item: &SkippedItem) -> Level {
+    if item.is_failure {
+        Level::Error
+    } else if item.is_routine() {
+        Level::Info
+    } else {
+        Level::Warning
+    }
+}
+
 fn message_of(event: PartitionEvent<'_>) -> (Level, String) {
     match event {
         PartitionEvent::Rejected(why) => (Level::Error, why.to_owned()),
@@ -170,9 +188,12 @@ fn message_of(event: PartitionEvent<'_>) -> (Level, String) {
         PartitionEvent::Resumed => (Level::Info, "copying again".to_owned()),
         PartitionEvent::Stopped(why) => (Level::Error, format!("stopped: {why}")),
         PartitionEvent::Cut(divergence) => (Level::Warning, format!("{divergence}, which are cut")),
-        PartitionEvent::Recopied(cause) => {
-            (Level::Warning, format!("{cause}, so it may lack tombstones; the partition is copied again"))
-        }
+        PartitionEvent::Recopied(cause) => (
+            Level::Warning,
+            format!(
+                "{cause}, so it may lack tombstones and transaction markers; the partition is copied again"
+            ),
+        ),
     }
 }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use anyhow::bail;
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::Cluster;
 use klamm_client::mirror::{MirrorSource, MirrorTopic, Mirrors, Promotion};
@@ -14,8 +13,8 @@ use klamm_types::TopicPartition;
 use serde::Serialize;
 
 use super::readiness::offset_in;
+use super::snapshot;
 use super::status::{cell, partitions_of};
-use super::{is_mirror_of, snapshot};
 
 #[derive(Default)]
 pub(super) struct FailBackPlan {
@@ -104,17 +103,12 @@ impl FailBackPlan {
                 cluster_id: source_id.clone(),
                 topic: name.to_owned(),
                 topic_id: topic.id.unwrap_or_default(),
+                ..MirrorSource::default()
             };
             let from = Side { cluster_id: &source_id, topic: in_source.get(name) };
             let to = Side { cluster_id: &target_id, topic: Some(present) };
             let is_related = topic.id == Some(present.id) || is_copy_of(present, &origin);
             let Some(ends) = shared_ends(from, to).filter(|_| is_related) else { continue };
-            if from.topic.is_some_and(|it| is_mirror_of(it, &target_id)) {
-                bail!(
-                    "nothing was changed: topic {name} of '--from' is itself a mirror of '-b', so neither would accept \
-                     writes; swap the two, or promote it first"
-                );
-            }
             self.changes.ends.extend(partitions_of(&topic.name, ends.len()).zip(ends));
             let epoch = |promotion: Option<&Promotion>| promotion.map(|promotion| promotion.leader_epoch);
             self.changes.topics.push(Demotion {

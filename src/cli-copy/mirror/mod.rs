@@ -1,9 +1,11 @@
 //! `klamm mirror`: keeps read-only copies of another cluster's topics, with the same offsets, and promotes them.
 
+mod direction;
 mod fail_back;
 mod promote;
 mod readiness;
 mod run;
+mod starts;
 mod status;
 
 use std::path::{Path, PathBuf};
@@ -15,7 +17,7 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_client::mirror::{MirrorTopic, Mirrors};
 use klamm_client::{ClientError, ClientOptions, Cluster, ConnectionError, Topics};
-use klamm_copier::cluster_source::ClusterSource;
+use klamm_copier::cluster_source::{ClusterSource, hidden_topics};
 use klamm_copier::{Description, Selection, SkippedKind, Source as _};
 use klamm_types::TopicName;
 
@@ -166,6 +168,13 @@ async fn source_topics(source: &Cluster, selection: &Selection) -> Result<Vec<To
     let metadata = source.metadata(Topics::All).await?;
     let names = metadata.topics.keys().filter_map(|name| TopicName::new(name).ok());
     Ok(names.filter(|name| selection.includes(name)).collect())
+}
+
+async fn warn_of_hidden_topics(source: &Cluster, selection: &Selection, output: &mut Output) {
+    // The command's own requests report a source that fails.
+    if let Ok(Some(warning)) = hidden_topics(source, selection, &[]).await {
+        output.warn(warning);
+    }
 }
 
 /// A message for each selected topic of the source that the target has no copy of.

@@ -20,8 +20,9 @@ use klamm_types::{TopicName, TopicPartition, parse_duration, plural, print_durat
 use serde::Serialize;
 
 use super::readiness::stranded_groups;
-use super::status::{cell, partitions_of, report_errors, statuses};
-use super::{Clusters, copies, is_mirror_of, unmirrored};
+use super::starts::lost_starts;
+use super::status::{bounds, cell, partitions_of, report_errors, statuses};
+use super::{Clusters, copies, is_mirror_of, unmirrored, warn_of_hidden_topics};
 use crate::copying::{self, exit_of, parse_pattern};
 
 /// How long the source has to go without a write before its producers are taken to have stopped.
@@ -126,6 +127,9 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             source => source?,
         };
         let topics = promotable(copies(&target, source.as_ref(), &args.selection()).await?, args)?;
+        if let Some(source) = &source {
+            warn_of_hidden_topics(source, &args.selection(), output).await;
+        }
         if !args.execute {
             return plan(args, &target, source.as_ref(), &topics, output).await;
         }
@@ -311,6 +315,22 @@ impl<'a> Promotion<'a> {
         Ok(())
     }
 
+    async fn ensure_starts_are_kept(&self, output: &mut Output) -> anyhow::Result<()> {
+        let Some(source) = &self.source_cluster else { return Ok(()) };
+        let mirrors = self.topics.iter().filter(|(_, topic)| topic.state == MirrorState::Mirror);
+        let partitions: Vec<_> =
+            mirrors.flat_map(|(name, topic)| partitions_of(name, topic.partitions.len())).collect();
+        // A forced promotion does not wait for a source that has lost its leaders.
+        if self.args.force || partitions.is_empty() {
+            return Ok(());
+        }
+        let copied = bounds(&self.target, &partitions).await;
+        let lost = lost_starts(&self.target, &copied, source, &bounds(source, &partitions).await).await;
+        lost.iter().for_each(|(_, message)| output.error(message));
+        anyhow::ensure!(lost.is_empty(), INCOMPLETE);
+        Ok(())
+    }
+
     async fn execute(mut self, output: &mut Output) -> anyhow::Result<Exit> {
         let mut exit = Exit::Done;
         self.ensure_nothing_is_left(output).await?;
@@ -327,6 +347,7 @@ impl<'a> Promotion<'a> {
             }
             None => {}
         }
+        self.ensure_starts_are_kept(output).await?;
         let mirrors = Mirrors::new(self.target.clone());
         let outcomes = concurrently(&self.topics, |(name, topic)| {
             let mirrors = mirrors.clone();
@@ -383,6 +404,7 @@ impl<'a> Promotion<'a> {
             &mut target,
             &super::run::options(patience),
             false,
+            None,
             output,
         )
         .await
@@ -515,6 +537,7 @@ impl<'a> Promotion<'a> {
             for group in &mut description.groups {
                 group.offsets.retain(|it| end(&it.topic_partition()).is_some_and(|end| it.offset <= end));
             }
+            description.groups.retain(|group| !group.offsets.is_empty());
             let skipped = groups::commit(&self.target, description.groups, Existing::Advance).await;
             for item in skipped.iter().filter(|item| item.kind == SkippedKind::Group) {
                 output.warn(format_args!(

@@ -68,7 +68,8 @@ async fn hidden(
     in_target: &Description,
     in_source: &Description,
 ) -> Result<Vec<String>, ClientError> {
-    let mut names: Vec<String> = in_target.groups.iter().map(|group| group.name.clone()).collect();
+    let with_offsets = in_target.groups.iter().filter(|group| !group.offsets.is_empty());
+    let mut names: Vec<String> = with_offsets.map(|group| group.name.clone()).collect();
     names.retain(|name| group(in_source, name).is_none());
     let views = concurrently(names, |name| {
         let source = source.clone();

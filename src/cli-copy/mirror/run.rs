@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_copier::Options;
 use klamm_copier::cluster_source::ClusterSource;
@@ -14,9 +15,10 @@ use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::mirror_target::MirrorTarget;
 use klamm_types::parse_duration;
 
+use super::direction;
 use super::fail_back::FailBackPlan;
 use super::{Clusters, source_topics};
-use crate::copying::{self, AccessArgs, CopyArgs, SelectionArgs, exit_of, print_report};
+use crate::copying::{self, AccessArgs, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
 
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// All partitions wait while a call to the target is retried for one of them. A mirror that follows gives up early, and
@@ -77,6 +79,10 @@ pub(super) struct Args {
     #[arg(long, value_name = "DIR", default_value = "klamm-cut")]
     save_to: PathBuf,
 
+    /// Serve Prometheus metrics at this address, as in :9309
+    #[arg(long, value_name = "[HOST]:PORT", value_parser = parse_listen, conflicts_with = "once")]
+    metrics: Option<String>,
+
     #[command(flatten)]
     access: AccessArgs,
 
@@ -91,8 +97,9 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.interval < INTERVAL_MIN {
         return Err(usage("'--interval' must be at least 100ms"));
     }
-    let selection = args.selection.selection();
+    let mut selection = args.selection.selection();
     copying::block_on(async {
+        let metrics = Metrics::serve(args.metrics.as_deref(), 0, output).await?;
         let target = args.clusters.target_with(output, |options| {
             if !args.once {
                 options.leader_timeout = Some(LEADER_TIMEOUT);
@@ -109,6 +116,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             }
             output.warn(message);
         }
+        direction::check(&target, &source, &mut selection, args.fail_back).await?;
         let fail_back = if args.fail_back {
             FailBackPlan::new(&target, &source, &selection).await?
         } else {
@@ -138,7 +146,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         target.fail_back(fail_back.changes);
         let source = ClusterSource::new(source, selection);
         let source = if scope == Scope::Nothing { source.without_access() } else { source };
-        let report = copying::copy(Arc::new(source), &mut target, &options, args.copy.json, output).await?;
+        let report =
+            copying::copy(Arc::new(source), &mut target, &options, args.copy.json, metrics, output).await?;
         print_report(&report, args.copy.json, output)?;
         Ok(exit_of(&report, !args.once))
     })
@@ -152,7 +161,6 @@ pub(super) fn options(patience: Duration) -> Options {
         follows_start: true,
         cuts_diverged: false,
         divergence_remedy: "'klamm mirror run --cut' saves them to a directory, cuts them and continues",
-        recopies_compacted: true,
         source_compacts: true,
         patience,
     }

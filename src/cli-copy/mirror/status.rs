@@ -13,7 +13,8 @@ use klamm_copier::{Bounds, LastBatch, Selection};
 use klamm_types::{TopicName, TopicPartition, Uuid, duration_of_ms, plural, print_duration};
 use serde::Serialize;
 
-use super::{Clusters, copies, unmirrored};
+use super::starts::lost_starts;
+use super::{Clusters, copies, unmirrored, warn_of_hidden_topics};
 use crate::copying::{lag_text, parse_pattern};
 
 const DIVERGED: &str =
@@ -72,7 +73,9 @@ pub(super) struct TopicStatus {
 pub(super) struct PartitionStatus {
     partition: i32,
     /// `None` if the target does not have the partition yet.
+    start_offset: Option<i64>,
     end_offset: Option<i64>,
+    source_start_offset: Option<i64>,
     source_end_offset: Option<i64>,
     lag: Option<i64>,
     lag_ms: Option<i64>,
@@ -92,7 +95,7 @@ impl TopicStatus {
     }
 }
 
-type AllBounds = BTreeMap<TopicPartition, Result<Bounds, String>>;
+pub(super) type AllBounds = BTreeMap<TopicPartition, Result<Bounds, String>>;
 
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
@@ -121,6 +124,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         let mut exit = if lacks_mirrors { Exit::Condition } else { Exit::Done };
         if let Some(source) = &source {
+            warn_of_hidden_topics(source, &selection, output).await;
             for message in unmirrored(&target, source, &selection).await? {
                 output.warn(message);
                 if !args.fail_above.is_empty() {
@@ -176,12 +180,15 @@ pub(super) async fn statuses(
         }
     }
     let available = bounds(source, &partitions).await;
+    let mut errors = lost_starts(target, &copied, source, &available).await;
     for partition in diverged(target, &copied, source, &available).await {
-        let Ok(at) = statuses.binary_search_by(|it| it.topic.as_str().cmp(partition.topic.as_str())) else {
-            continue;
-        };
-        statuses[at].error =
-            Some(format!("the last batch of {partition} is another in the source, {DIVERGED}"));
+        let error = format!("the last batch of {partition} is another in the source, {DIVERGED}");
+        errors.push((partition, error));
+    }
+    for (partition, error) in errors {
+        if let Ok(at) = statuses.binary_search_by(|it| it.topic.as_str().cmp(partition.topic.as_str())) {
+            statuses[at].error = Some(error);
+        }
     }
     add_lags(source, available, &mut statuses).await;
     Ok(statuses)
@@ -232,7 +239,7 @@ pub(super) fn partitions_of(topic: &TopicName, count: usize) -> impl Iterator<It
     (0..).take(count).map(|number| TopicPartition::new(topic.clone(), number))
 }
 
-async fn bounds(cluster: &Cluster, partitions: &[TopicPartition]) -> AllBounds {
+pub(super) async fn bounds(cluster: &Cluster, partitions: &[TopicPartition]) -> AllBounds {
     let offset = |found: FoundOffset| found.offset.unwrap_or_default().0;
     let all = cluster.bounds_of(partitions).await.into_iter().map(|(partition, found)| {
         let found = found.map_err(|error| error.naming(&partition));
@@ -250,6 +257,7 @@ fn in_target(name: &TopicName, topic: &MirrorTopic, copied: &AllBounds) -> Topic
         let promotion = described.promotions.last().filter(|_| topic.state == MirrorState::Promoted);
         partitions.push(PartitionStatus {
             partition: partition.partition,
+            start_offset: found.and_then(|found| Some(found.as_ref().ok()?.start)),
             end_offset: found.and_then(|found| Some(found.as_ref().ok()?.end)),
             promoted_at_offset: promotion.map(|promotion| promotion.offset.0),
             ..PartitionStatus::default()
@@ -296,6 +304,7 @@ async fn add_lags(source: &Cluster, available: AllBounds, statuses: &mut [TopicS
         let name = &position.partition;
         let end = position.end;
         let one = &mut status.partitions[number];
+        one.source_start_offset = Some(position.start);
         one.source_end_offset = Some(end);
         one.lag = position.lag();
         one.lag_ms = match unread {

@@ -29,6 +29,7 @@ pub(super) struct Outcome {
     pub(super) finished: BTreeMap<TopicName, Vec<OpenTransaction>>,
     pub(super) errors: BTreeMap<TopicName, String>,
     pub(super) skipped: Vec<SkippedItem>,
+    pub(super) warnings: Vec<String>,
     is_damaged: bool,
     is_interrupted: bool,
 }
@@ -93,10 +94,13 @@ impl<'a> Execution<'a> {
     /// In topics that an earlier run has finished, a group gets only the offsets that it lacks.
     async fn store_groups_and_access(
         &mut self,
-        written: Vec<Group>,
+        mut written: Vec<Group>,
         finished: Vec<Group>,
     ) -> anyhow::Result<()> {
         let cluster = &self.plan.cluster;
+        if !self.steps(Action::writes_records).is_empty() {
+            written.extend_from_slice(&self.plan.idle_groups);
+        }
         for (groups, existing) in [(written, Existing::Advance), (finished, Existing::Keep)] {
             let skipped = groups::commit(cluster, merged_groups(groups), existing).await;
             self.skip(skipped);
@@ -175,7 +179,7 @@ impl<'a> Execution<'a> {
             patience: cluster.options().api_timeout,
             ..Options::default()
         };
-        let report = copying::copy(source.clone(), &mut target, &options, false, self.output).await?;
+        let report = copying::copy(source.clone(), &mut target, &options, false, None, self.output).await?;
         let outcome = &mut self.outcome;
         outcome.records = report.records;
         outcome.bytes = report.bytes;
@@ -211,7 +215,10 @@ impl<'a> Execution<'a> {
     async fn restore_by_producing(&mut self) -> anyhow::Result<()> {
         let target = ProducingTarget::new(&self.plan.cluster);
         let mut produced = self.produce(&target).await;
-        let written = produced.iter_mut().flat_map(|(_, topic)| std::mem::take(&mut topic.groups)).collect();
+        let written =
+            merged_groups(produced.iter_mut().flat_map(|(_, topic)| std::mem::take(&mut topic.groups)));
+        self.outcome.warnings = groups::ahead(&self.plan.cluster, &written).await;
+        self.outcome.warnings.iter().for_each(|warning| self.output.warn(warning));
         let mut finished = Vec::new();
         for step in self.steps(|action| action == Action::None) {
             finished.extend(ProducingTarget::translate(&step.stored, &step.inspection)?);

@@ -1,6 +1,6 @@
 //! `klamm restore`: writes the topics of a backup into a cluster.
 
-mod contents;
+pub mod contents;
 mod execution;
 mod plan;
 mod readiness;
@@ -17,15 +17,15 @@ use klamm_cli_base::output::Output;
 use klamm_types::{Clock as _, SystemClock, TopicName, parse_time};
 use plan::Plan;
 
-use crate::copying::{AccessArgs, CopyArgs, SelectionArgs};
+use crate::copying::{AccessArgs, CopyArgs, SelectionArgs, time_text};
 
 const WORKER_THREADS: usize = 2;
 
 /// Restore topics, group offsets, ACLs and quotas from a backup into a cluster.
 ///
 /// Into klamm, every record keeps its offset. Into other Kafka clusters, the committed records are produced again and
-/// the offsets of groups are translated. A restore that was interrupted continues when it is run again. Without
-/// --execute, only the plan is shown.
+/// the offsets of groups are translated. A restore that was interrupted continues when it is run again, and a later one
+/// tops up topics that nobody has written to. Without --execute, only the plan is shown.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the backup is damaged.
@@ -44,7 +44,7 @@ pub struct Args {
 
     /// End each partition before its first batch with a later timestamp, as in 2026-03-01T09:30Z or -2h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_until)]
-    until: Option<i64>,
+    until: Option<Until>,
 
     /// Restore what this run of the backup had [default: all that the backup has]
     #[arg(long, value_name = "NUMBER")]
@@ -66,7 +66,7 @@ pub struct Args {
     #[arg(long)]
     produce: bool,
 
-    /// Restore what there is of a backup that was not finished, or that has lost records in a repair
+    /// Restore what there is of a backup that was not finished, has a defect, or has lost records in a repair
     #[arg(long)]
     partial: bool,
 
@@ -88,8 +88,25 @@ pub struct Args {
     connection: Connection,
 }
 
-fn parse_until(text: &str) -> Result<i64, String> {
-    parse_time(text, SystemClock::new().now_ms()).map_err(|error| error.to_string())
+#[derive(Debug, Clone, Copy)]
+struct Until {
+    time_ms: i64,
+    /// The same argument means a later time in the next run.
+    is_relative: bool,
+}
+
+fn parse_until(text: &str) -> Result<Until, String> {
+    let time_ms = parse_time(text, SystemClock::new().now_ms()).map_err(|error| error.to_string())?;
+    Ok(Until { time_ms, is_relative: text.trim().starts_with(['-', '+']) || text.trim() == "now" })
+}
+
+fn how_to_continue(until: Option<Until>) -> String {
+    match until.filter(|until| until.is_relative) {
+        Some(until) => {
+            format!("the same command with '--until {}' continues the restore", time_text(until.time_ms))
+        }
+        None => "the same command continues the restore".to_owned(),
+    }
 }
 
 fn parse_name(text: &str) -> Result<TopicName, String> {
@@ -110,7 +127,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             Ok(Exit::Damage)
         }
         Ok(Exit::Interrupted) if args.execute => {
-            output.info("interrupted: run the same command again to continue");
+            output.info(format_args!("interrupted: {}", how_to_continue(args.until)));
             Ok(Exit::Interrupted)
         }
         outcome => outcome,
@@ -118,7 +135,11 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let choice = Choice { selection: &args.selection.selection(), run: args.run, until_ms: args.until };
+    let choice = Choice {
+        selection: &args.selection.selection(),
+        run: args.run,
+        until_ms: args.until.map(|until| until.time_ms),
+    };
     let contents = contents::open(&args.directory, choice)?;
     // Unlike a short command, a restore waits for an election, and for a broker that restarts while it writes.
     let is_limited = args.connection.timeout.is_given;

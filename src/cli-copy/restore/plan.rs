@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use klamm_client::Cluster;
 use klamm_client::admin::concurrently;
-use klamm_client::mirror::Mirrors;
+use klamm_client::mirror::{Mirrors, RestorePoint};
 use klamm_copier::cluster_target::access::{Access, Scope, acls_of_topic};
 use klamm_copier::cluster_target::replication::Replication;
-use klamm_copier::cluster_target::settings::Settings;
+use klamm_copier::cluster_target::settings::{self, Settings};
 use klamm_copier::cluster_target::{ClusterTarget, Mode, TargetOptions};
 use klamm_copier::directory_source::StoredTopic;
 use klamm_copier::producing_target::{Inspection, ProducingTarget};
-use klamm_copier::{Acl, SCHEMAS_TOPIC};
+use klamm_copier::{Acl, Group, SCHEMAS_TOPIC};
 use klamm_types::{Uuid, plural};
 use serde::Serialize;
 
 use super::contents::Contents;
 use super::target_state::{Present, TargetSnapshot};
-use super::{Args, retention};
+use super::{Args, Until, retention};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -27,6 +27,8 @@ pub(super) enum Action {
     /// The topic exists and is empty.
     Fill,
     Resume,
+    /// An earlier restore has finished with fewer records, and nobody has written to the topic since.
+    TopUp,
     /// All records are there, and the promotion was interrupted.
     Promote,
     /// An earlier restore has finished.
@@ -38,7 +40,7 @@ pub(super) enum Action {
 
 impl Action {
     pub(super) fn writes_records(self) -> bool {
-        matches!(self, Self::Create | Self::Fill | Self::Resume)
+        matches!(self, Self::Create | Self::Fill | Self::Resume | Self::TopUp)
     }
 }
 
@@ -70,10 +72,15 @@ pub(super) struct Plan {
     pub(super) produce_reason: Option<String>,
     pub(super) cluster_id: Option<String>,
     pub(super) run: Option<(u64, i64)>,
+    pub(super) until: Option<Until>,
     pub(super) options: TargetOptions,
     /// Sorted by name.
     pub(super) steps: Vec<Step>,
     pub(super) access: Access,
+    /// The groups that have only settings.
+    pub(super) idle_groups: Vec<Group>,
+    /// What is the same in every restore of this backup, and no loss.
+    pub(super) notes: Vec<String>,
     pub(super) warnings: Vec<String>,
     /// What prevents the restore, besides the reasons of single topics.
     pub(super) rejections: Vec<String>,
@@ -89,6 +96,10 @@ impl Plan {
             access: Scope::Nothing,
             settings: args.config.iter().cloned().collect(),
             source_names: renamed.map(|stored| (stored.name().clone(), stored.source_name.clone())).collect(),
+            restore: RestorePoint {
+                run: contents.run.map(|(number, _)| number),
+                until_ms: args.until.map(|until| until.time_ms),
+            },
         };
         let produce_reason = if args.produce {
             Some("'--produce' is given".to_owned())
@@ -100,9 +111,16 @@ impl Plan {
             cluster,
             cluster_id: contents.cluster_id.take(),
             run: contents.run,
+            until: args.until,
             options,
             steps: Vec::new(),
             access: Access::default(),
+            idle_groups: if args.no_groups || args.name.is_some() {
+                Vec::new()
+            } else {
+                std::mem::take(&mut contents.idle_groups)
+            },
+            notes: std::mem::take(&mut contents.notes),
             warnings: std::mem::take(&mut contents.warnings),
             rejections: Vec::new(),
         };
@@ -134,6 +152,7 @@ impl Plan {
             replication: Replication::of(cluster, self.options.replication_factor).await?,
             settings: self.options.settings.clone(),
             producing: ProducingTarget::new(cluster),
+            until: self.until,
             verbatim,
         });
         let steps = concurrently(topics, |stored| {
@@ -157,18 +176,19 @@ impl Plan {
         }
     }
 
-    /// `--config` comes first, then what an existing topic has, and then the backup.
+    /// `--config` comes first, then what an existing topic has, and then the backup with the defaults of its source.
     async fn choose_settings(&mut self) -> anyhow::Result<()> {
-        let defaults = retention::defaults(&self.cluster.broker_configs().await);
+        let overridden = settings::overridden_defaults(&settings::topic_defaults(&self.cluster).await);
         let now_ms = self.cluster.clock().now_ms();
         for step in self.steps.iter_mut().filter(|step| step.action.writes_records()) {
             let own = step.present.as_ref().map(|present| present.settings.clone()).unwrap_or_default();
             let mut chosen = step.inspection.unsuspended(own.clone());
             chosen.extend(self.options.settings.clone());
-            step.settings = step.stored.topic.portable_settings().unwrap_or_default();
+            step.settings.clone_from(&overridden);
+            step.settings.extend(step.stored.topic.portable_settings());
             step.settings.extend(chosen.clone());
             let may_lift = !chosen.contains_key(retention::RETENTION_MS);
-            self.warnings.extend(retention::check(step, &defaults, may_lift, now_ms)?);
+            self.warnings.extend(retention::check(step, may_lift, now_ms)?);
             let has_no_records = step.stored.logs.iter().all(|log| log.offsets.is_empty());
             if self.produce_reason.is_some()
                 && step.action == Action::Fill

@@ -7,7 +7,7 @@ use klamm_cli_base::groups::requests;
 use klamm_client::admin::QuotaEntity;
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, ConnectionError};
-use klamm_copier::Group;
+use klamm_copier::cluster_target::groups;
 use klamm_copier::directory_source::merged_groups;
 use klamm_security::authorization::Operation;
 
@@ -15,12 +15,11 @@ use super::Args;
 use super::plan::Plan;
 
 impl Plan {
-    /// A finished topic is in use, so a later restore cannot add what this one lacks.
     pub(super) fn check_defects(&mut self, args: &Args, defects: Vec<String>) {
         if args.partial {
             return self.warnings.extend(defects);
         }
-        let remedy = "run 'klamm backup' again if the source is still there, or add '--partial' to restore what there is";
+        let remedy = "run 'klamm backup' again, with '--cut' if it says so, if the source is still there, or add '--partial' to restore what there is";
         self.rejections.extend(defects.iter().map(|defect| format!("{defect}; {remedy}")));
     }
 
@@ -36,40 +35,21 @@ impl Plan {
             .extend(errors.iter().map(|error| format!("groups may have members in the target: {error}")));
         let states: BTreeMap<&str, &str> =
             listed.iter().map(|it| (it.group.as_str(), it.state.as_str())).collect();
+        let mut empty = Vec::new();
         for group in groups {
             match states.get(group.name.as_str()).copied() {
                 None | Some("Dead" | "") => {}
-                Some("Empty") => {
-                    let warning = self.ahead(&group).await;
-                    self.warnings.extend(warning);
-                }
+                Some("Empty") => empty.push(group),
                 Some(_) => self.rejections.push(format!(
                     "group {} has members in the target, so its offsets cannot be set; stop them, or use '--no-groups'",
                     group.name
                 )),
             }
         }
-    }
-
-    /// A warning if a consumer has read from an unfinished topic, and has perhaps skipped records.
-    async fn ahead(&self, group: &Group) -> Option<String> {
-        if self.produce_reason.is_some() {
-            return None;
+        // Translated offsets are known only after the records are written.
+        if self.produce_reason.is_none() {
+            self.warnings.extend(groups::ahead(&self.cluster, &empty).await);
         }
-        let present =
-            klamm_client::Group::new(&self.cluster, &group.name).committed(None, false).await.ok()?;
-        group.offsets.iter().find_map(|it| {
-let name = &group.name;
-let partition = it.topic_partition();
-            let offset = present.get(&partition)?.as_ref().ok()?.offset;
-            (offset > it.offset).then(|| {
-                format!(
-                    "group {name} stays at offset {offset} of {partition} in the target, although the backup has it \
-                     at {}; 'klamm groups reset' moves it back",
-                    it.offset
-                )
-            })
-        })
     }
 
     pub(super) async fn check_acls(&mut self) -> anyhow::Result<()> {

@@ -1,7 +1,6 @@
 //! Restored records keep their timestamps, so a topic's retention may delete them as soon as the restore ends.
 
-use klamm_client::admin::Configs;
-use klamm_copier::cluster_target::settings::Settings;
+use klamm_copier::kafka_default;
 use klamm_types::{ByteSize, duration_of_ms, print_duration};
 
 use super::plan::Step;
@@ -9,31 +8,10 @@ use super::plan::Step;
 pub(super) const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";
 const CLEANUP_POLICY: &str = "cleanup.policy";
-const KAFKA_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
-
-/// What a topic of the target gets if it does not set these keys.
-pub(super) fn defaults(brokers: &Configs) -> Settings {
-    let units =
-        [("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", 3_600_000)];
-    let in_ms =
-        |(key, unit): (&str, i64)| Some(brokers.value(key)?.parse::<i64>().ok()?.saturating_mul(unit));
-    let retention_ms = units.into_iter().find_map(in_ms).unwrap_or(KAFKA_RETENTION_MS).to_string();
-    let all = [
-        (RETENTION_MS, retention_ms.as_str()),
-        (RETENTION_BYTES, brokers.value("log.retention.bytes").unwrap_or("-1")),
-        (CLEANUP_POLICY, brokers.value("log.cleanup.policy").unwrap_or("delete")),
-    ];
-    all.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
-}
 
 /// Returns warnings. If not one record would be left, and the user has not chosen the retention, it is lifted.
-pub(super) fn check(
-    step: &mut Step,
-    defaults: &Settings,
-    may_lift: bool,
-    now_ms: i64,
-) -> anyhow::Result<Vec<String>> {
-    let value = |key: &str| step.settings.get(key).or(defaults.get(key));
+pub(super) fn check(step: &mut Step, may_lift: bool, now_ms: i64) -> anyhow::Result<Vec<String>> {
+    let value = |key: &str| step.settings.get(key).map(String::as_str).or(kafka_default(key));
     let limit = |key: &str| value(key)?.parse::<i64>().ok().filter(|limit| *limit >= 0);
     if !value(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete")) {
         return Ok(Vec::new());

@@ -7,14 +7,22 @@ use klamm_types::{ByteSize, plural};
 use serde_json::{Value, json};
 
 use super::execution::Outcome;
+use super::how_to_continue;
 use super::plan::{Action, Plan, Step};
+use crate::copying::time_text;
 
 /// The messages that come before anything is written.
 pub(super) fn announce(plan: &Plan, output: &mut Output) {
     if let Some((number, time_ms)) = plan.run {
-        let time = jiff::Timestamp::from_second(time_ms / 1_000).unwrap_or_default();
-        output.info(format_args!("the backup is as of run {number}, at {time}"));
+        output.info(format_args!(
+            "the backup is as of run {number}, at {}",
+            time_text(time_ms / 1_000 * 1_000)
+        ));
     }
+    if let Some(until) = plan.until {
+        output.info(format_args!("'--until' is {} (UTC)", time_text(until.time_ms)));
+    }
+    plan.notes.iter().for_each(|note| output.info(note));
     if let Some(why) = &plan.produce_reason {
         output.warn(format_args!(
             "offsets are not kept ({why}): the committed records are produced again, and the offsets of groups are \
@@ -65,7 +73,7 @@ pub(super) fn print(
     output.info(format_args!("restored {topics}; wrote {records}, {}", ByteSize(outcome.bytes)));
     if !outcome.errors.is_empty() {
         let unfinished = plural(outcome.errors.len(), "topic");
-        output.info(format_args!("{unfinished} unfinished: the same command continues the restore"));
+        output.info(format_args!("{unfinished} unfinished: {}", how_to_continue(plan.until)));
     }
     Ok(())
 }
@@ -97,6 +105,7 @@ fn table_of(plan: &Plan, outcome: Option<&Outcome>) -> Table {
             (_, Some(_)) => "unfinished",
             (Action::Create, None) => "create",
             (Action::Fill, None) => "fill",
+            (Action::TopUp, None) => "top up",
             (Action::Resume | Action::Promote, None) => "resume",
         };
         let stored = &step.stored;
@@ -142,13 +151,15 @@ fn json_of(plan: &Plan, outcome: Option<&Outcome>) -> Value {
         "executed": outcome.is_some(),
         "offsets_kept": plan.produce_reason.is_none(),
         "run": plan.run.map(|(number, _)| number),
+        "until_ms": plan.until.map(|until| until.time_ms),
         "topics": plan.steps.iter().map(topic).collect::<Vec<_>>(),
         "groups": group_names(plan),
         "acls": plan.access.acls.len(),
         "quotas": plan.access.quotas.len(),
         "records": outcome.map_or(0, |outcome| outcome.records),
         "bytes": outcome.map_or(0, |outcome| outcome.bytes),
-        "warnings": plan.warnings,
+        "warnings": plan.warnings.iter().chain(outcome.into_iter().flat_map(|it| &it.warnings)).collect::<Vec<_>>(),
+        "notes": plan.notes,
         "refusals": plan.rejections,
         "omissions": outcome.map(|outcome| outcome.skipped.as_slice()).unwrap_or_default(),
     })

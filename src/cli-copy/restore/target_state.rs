@@ -13,15 +13,18 @@ use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_copier::SCHEMAS_TOPIC;
 use klamm_copier::cluster_target::replication::Replication;
 use klamm_copier::cluster_target::settings::{Described, Settings};
-use klamm_copier::cluster_target::{Topics, is_copy_of};
+use klamm_copier::cluster_target::{Topics, cuts_to_reopen, is_copy_of};
 use klamm_copier::directory_source::StoredTopic;
 use klamm_copier::producing_target::{Inspection, ProducingTarget, TargetState};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::Operation;
 use klamm_types::{TopicName, TopicPartition, Uuid, plural};
 
+use super::Until;
 use super::plan::{Action, Step};
+use crate::copying::time_text;
 
+const IS_IN_USE: &str = "it was restored up to other offsets, and is in use";
 const IS_MIRROR: &str = "it is a mirror in the target";
 
 /// A topic of the target.
@@ -45,6 +48,7 @@ pub(super) struct TargetSnapshot {
     pub(super) replication: Replication,
     /// Those of `--config`.
     pub(super) settings: Settings,
+    pub(super) until: Option<Until>,
     pub(super) verbatim: Option<Topics>,
     pub(super) producing: ProducingTarget,
 }
@@ -206,10 +210,19 @@ impl TargetSnapshot {
                 producing_decision(&step.inspection)
             }
         };
+        let decision = match decision {
+            Ok(action @ (Action::Resume | Action::Promote | Action::TopUp)) => {
+                if let Some(why) = self.other_until(step, present, action) {
+                    return Ok(Err(why));
+                }
+                self.continuation(&stored, present, action).await?
+            }
+            decision => decision,
+        };
         let may_grow = self.verbatim.is_some() && has < needs;
         let decision = decision.and_then(|action| match action {
             Action::None | Action::Promote => Ok(action),
-            Action::Resume if may_grow => Ok(action),
+            Action::Resume | Action::TopUp if may_grow => Ok(action),
             _ if has == needs => Ok(action),
             _ => Err(format!("it has {} in the target, but {needs} in the backup", plural(has, "partition"))),
         });
@@ -219,6 +232,58 @@ impl TargetSnapshot {
             }
             _ => format!("{reason}; delete it in the target, restore it under another name with '--as', or use '--exclude'"),
         }))
+    }
+
+    /// Why the topic cannot be continued with this `--until`. A later time would let in what the first run was to leave out.
+    fn other_until(&self, step: &Step, present: &Present, action: Action) -> Option<String> {
+        let mirror = present.mirror.as_ref().filter(|_| self.verbatim.is_some() && action != Action::TopUp);
+        let interrupted =
+            mirror.map(|mirror| mirror.source.restore.until_ms).or(step.inspection.interrupted());
+        let is_cut = step.stored.logs.iter().any(|log| log.until_ms().is_some());
+        match interrupted {
+            Some(Some(earlier_ms)) if self.until.is_none_or(|until| until.time_ms != earlier_ms) => Some(format!(
+                "its restore was begun with another time; continue it with '--until {}', or delete it in the target",
+                time_text(earlier_ms)
+            )),
+            None if is_cut && self.until.is_some_and(|until| until.is_relative) => Some(
+                "it has been restored before, and a relative '--until' has moved since; give a date and a time to add \
+                 the records up to it"
+                    .to_owned(),
+            ),
+            _ => None,
+        }
+    }
+
+    /// Whether the backup still continues what the target has of an earlier restore.
+    async fn continuation(
+        &self,
+        stored: &StoredTopic,
+        present: &Present,
+        action: Action,
+    ) -> anyhow::Result<Decision> {
+        let Some(mirror) =
+            present.mirror.as_ref().filter(|_| self.verbatim.is_some() && action != Action::Promote)
+        else {
+            return Ok(Ok(action));
+        };
+        // An older klamm has not noted the run.
+        let run = mirror.source.restore.run.or((action == Action::TopUp).then_some(0));
+        if run
+            .zip(stored.replaced_after_run)
+            .is_some_and(|(restored, replaced_after)| restored <= replaced_after)
+        {
+            return Ok(Err("the backup has replaced records of it since its restore began".to_owned()));
+        }
+        // After a failover, two clusters continue the same topic differently.
+        if action == Action::TopUp
+            && self.cluster_id.as_deref().unwrap_or_default() != mirror.source.cluster_id
+        {
+            return Ok(Err("it is a copy from another cluster than this backup's".to_owned()));
+        }
+        if action == Action::TopUp && cuts_to_reopen(&self.cluster, stored.name(), mirror).await?.is_none() {
+            return Ok(Err(IS_IN_USE.to_owned()));
+        }
+        Ok(Ok(action))
     }
 }
 
@@ -230,9 +295,11 @@ fn verbatim_decision(
 ) -> Decision {
     let ends = || stored.logs.iter().map(|log| log.offsets.end.0);
     let target_ends = || present.offsets.iter().map(|offsets| offsets.end);
-    let promoted_at = mirror.partitions.iter().map_while(|it| it.promotions.last()).map(|it| it.offset.0);
+    let promoted_at = || mirror.partitions.iter().map_while(|it| it.promotions.last()).map(|it| it.offset.0);
+    // A top-up that was interrupted may not have cut the abort markers of the earlier promotion yet.
+    let copied_ends = || promoted_at().chain(target_ends().skip(promoted_at().count()));
     match mirror.state {
-        MirrorState::Restore if is_copy => match ends().zip(target_ends()).position(|(end, has)| has > end) {
+        MirrorState::Restore if is_copy => match ends().zip(copied_ends()).position(|(end, has)| has > end) {
             Some(number) => Err(format!(
                 "an unfinished restore has written partition {number} beyond the end of this one"
             )),
@@ -242,14 +309,15 @@ fn verbatim_decision(
         MirrorState::Stopping if is_copy && ends().zip(target_ends()).all(|(end, has)| has >= end) => {
             Ok(Action::Promote)
         }
-        MirrorState::Promoted if is_copy && promoted_at.eq(ends()) => Ok(Action::None),
+        MirrorState::Promoted if is_copy && promoted_at().eq(ends()) => Ok(Action::None),
         MirrorState::Mirror => Err(IS_MIRROR.to_owned()),
         MirrorState::Restore | MirrorState::Stopping => {
             Err("another restore of it has not finished".to_owned())
         }
         _ if target_ends().all(|end| end == 0) => Ok(Action::Fill),
         MirrorState::Promoted if is_copy => {
-            Err("it was restored up to other offsets, and is in use".to_owned())
+            let is_earlier = promoted_at().zip(ends()).all(|(promoted_at, end)| promoted_at <= end);
+            if is_earlier { Ok(Action::TopUp) } else { Err(IS_IN_USE.to_owned()) }
         }
         _ if present.is_empty() => Err("it has held other records, so the offsets are taken".to_owned()),
         _ => Err("it holds other records in the target".to_owned()),

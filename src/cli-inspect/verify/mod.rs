@@ -62,7 +62,8 @@ pub use crate::verify::pass::{Checked, Pass};
 /// Batches must be identical, or in a compacted topic the records. A topic, a partition or records that only one side
 /// has are a difference; a running mirror gets until --timeout to catch up. But a backup, a mirror or a restored topic
 /// may have older records than its source, a target cluster may have other topics, and the abort markers of a promotion
-/// do not count. Settings, ACLs and groups are not compared.
+/// do not count. A topic that was restored by producing, as into Apache Kafka, is compared by its committed records.
+/// Settings, groups, ACLs and quotas are compared only with --all.
 ///
 /// Exit codes: 3 if damage was found or remains after a repair, or if replicas or copies differ; 1 if something could not be
 /// checked, such as a replica whose broker is down.
@@ -77,7 +78,7 @@ Examples:
   klamm verify /var/lib/klamm --repair
   klamm verify -b kafka1:9092
   klamm verify -b kafka1:9092 orders payments --json
-  klamm verify -b kafka1:9092 --against /backup/kafka
+  klamm verify -b kafka1:9092 --against /backup/kafka --all
   klamm verify -b @standby --against @production --overlap
   klamm verify -d /backup/kafka --against kafka1:9092 orders=orders-restored")]
 pub struct Args {
@@ -104,6 +105,15 @@ pub struct Args {
     /// Compare only the topics, partitions and offsets that both sides have, as when the original has grown since
     #[arg(long, requires = "against")]
     overlap: bool,
+
+    /// Compare a directory's committed records with those of the cluster, whatever their offsets [default: if a backup's
+    /// topic has another ID in the cluster]
+    #[arg(long, requires = "against")]
+    records: bool,
+
+    /// Also compare the topics' settings, the groups' offsets and settings, ACLs and quotas
+    #[arg(long, requires = "against")]
+    all: bool,
 
     /// Print one JSON object per line: a finding, or the summary of a directory
     #[arg(long)]
@@ -209,6 +219,8 @@ fn compare_with(args: &Args, other: &Path, output: &mut Output) -> anyhow::Resul
         sides: [one, other],
         topics: &args.paths.iter().map(|topic| topic.display().to_string()).collect::<Vec<_>>(),
         overlap: args.overlap,
+        by_records: args.records,
+        all: args.all,
         timeout: args.timeout,
         concurrency: args.threads,
         json: args.json,

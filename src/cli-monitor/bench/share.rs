@@ -118,7 +118,7 @@ fn starts(args: &Args, targets: &[PartitionLeader]) -> anyhow::Result<(Vec<(Topi
 /// Creates the group, and sends heartbeats until all members have an assignment of the same epoch.
 fn join(members: &mut [Member<'_>], starts: &[(TopicPartition, i64)]) -> anyhow::Result<()> {
     let Member { runtime, group, .. } = &members[0];
-    for (partition, code) in runtime.block_on(group.alter_share_offsets(starts))? {
+    for (partition, code) in runtime.block_on(group.alter_share_offsets(starts, false))? {
         BrokerError::check(code.code(), || partition.to_string(), None)?;
     }
     let begun = Instant::now();

@@ -9,6 +9,7 @@ use std::time::Duration;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::format::terminal::escape_text;
+use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::Output;
 use klamm_client::{Bootstrap, ClientOptions, Cluster};
 use regex::Regex;
@@ -40,11 +41,6 @@ pub struct Args {
 
     #[command(flatten)]
     connection: Connection,
-}
-
-fn parse_listen(text: &str) -> Result<String, String> {
-    let port = text.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
-    port.map(|_| text.to_owned()).ok_or_else(|| "[HOST]:PORT is expected, as in :9308".to_owned())
 }
 
 /// The topics and groups to export.

@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use klamm_cli_base::exit::{Exit, Signals, block_on};
+use klamm_cli_base::listen::listen;
 use klamm_cli_base::output::Output;
 use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster};
 use klamm_net::http::pages::{self, Page, Pages};
 use klamm_observe::exposition::CONTENT_TYPE;
 use klamm_observe::shared::Shared;
 use parking_lot::Mutex;
-use tokio::net::TcpListener;
 use tokio::sync::OnceCell;
 
 use super::snapshot::Snapshot;
@@ -86,7 +85,7 @@ pub(super) fn serve(address: &str, scrapes: Scrapes, output: &mut Output) -> any
     klamm_observe::log_to_stderr("info");
     block_on(0, async {
         let mut signals = Signals::all()?;
-        let listener = listen(address).await.with_context(|| format!("cannot listen on {address}"))?;
+        let listener = listen(address).await?;
         output.info(format_args!(
             "metrics of {} at http://{}{METRICS}",
             scrapes.bootstrap,
@@ -101,18 +100,6 @@ pub(super) fn serve(address: &str, scrapes: Scrapes, output: &mut Output) -> any
             }
         }
     })
-}
-
-/// Listens at `HOST:PORT`, or at all addresses of `:PORT`.
-async fn listen(address: &str) -> std::io::Result<TcpListener> {
-    let Some(port) = address.strip_prefix(':') else { return TcpListener::bind(address).await };
-    match TcpListener::bind(format!("[::]:{port}")).await {
-        // A machine may have no IPv6.
-        Err(error) if error.kind() != std::io::ErrorKind::AddrInUse => {
-            TcpListener::bind(format!("0.0.0.0:{port}")).await
-        }
-        bound => bound,
-    }
 }
 
 #[cfg(test)]

@@ -145,7 +145,7 @@ impl Guard {
                 let start = offsets.get(partition).and_then(|offset| offset.as_ref().ok()?.start);
                 *first = start.map_or(*first, |start| start.min(*first));
             }
-            for (partition, code) in group.alter_share_offsets(&starts).await? {
+            for (partition, code) in group.alter_share_offsets(&starts, false).await? {
                 BrokerError::check(code.code(), || partition.to_string(), None)?;
             }
             anyhow::Ok(true)

@@ -10,6 +10,7 @@ use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
+use klamm_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::BrokerId;
 
@@ -22,6 +23,8 @@ const BROKER: i8 = 4;
 const GROUP: i8 = 32;
 /// The first DescribeConfigs version that returns documentation.
 const DOCUMENTATION_FROM: i16 = 3;
+/// The first ListConfigResources version that lists more than the subscriptions to client metrics.
+const RESOURCE_TYPES_FROM: i16 = 1;
 /// A response lists every key of every resource with its synonyms.
 const RESOURCES_PER_REQUEST: usize = 100;
 /// How often brokers are polled until they have applied a change.
@@ -222,6 +225,19 @@ impl Cluster {
             Configs { error: Some(error), .. } => Err(error.into()),
             configs => Ok(configs),
         }
+    }
+
+    /// The groups that have settings, whether or not they have members or offsets. Needs Kafka 4.1.
+    pub async fn configured_groups(&self) -> Result<Vec<String>, ClientError> {
+        let connection = self.any_connection().await?;
+        let version = connection.version_of::<ListConfigResourcesRequest>(i16::MAX).unwrap_or(0);
+        if version < RESOURCE_TYPES_FROM {
+            return Ok(Vec::new());
+        }
+        let request = ListConfigResourcesRequest { resource_types: vec![GROUP], ..Default::default() };
+        let response = self.call(&connection, &request, version).await?;
+        BrokerError::check(response.error_code, String::new, None)?;
+        Ok(response.config_resources.iter().map(|resource| resource.resource_name.to_string()).collect())
     }
 
     /// The configuration of one of the brokers; empty if it cannot be described.

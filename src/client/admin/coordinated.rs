@@ -8,7 +8,8 @@ use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetF
 use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
 use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
 use klamm_protocol::messages::streams_group_describe_request::StreamsGroupDescribeRequest;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::mirror::mark;
+use klamm_protocol::{ApiKey, ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::ShareOffsets;
@@ -127,10 +128,11 @@ impl Cluster {
         let connection = self.connection(coordinator, Channel::Requests).await?;
         let version = connection.version_of::<OffsetFetchRequest>(NAMES_UP_TO)?;
         let at_once = if version < FETCH_SEVERAL_FROM { 1 } else { GROUPS_MAX };
+        let is_klamm = connection.versions().range(ApiKey::WriteMirrorRecords).is_some();
         // Pipeline the requests.
         let mut in_flight = Vec::new();
         for names in names.chunks(at_once) {
-            let request = offset_fetch(version, names);
+            let request = offset_fetch(version, names, is_klamm);
             in_flight.push((names, connection.start(&request, version, self.options().request_timeout)?));
         }
         let mut found = Vec::new();
@@ -145,7 +147,7 @@ impl Cluster {
     }
 }
 
-fn offset_fetch(version: i16, names: &[Str]) -> OffsetFetchRequest {
+fn offset_fetch(version: i16, names: &[Str], asks_for_marks: bool) -> OffsetFetchRequest {
     if version < FETCH_SEVERAL_FROM {
         return OffsetFetchRequest {
             group_id: names.first().cloned().unwrap_or_default(),
@@ -153,8 +155,12 @@ fn offset_fetch(version: i16, names: &[Str]) -> OffsetFetchRequest {
             ..Default::default()
         };
     }
-    let group =
-        |name: &Str| OffsetFetchRequestGroup { group_id: name.clone(), topics: None, ..Default::default() };
+    let group = |name: &Str| OffsetFetchRequestGroup {
+        group_id: name.clone(),
+        topics: None,
+        unknown_tags: mark(asks_for_marks),
+        ..Default::default()
+    };
     OffsetFetchRequest { groups: names.iter().map(group).collect(), ..Default::default() }
 }
 

@@ -15,6 +15,7 @@ use klamm_protocol::messages::describe_share_group_offsets_request::{
 use klamm_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup,
 };
+use klamm_protocol::mirror::mark;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition};
 
@@ -43,10 +44,12 @@ impl Group {
         Ok(response.groups.first().map(offsets_of).transpose()?.unwrap_or_default())
     }
 
-    /// Sets the start offsets of an empty share group, creating it if necessary. `starts` must be sorted.
+    /// Sets the start offsets of an empty share group, creating it if necessary. `starts` must be sorted. With
+    /// `is_mirrored`, klamm marks the group as a mirror's.
     pub async fn alter_share_offsets(
         &self,
         starts: &[(TopicPartition, i64)],
+        is_mirrored: bool,
     ) -> Result<BTreeMap<TopicPartition, ErrorCode>, ClientError> {
         let partition = |(one, start): &(TopicPartition, i64)| AlterShareGroupOffsetsRequestPartition {
             partition_index: one.partition,
@@ -61,7 +64,7 @@ impl Group {
         let request = |_| AlterShareGroupOffsetsRequest {
             group_id: self.id().into(),
             topics: starts.chunk_by(|(a, _), (b, _)| a.topic == b.topic).map(topic).collect(),
-            ..Default::default()
+            unknown_tags: mark(is_mirrored),
         };
         let response = self.call(request, i16::MAX, |response| response.error_code).await?;
         BrokerError::check(response.error_code, || self.about(), response.error_message.as_deref())?;

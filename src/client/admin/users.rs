@@ -23,8 +23,9 @@ pub struct ScramCredential {
 
 impl Cluster {
     pub async fn describe_credentials(&self) -> Result<Vec<ScramCredential>, ClientError> {
-        let response =
-            self.any(&DescribeUserScramCredentialsRequest { users: None, ..Default::default() }).await?;
+        // An empty list means all users, as null does. Kafka 4.4 never responds if it has to deny a request with null.
+        let request = DescribeUserScramCredentialsRequest { users: Some(Vec::new()), ..Default::default() };
+        let response = self.any(&request).await?;
         // A cluster without users responds with RESOURCE_NOT_FOUND.
         if ErrorCode::from_wire(response.error_code) != ErrorCode::ResourceNotFound {
             BrokerError::check(

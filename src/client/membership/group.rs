@@ -13,6 +13,7 @@ use klamm_protocol::messages::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
 use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
+use klamm_protocol::mirror::{is_marked, mark};
 use klamm_protocol::{ErrorCode, Request, Str};
 use klamm_types::{BrokerId, TopicName, TopicPartition, Uuid};
 
@@ -39,6 +40,8 @@ pub struct Committed {
     /// The leader epoch of the preceding record, or -1.
     pub leader_epoch: i32,
     pub metadata: String,
+    /// Whether `klamm mirror` has committed it. Only klamm stores this, and only [`Cluster::committed_in`] asks for it.
+    pub is_mirrored: bool,
 }
 
 /// A group's committed offsets, with per-partition errors.
@@ -276,7 +279,7 @@ fn commit_topics<'a>(
             committed_offset: committed.offset,
             committed_leader_epoch: committed.leader_epoch,
             committed_metadata: Some(committed.metadata.as_str().into()),
-            ..Default::default()
+            unknown_tags: mark(committed.is_mirrored),
         });
     }
     let topics = topics.into_iter().map(|(name, partitions)| OffsetCommitRequestTopic {
@@ -324,24 +327,31 @@ fn first_fetch_error(response: &OffsetFetchResponse) -> i16 {
 pub(crate) fn committed_of(response: &OffsetFetchResponse, ids: &TopicIds) -> CommittedOffsets {
     let flat = response.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|found| {
-            let committed = (found.committed_offset, found.committed_leader_epoch, found.metadata.as_ref());
+            let committed = Committed {
+                offset: found.committed_offset,
+                leader_epoch: found.committed_leader_epoch,
+                metadata: found.metadata.as_deref().unwrap_or_default().to_owned(),
+                is_mirrored: false,
+            };
             (&*topic.name, found.partition_index, committed, found.error_code)
         })
     });
     let nested = response.groups.iter().flat_map(|group| &group.topics).flat_map(|topic| {
         topic.partitions.iter().map(|found| {
-            let committed = (found.committed_offset, found.committed_leader_epoch, found.metadata.as_ref());
+            let committed = Committed {
+                offset: found.committed_offset,
+                leader_epoch: found.committed_leader_epoch,
+                metadata: found.metadata.as_deref().unwrap_or_default().to_owned(),
+                is_mirrored: is_marked(&found.unknown_tags),
+            };
             (name_of(&topic.name, topic.topic_id, ids), found.partition_index, committed, found.error_code)
         })
     });
-    let found = flat.chain(nested).filter_map(|(name, partition, (offset, leader_epoch, metadata), code)| {
+    let found = flat.chain(nested).filter_map(|(name, partition, committed, code)| {
         let partition = TopicPartition::new(TopicName::new(name).ok()?, partition);
         match ErrorCode::from_wire(code) {
-            ErrorCode::None if offset < 0 => None,
-            ErrorCode::None => {
-                let metadata = metadata.map(ToString::to_string).unwrap_or_default();
-                Some((partition, Ok(Committed { offset, leader_epoch, metadata })))
-            }
+            ErrorCode::None if committed.offset < 0 => None,
+            ErrorCode::None => Some((partition, Ok(committed))),
             code => Some((partition, Err(code))),
         }
     });

@@ -222,7 +222,7 @@ async fn offsets_are_read_and_committed_once_the_coordinator_is_ready() {
     .await;
     let partition = |number| TopicPartition::new(TopicName::new("t").unwrap(), number);
     let found = group.committed(None, true).await.unwrap();
-    let expected = Committed { offset: 42, leader_epoch: 3, metadata: "note".into() };
+    let expected = Committed { offset: 42, leader_epoch: 3, metadata: "note".into(), is_mirrored: false };
     assert_eq!(found[&partition(0)], Ok(expected.clone()));
     assert!(!found.contains_key(&partition(1)), "nothing is committed there");
     assert_eq!(found[&partition(2)], Err(ErrorCode::TopicAuthorizationFailed));

@@ -15,10 +15,16 @@ pub(super) async fn read(
 ) -> Result<(Option<Vec<Acl>>, Option<Vec<Quota>>), CopyError> {
     let acls = or_skipped(cluster, read_acls(cluster).await, SkippedKind::Acl, skipped)?;
     let quotas = or_skipped(cluster, read_quotas(cluster).await, SkippedKind::Quota, skipped)?;
-    let users = or_skipped(cluster, read_users(cluster).await, SkippedKind::User, skipped)?;
-    let why = "brokers do not return SCRAM credentials; create it in the target with 'klamm users'";
-    skipped
-        .extend(users.into_iter().flatten().map(|user| SkippedItem::warning(SkippedKind::User, user, why)));
+    // The list is only a reminder, so no error of it stops a copy.
+    let users = match read_users(cluster).await {
+        Ok(users) => users,
+        Err(error) => {
+            skipped.push(item_of(cluster, SkippedKind::User, error));
+            BTreeSet::new()
+        }
+    };
+    let why = "brokers do not return SCRAM credentials; 'klamm users add' creates them in the target";
+    skipped.extend(users.iter().map(|user| SkippedItem::warning(SkippedKind::User, user, why)));
     Ok((acls, quotas))
 }
 
@@ -29,11 +35,17 @@ fn or_skipped<T>(
     kind: SkippedKind,
     skipped: &mut Vec<SkippedItem>,
 ) -> Result<Option<T>, CopyError> {
-    let error = match outcome {
-        Ok(found) => return Ok(Some(found)),
-        Err(error) if error.is_transient() => return Err(error),
-        Err(error) => error,
-    };
+    match outcome {
+        Ok(found) => Ok(Some(found)),
+        Err(error) if error.is_transient() => Err(error),
+        Err(error) => {
+            skipped.push(item_of(cluster, kind, error));
+            Ok(None)
+        }
+    }
+}
+
+fn item_of(cluster: &Cluster, kind: SkippedKind, error: CopyError) -> SkippedItem {
     let why = match error {
         CopyError::Client(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
             let right = if kind == SkippedKind::Quota { "describe-configs" } else { "describe" };
@@ -44,8 +56,7 @@ fn or_skipped<T>(
         }
         error => error.to_string(),
     };
-    skipped.push(SkippedItem::warning(kind, "", why));
-    Ok(None)
+    SkippedItem::warning(kind, "", why)
 }
 
 pub async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, CopyError> {

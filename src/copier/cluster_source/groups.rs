@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_client::admin::{ConfigResource, concurrently};
-use klamm_client::denial::not_authorized_message;
+use klamm_client::denial::{is_denial, not_authorized_message};
 use klamm_client::{BrokerError, ClientError, Cluster, Committed, Retry, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::{ErrorCode, Str};
@@ -35,29 +35,51 @@ struct Attempt {
     has_types: bool,
 }
 
-/// The groups that have offsets in `topics`, which are sorted.
+/// The groups that have settings, or offsets in `topics`, which are sorted.
 pub(super) async fn read(cluster: &Cluster, topics: &[Topic], skipped: &mut Vec<SkippedItem>) -> Vec<Group> {
+    let mut attempt = read_with_retries(cluster, topics).await;
+    skipped.append(&mut attempt.skipped);
+    let has_settings = attempt.has_types || attempt.groups.is_empty();
+    if has_settings {
+        // Without DESCRIBE_CONFIGS on the cluster, only groups that exist are found.
+        for name in cluster.configured_groups().await.unwrap_or_default() {
+            let group = Group { name: name.clone(), ..Group::default() };
+            attempt.groups.entry(name).or_insert(group);
+        }
+    }
+    let mut groups: Vec<Group> = attempt.groups.into_values().collect();
+    if has_settings && let Err(error) = add_settings(cluster, &mut groups).await {
+        skipped.push(SkippedItem::warning(SkippedKind::GroupSettings, "", error));
+    }
+    groups.retain(|group| !group.offsets.is_empty() || !group.settings.is_empty());
+    groups
+}
+
+/// The groups that have offsets in `topics`, which are sorted, without their settings.
+pub(crate) async fn read_offsets(
+    cluster: &Cluster,
+    topics: &[Topic],
+    skipped: &mut Vec<SkippedItem>,
+) -> Vec<Group> {
+    let mut attempt = read_with_retries(cluster, topics).await;
+    skipped.append(&mut attempt.skipped);
+    attempt.groups.into_values().filter(|group| !group.offsets.is_empty()).collect()
+}
+
+async fn read_with_retries(cluster: &Cluster, topics: &[Topic]) -> Attempt {
     let clock = cluster.clock();
     let mut retry = Retry::new(cluster.options());
     let deadline = clock.elapsed() + COORDINATOR_WAIT.min(cluster.options().api_timeout);
-    let attempt = loop {
+    loop {
         let mut attempt = Attempt::default();
         if let Err(error) = attempt.read(cluster, topics).await {
             attempt.fail("", &error);
         }
         if !attempt.may_improve || clock.elapsed() >= deadline {
-            break attempt;
+            return attempt;
         }
         retry.pause().await;
-    };
-    skipped.extend(attempt.skipped);
-    let mut groups: Vec<Group> = attempt.groups.into_values().collect();
-    if attempt.has_types
-        && let Err(error) = add_settings(cluster, &mut groups).await
-    {
-        skipped.push(SkippedItem::warning(SkippedKind::GroupSettings, "", error));
     }
-    groups
 }
 
 impl Attempt {
@@ -93,7 +115,6 @@ impl Attempt {
             self.has_types |= listed.has_types;
             for (name, kind, offsets) in listed.groups {
                 match offsets.and_then(|offsets| selected(offsets, topics)) {
-                    Ok(offsets) if offsets.is_empty() => {}
                     Ok(offsets) => {
                         self.groups
                             .insert(name.clone(), Group { name, kind, offsets, settings: BTreeMap::new() });
@@ -139,7 +160,7 @@ async fn list(cluster: Cluster, broker: BrokerId) -> Result<Listed, ClientError>
         let start = |start: Option<i64>| Committed {
             offset: start.unwrap_or(-1),
             leader_epoch: -1,
-            metadata: String::new(),
+            ..Committed::default()
         };
         let starts = offsets.map(|offsets| {
             offsets
@@ -158,11 +179,11 @@ fn selected(offsets: Offsets, topics: &[Topic]) -> Result<Vec<GroupOffset>, Brok
         if topics.binary_search_by(|one| one.name.cmp(&topic)).is_err() {
             continue;
         }
-        let Committed { offset, leader_epoch, metadata } =
+        let Committed { offset, leader_epoch, metadata, is_mirrored } =
             committed.map_err(|code| BrokerError { code, about: String::new(), message: None })?;
         if offset >= 0 {
             let leader_epoch = Some(leader_epoch).filter(|&epoch| epoch >= 0);
-            selected.push(GroupOffset { topic, partition, offset, leader_epoch, metadata });
+            selected.push(GroupOffset { topic, partition, offset, leader_epoch, metadata, is_mirrored });
         }
     }
     Ok(selected)
@@ -173,13 +194,15 @@ async fn add_settings(cluster: &Cluster, groups: &mut [Group]) -> Result<(), Cli
     let resources: Vec<_> = groups.iter().map(|group| ConfigResource::group(&group.name)).collect();
     let mut outcome = Ok(());
     for configs in cluster.describe_configs(None, &resources).await? {
+        let Ok(at) = groups.binary_search_by(|group| group.name.cmp(&configs.name)) else { continue };
         match configs.check("") {
             Ok(()) => {}
             // Kafka 3.8 and 3.9 do not know the resource type.
             Err(error) if error.code == ErrorCode::InvalidRequest => return Ok(()),
+            // A user may be limited to the groups of the copied topics.
+            Err(error) if is_denial(Some(error.code)) && groups[at].offsets.is_empty() => {}
             Err(error) => outcome = Err(BrokerError { message: None, ..error }.into()),
         }
-        let Ok(at) = groups.binary_search_by(|group| group.name.cmp(&configs.name)) else { continue };
         let own = configs.values_from(ConfigSource::DynamicGroupConfig);
         groups[at].settings = own.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     }

@@ -6,17 +6,27 @@
 mod access;
 mod fetch;
 mod groups;
+mod hidden;
 mod topics;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use klamm_client::{Cluster, ClusterMetadata, TopicMetadata, Topics};
+use klamm_client::{Cluster, ClusterMetadata, Group, TopicMetadata, Topics};
 use klamm_types::{Boxed, BrokerId, TopicPartition};
 use parking_lot::Mutex;
+use tokio::sync::OnceCell;
 
 pub use self::access::{read_acls, read_quotas};
-use crate::{CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, Source};
+pub(crate) use self::groups::read_offsets as read_group_offsets;
+pub use self::hidden::hidden_topics;
+use crate::{
+    CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, Source,
+};
+
+/// Those of Kafka Streams: for a changed key, and for the two directions of a foreign-key join.
+const REPARTITION_SUFFIXES: [&str; 3] =
+    ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
 
 pub struct ClusterSource {
     cluster: Cluster,
@@ -28,6 +38,10 @@ pub struct ClusterSource {
     topics: Mutex<HashMap<String, Arc<TopicMetadata>>>,
     /// The partitions that are being read.
     sessions: Mutex<HashMap<TopicPartition, fetch::Session>>,
+    /// Asked for only once, because brokers log each denial.
+    hidden_topics: OnceCell<Option<SkippedItem>>,
+    /// The names of the groups in the last description.
+    groups: Mutex<Vec<String>>,
 }
 
 impl ClusterSource {
@@ -40,6 +54,8 @@ impl ClusterSource {
             cluster_id,
             topics: Mutex::default(),
             sessions: Mutex::default(),
+            hidden_topics: OnceCell::new(),
+            groups: Mutex::default(),
         }
     }
 
@@ -66,7 +82,11 @@ impl ClusterSource {
         let mut topics = topics::with_settings(&self.cluster, &selected, &mut skipped).await?;
         let (acls, quotas) =
             if self.reads_access { access::read(&self.cluster, &mut skipped).await? } else { (None, None) };
+        let find_hidden =
+            || hidden_topics(&self.cluster, &self.selection, acls.as_deref().unwrap_or_default());
+        skipped.extend(self.hidden_topics.get_or_try_init(find_hidden).await?.clone());
         let groups = groups::read(&self.cluster, &topics, &mut skipped).await;
+        *self.groups.lock() = groups.iter().map(|group| group.name.clone()).collect();
         topics::add_bounds(&self.cluster, &mut topics).await;
         Ok(Description {
             cluster_id: metadata.cluster_id.clone(),
@@ -77,6 +97,31 @@ impl ClusterSource {
             quotas,
             skipped,
         })
+    }
+
+    /// Streams names its internal topics after its group, and purges them up to the group's committed offsets. Those are
+    /// read again, because it may have purged more since the description.
+    async fn has_processed(&self, partition: &TopicPartition, offset: i64) -> bool {
+        let topic = partition.topic.as_str();
+        // A join without a name has a number in the middle, and capitals.
+        let plain = topic.to_lowercase().replace(|it: char| it.is_ascii_digit(), "").replace("--", "-");
+        if !REPARTITION_SUFFIXES.iter().any(|suffix| plain.ends_with(suffix)) {
+            return false;
+        }
+        let mut owners = self.groups.lock().clone();
+        owners.retain(|group| topic.strip_prefix(group).is_some_and(|rest| rest.starts_with('-')));
+        for owner in owners {
+            let group = Group::new(&self.cluster, &owner);
+            let committed = group.committed(Some(std::slice::from_ref(partition)), false).await;
+            if committed
+                .into_iter()
+                .flatten()
+                .any(|(_, found)| found.is_ok_and(|found| found.offset >= offset))
+            {
+                return true;
+            }
+        }
+        false
     }
 
     fn remember(&self, metadata: &ClusterMetadata) {
@@ -97,6 +142,10 @@ impl Source for ClusterSource {
     fn route(&self, partition: &TopicPartition) -> i32 {
         let leader = self.topic(partition).and_then(|topic| topic.partition(partition.partition)?.leader);
         leader.unwrap_or(BrokerId::NONE).0
+    }
+
+    fn is_purged<'a>(&'a self, partition: &'a TopicPartition, offset: i64) -> Boxed<'a, bool> {
+        Box::pin(self.has_processed(partition, offset))
     }
 
     fn read<'a>(

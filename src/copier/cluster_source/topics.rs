@@ -12,7 +12,7 @@ use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition};
 
-use crate::{Bounds, Selection, SkippedItem, SkippedKind, Topic};
+use crate::{Bounds, Selection, SkippedItem, SkippedKind, Topic, kafka_default};
 
 const FROM_BROKER: [ConfigSource; 3] = [
     ConfigSource::DynamicBrokerConfig,
@@ -21,19 +21,6 @@ const FROM_BROKER: [ConfigSource; 3] = [
 ];
 /// How long an election may delay a description. The copier asks again for the partitions that are missing.
 const ELECTION_WAIT: Duration = Duration::from_secs(1);
-
-/// A copy would keep or accept other records if it took these from its own brokers.
-const INHERITED: [&str; 8] = [
-    "cleanup.policy",
-    "delete.retention.ms",
-    "max.compaction.lag.ms",
-    "max.message.bytes",
-    "message.timestamp.type",
-    "min.compaction.lag.ms",
-    "retention.bytes",
-    "retention.ms",
-];
-const RETENTION_MS_DEFAULT: &str = "604800000";
 
 pub(super) type Selected = Vec<(TopicName, Arc<TopicMetadata>)>;
 
@@ -97,6 +84,10 @@ pub(super) async fn with_settings(
             inherited_settings: BTreeMap::new(),
         };
         if let Some(configs) = described.get(name.as_str()) {
+            // The topic has just been created or deleted, so the description is read again.
+            if configs.is_missing() {
+                configs.check(format_args!("topic {name}"))?;
+            }
             take_settings(cluster, &mut topic, configs, skipped);
         }
         topics.push(topic);
@@ -114,18 +105,21 @@ fn take_settings(cluster: &Cluster, topic: &mut Topic, configs: &Configs, skippe
             ),
             _ => error.to_string(),
         };
-        return skipped.push(SkippedItem::warning(SkippedKind::TopicSettings, &topic.name, why));
+        let why = format!("{why}. Its copy deletes and compacts nothing");
+        return skipped.push(SkippedItem::failure(SkippedKind::TopicSettings, &topic.name, why));
     }
     let mut own = BTreeMap::new();
     for config in &configs.entries {
         let key = config.name.to_string();
         let is_own = config.config_source == ConfigSource::DynamicTopicConfig.id();
         // Kafka calls a value that comes from `log.retention.hours` or `log.retention.minutes` a default.
-        let from_broker = FROM_BROKER.map(ConfigSource::id).contains(&config.config_source)
-            || (key == "retention.ms" && config.value.as_deref() != Some(RETENTION_MS_DEFAULT));
+        let is_inherited = kafka_default(&key).is_some_and(|default| {
+            FROM_BROKER.map(ConfigSource::id).contains(&config.config_source)
+                || config.value.as_deref() != Some(default)
+        });
         match config.value.as_ref().map(ToString::to_string) {
             Some(value) if is_own => drop(own.insert(key, value)),
-            Some(value) if from_broker && INHERITED.contains(&key.as_str()) => {
+            Some(value) if is_inherited => {
                 topic.inherited_settings.insert(key, value);
             }
             None if is_own => {

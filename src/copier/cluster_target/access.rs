@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use klamm_client::admin::{ACLS_PER_REQUEST, QuotaEntity};
 use klamm_client::{ClientError, Cluster};
 use klamm_protocol::ErrorCode;
-use klamm_security::authorization::ResourceType;
-use klamm_security::authorization::acl::{ANY, PatternType};
+use klamm_security::authorization::acl::{ANY, PatternType, Permission};
+use klamm_security::authorization::{Operation, ResourceType};
 
 use crate::{Acl, CopyError, Description, Quota, SkippedItem, SkippedKind, binding_of};
 
@@ -37,6 +37,21 @@ pub fn acls_of_topic<'a>(acls: &'a [Acl], topic: &'a str, name: &'a str) -> impl
         pattern_type: PatternType::Literal.id(),
         ..acl.clone()
     })
+}
+
+/// An ACL in the words of `klamm acls`.
+pub fn acl_text(acl: &Acl) -> String {
+    let word = |name: Option<&str>| name.unwrap_or("unknown").to_lowercase().replace('_', "-");
+    format!(
+        "'{} {} {} {}:{}{}' for host {}",
+        word(Permission::from_id(acl.permission_type).map(Permission::name)),
+        acl.principal,
+        word(Operation::from_id(acl.operation).map(Operation::name)),
+        word(ResourceType::from_id(acl.resource_type).map(ResourceType::name)),
+        acl.resource_name,
+        if acl.pattern_type == PatternType::Prefixed.id() { "*" } else { "" },
+        acl.host
+    )
 }
 
 impl Access {

@@ -13,7 +13,11 @@ use crate::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind};
 /// What happens to an offset that a group already has in the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Existing {
-    /// It follows the source, even backward.
+    /// It follows the source, even backward, and is marked as a mirror's.
+    Mirror,
+    /// It is written again, with the mark of a mirror.
+    Mark,
+    /// It is set, even backward.
     Replace,
     /// It moves only forward: a consumer of the target may have read further.
     Advance,
@@ -21,9 +25,14 @@ pub enum Existing {
 }
 
 impl Existing {
+    fn is_mirrored(self) -> bool {
+        matches!(self, Self::Mirror | Self::Mark)
+    }
+
     fn moves(self, present: Option<i64>, desired: i64) -> bool {
         present.is_none_or(|present| match self {
-            Self::Replace => present != desired,
+            Self::Mirror | Self::Replace => present != desired,
+            Self::Mark => present == desired,
             Self::Advance => present < desired,
             Self::Keep => false,
         })
@@ -32,7 +41,7 @@ impl Existing {
 
 /// Returns what could not be set.
 pub async fn commit(cluster: &Cluster, groups: Vec<Group>, existing: Existing) -> Vec<SkippedItem> {
-    let groups = groups.into_iter().filter(|group| !group.offsets.is_empty());
+    let groups = groups.into_iter().filter(|group| !group.offsets.is_empty() || !group.settings.is_empty());
     let outcomes = concurrently(groups, |group| {
         let cluster = cluster.clone();
         async move {
@@ -43,6 +52,26 @@ pub async fn commit(cluster: &Cluster, groups: Vec<Group>, existing: Existing) -
         }
     });
     outcomes.await.into_iter().flatten().collect()
+}
+
+/// A warning for each group that is further in the target than in `groups`, and so would skip records.
+pub async fn ahead(cluster: &Cluster, groups: &[Group]) -> Vec<String> {
+    let found = concurrently(groups.iter().cloned(), |group| {
+        let handle = klamm_client::Group::new(cluster, &group.name);
+        async move {
+            let present = present_offsets(&handle, &group).await.ok()?;
+            group.offsets.iter().find_map(|it| {
+                let partition = it.topic_partition();
+                let offset = present.get(&partition).filter(|offset| **offset > it.offset)?;
+                Some(format!(
+                    "group {} stays at offset {offset} of {partition} in the target, although the backup has it at {}; \
+                     'klamm groups reset' moves it back",
+                    group.name, it.offset
+                ))
+            })
+        }
+    });
+    found.await.into_iter().flatten().collect()
 }
 
 fn item(group: &Group, error: &ClientError, existing: Existing) -> SkippedItem {
@@ -57,7 +86,9 @@ fn item(group: &Group, error: &ClientError, existing: Existing) -> SkippedItem {
     );
     match (has_members, existing) {
         (false, _) => SkippedItem::failure(kind, name, error),
-        (true, Existing::Replace) => SkippedItem::warning(kind, name, "it has members in the target"),
+        (true, Existing::Mirror | Existing::Replace) => {
+            SkippedItem::warning(kind, name, "it has members in the target")
+        }
         (true, _) => SkippedItem::failure(
             kind,
             name,
@@ -67,6 +98,9 @@ fn item(group: &Group, error: &ClientError, existing: Existing) -> SkippedItem {
 }
 
 async fn commit_group(cluster: &Cluster, group: &Group, existing: Existing) -> Result<(), ClientError> {
+    if group.offsets.is_empty() {
+        return Ok(());
+    }
     let handle = klamm_client::Group::new(cluster, &group.name);
     // A broker rejects offsets in a topic that it has not learned of yet.
     let attempt = || async {
@@ -79,10 +113,11 @@ async fn commit_group(cluster: &Cluster, group: &Group, existing: Existing) -> R
             GroupKind::Share => {
                 let mut starts: Vec<_> = offsets.iter().map(|it| (it.topic_partition(), it.offset)).collect();
                 starts.sort();
-                handle.alter_share_offsets(&starts).await?
+                handle.alter_share_offsets(&starts, existing.is_mirrored()).await?
             }
             GroupKind::Consumer | GroupKind::Streams => {
-                let offsets = offsets.iter().map(|it| (it.topic_partition(), committed(it))).collect();
+                let offsets =
+                    offsets.iter().map(|it| (it.topic_partition(), committed(it, existing))).collect();
                 handle.commit(&ConsumerGroupMetadata::default(), &offsets, &BTreeMap::new()).await?
             }
         };
@@ -94,9 +129,14 @@ async fn commit_group(cluster: &Cluster, group: &Group, existing: Existing) -> R
     cluster.retrying(attempt).await
 }
 
-fn committed(offset: &GroupOffset) -> Committed {
+fn committed(offset: &GroupOffset, existing: Existing) -> Committed {
     let leader_epoch = offset.leader_epoch.unwrap_or(-1);
-    Committed { offset: offset.offset, leader_epoch, metadata: offset.metadata.clone() }
+    Committed {
+        offset: offset.offset,
+        leader_epoch,
+        metadata: offset.metadata.clone(),
+        is_mirrored: existing.is_mirrored(),
+    }
 }
 
 async fn present_offsets(
@@ -125,8 +165,9 @@ async fn copy_settings(cluster: &Cluster, group: &Group, existing: Existing) -> 
     let copied = async {
         let present = settings::describe(cluster, resource).await?;
         let desired = group.settings.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
-        let desired =
-            desired.filter(|(key, _)| existing == Existing::Replace || !present.own.contains_key(key));
+        let desired = desired.filter(|(key, _)| {
+            matches!(existing, Existing::Mirror | Existing::Replace) || !present.own.contains_key(key)
+        });
         settings::change(cluster, resource, &present.lacking(desired)).await
     };
     copied.await.unwrap_or_else(|error| {

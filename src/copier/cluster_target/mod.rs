@@ -3,8 +3,10 @@
 //! [`access`], [`groups`], [`replication`] and [`settings`] use only Kafka's requests, and so serve other targets too.
 
 pub mod access;
+mod deleted_offsets;
 pub mod groups;
 pub mod last_batches;
+mod own_records;
 pub mod replication;
 pub mod settings;
 mod surplus;
@@ -17,23 +19,25 @@ use std::time::Duration;
 use access::{Access, Scope};
 use groups::Existing;
 use klamm_client::admin::concurrently;
-use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
+use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors, RestorePoint};
 use klamm_client::{Assignment, ClientError, Cluster};
 use klamm_protocol::ErrorCode;
 use klamm_storage::backup::gap_batches;
 use klamm_types::{Boxed, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
+pub use own_records::cuts_to_reopen;
 use replication::Replication;
 use settings::Settings;
 use topics::Copy;
 pub use topics::{Topics, is_copy_of};
 
 use crate::{
-    Checkpoint, CopyError, Cut, Description, Group, PartitionError, Position, Prepared, Run, SkippedItem,
-    SkippedKind, Target,
+    Checkpoint, CopyError, Cut, Description, Group, GroupOffset, PartitionError, Position, Prepared, Run,
+    SkippedItem, SkippedKind, Target,
 };
 
-/// The target expires the offsets of groups without members, even if they still have members in the source.
-const GROUPS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// The target expires the offsets of groups without members, even if they still have members in the source. And its brokers'
+/// defaults for topics may change.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
@@ -61,6 +65,7 @@ pub struct TargetOptions {
     pub settings: Settings,
     /// The names in the source of the topics that are copied under another name.
     pub source_names: BTreeMap<TopicName, TopicName>,
+    pub restore: RestorePoint,
 }
 
 impl TargetOptions {
@@ -71,6 +76,7 @@ impl TargetOptions {
             access,
             settings: Settings::new(),
             source_names: BTreeMap::new(),
+            restore: RestorePoint::default(),
         }
     }
 }
@@ -83,7 +89,10 @@ pub struct ClusterTarget {
     leader_epochs: BTreeMap<TopicPartition, i32>,
     /// The groups as they were last stored.
     groups: BTreeMap<String, Group>,
-    groups_checked_at: Duration,
+    /// When they, and the settings of the topics, are next compared with the target.
+    recheck_at: Duration,
+    /// Whether the target may still have offsets that the source has deleted.
+    may_have_deleted_offsets: bool,
     /// The ACLs and quotas as they were last stored.
     access: Access,
     /// What the target did not take of them.
@@ -97,9 +106,11 @@ impl ClusterTarget {
     pub async fn new(cluster: Cluster, options: TargetOptions) -> Result<Self, ClientError> {
         let replication = Replication::of(&cluster, options.replication_factor).await?;
         let mirrors = Mirrors::new(cluster.clone());
+        let defaults = Arc::new(settings::topic_defaults(&cluster).await);
         Ok(Self {
-            groups_checked_at: cluster.clock().elapsed(),
-            topics: Topics { cluster, mirrors, options: Arc::new(options), replication },
+            recheck_at: cluster.clock().elapsed() + RECHECK_INTERVAL,
+            may_have_deleted_offsets: true,
+            topics: Topics { cluster, mirrors, options: Arc::new(options), replication, defaults },
             copies: BTreeMap::new(),
             logs: BTreeMap::new(),
             leader_epochs: BTreeMap::new(),
@@ -198,7 +209,12 @@ impl ClusterTarget {
         let position = |(partition, log): (&TopicPartition, Result<MirrorLog, PartitionError>)| {
             let log = log?;
             let last = lasts.remove(partition).transpose()?;
-            Ok(Position { start: log.start.0, end: log.end.0, last, complete_at_ms: None })
+            let mirror =
+                self.copies.get(&partition.topic).filter(|_| self.topics.options.mode == Mode::Mirror);
+            let first_new = mirror.map_or(usize::MAX, |copy| copy.first_new_partition);
+            let is_new = log.end == Offset::ZERO
+                && usize::try_from(partition.partition).is_ok_and(|it| it < first_new);
+            Ok(Position { start: log.start.0, end: log.end.0, last, is_new, ..Position::default() })
         };
         partitions.iter().zip(logs).map(position).collect()
     }
@@ -254,13 +270,37 @@ impl ClusterTarget {
 
     async fn store_groups(&mut self, checkpoint: &Checkpoint) -> Vec<SkippedItem> {
         let now = self.topics.cluster.clock().elapsed();
-        if checkpoint.is_last || now >= self.groups_checked_at + GROUPS_RECHECK_INTERVAL {
+        if checkpoint.is_last || now >= self.recheck_at {
             self.groups.clear();
-            self.groups_checked_at = now;
+            self.copies.values_mut().for_each(|copy| copy.settings = None);
+            self.may_have_deleted_offsets = true;
+            self.recheck_at = now + RECHECK_INTERVAL;
         }
+        let in_source: BTreeMap<&String, &Group> =
+            checkpoint.description.groups.iter().map(|it| (&it.name, it)).collect();
+        self.groups.retain(|name, stored| {
+            let partitions = |group: &Group| {
+                group.offsets.iter().map(GroupOffset::topic_partition).collect::<BTreeSet<_>>()
+            };
+            let is_whole = in_source
+                .get(name)
+                .is_some_and(|now| *now == stored || partitions(stored).is_subset(&partitions(now)));
+            self.may_have_deleted_offsets |= !is_whole;
+            is_whole
+        });
         let changed = checkpoint.description.groups.iter().filter(|it| self.groups.get(&it.name) != Some(it));
         let changed: Vec<Group> = changed.cloned().collect();
-        let skipped = groups::commit(&self.topics.cluster, changed.clone(), Existing::Replace).await;
+        // Another mirror, of other topics, may copy the same group's settings in the other direction.
+        let is_unrelated =
+            |group: &Group| group.offsets.is_empty() && self.topics.options.access != Scope::Cluster;
+        let (unrelated, related) = changed.iter().cloned().partition(is_unrelated);
+        let mut skipped = groups::commit(&self.topics.cluster, related, Existing::Mirror).await;
+        skipped.extend(groups::commit(&self.topics.cluster, unrelated, Existing::Advance).await);
+        if self.may_have_deleted_offsets {
+            let kept = deleted_offsets::delete(&self.topics.cluster, checkpoint).await;
+            self.may_have_deleted_offsets = !kept.is_empty() || !checkpoint.report.complete;
+            skipped.extend(kept);
+        }
         let failed = skipped.iter().filter(|item| item.kind == SkippedKind::Group);
         let failed: BTreeSet<&str> = failed.map(|item| item.name.as_str()).collect();
         let stored = changed.into_iter().filter(|group| !failed.contains(group.name.as_str()));

@@ -7,7 +7,7 @@ use klamm_client::{ClientError, Cluster};
 use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
 
-use crate::{SkippedItem, SkippedKind};
+use crate::{KAFKA_DEFAULTS, SkippedItem, SkippedKind};
 
 pub type Settings = BTreeMap<String, String>;
 /// `None` returns a setting to the cluster's default.
@@ -32,10 +32,46 @@ impl Described {
         self.effective.get(key)?.parse().ok()
     }
 
+    /// Those of Kafka's defaults that a topic needs as its own settings, because it takes other values from its brokers.
+    pub fn overridden_defaults(&self) -> Settings {
+        let mut overridden = overridden_defaults(&self.effective);
+        overridden.retain(|key, _| !self.own.contains_key(key));
+        overridden
+    }
+
     /// The changes among `desired` that would have an effect.
     pub fn lacking(&self, desired: impl IntoIterator<Item = (String, Option<String>)>) -> Changes {
         desired.into_iter().filter(|(key, value)| self.own.get(key) != value.as_ref()).collect()
     }
+}
+
+/// Those of Kafka's defaults for which `values` has something else.
+pub fn overridden_defaults(values: &Settings) -> Settings {
+    let differs = |(key, default): &(&str, &str)| values.get(*key).is_some_and(|value| value != default);
+    KAFKA_DEFAULTS
+        .into_iter()
+        .filter(differs)
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .collect()
+}
+
+/// The values that a topic takes from the cluster's brokers for [`KAFKA_DEFAULTS`]. Empty if the client may not read them.
+pub async fn topic_defaults(cluster: &Cluster) -> Settings {
+    let brokers = cluster.broker_configs().await;
+    let units =
+        [("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", 3_600_000)];
+    let in_ms = |(key, unit): (&str, i64)| {
+        Some(brokers.value(key)?.parse::<i64>().ok()?.saturating_mul(unit).max(-1))
+    };
+    let value = |key: &str| match key {
+        "retention.ms" => units.into_iter().find_map(in_ms).map(|ms| ms.to_string()),
+        "max.message.bytes" => brokers.value("message.max.bytes").map(str::to_owned),
+        _ => ["log.", "log.cleaner."]
+            .iter()
+            .find_map(|prefix| brokers.value(&format!("{prefix}{key}")))
+            .map(str::to_owned),
+    };
+    KAFKA_DEFAULTS.iter().filter_map(|(key, _)| Some(((*key).to_owned(), value(key)?))).collect()
 }
 
 /// Waits for a new topic to become known.

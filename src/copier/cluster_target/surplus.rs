@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use klamm_client::Cluster;
 use klamm_client::admin::QuotaEntity;
-use klamm_security::authorization::acl::{PatternType, Permission};
-use klamm_security::authorization::{Operation, ResourceType};
+use klamm_security::authorization::ResourceType;
+use klamm_security::authorization::acl::PatternType;
 
-use super::access::{Access, Scope};
+use super::access::{Access, Scope, acl_text};
 use crate::cluster_source::{read_acls, read_quotas};
 use crate::{Acl, CopyError, Description, SkippedItem, SkippedKind};
 
@@ -69,21 +69,7 @@ async fn acls(
     all.retain(|acl| {
         could_be_copied(acl) && !desired.acls.contains(acl) && own.as_ref() != Some(&acl.principal)
     });
-    Ok(all.iter().map(acl_text).collect())
-}
-
-fn acl_text(acl: &Acl) -> String {
-    let word = |name: Option<&str>| name.unwrap_or("unknown").to_lowercase().replace('_', "-");
-    format!(
-        "ACL '{} {} {} {}:{}{}' for host {}",
-        word(Permission::from_id(acl.permission_type).map(Permission::name)),
-        acl.principal,
-        word(Operation::from_id(acl.operation).map(Operation::name)),
-        word(ResourceType::from_id(acl.resource_type).map(ResourceType::name)),
-        acl.resource_name,
-        if acl.pattern_type == PatternType::Prefixed.id() { "*" } else { "" },
-        acl.host
-    )
+    Ok(all.iter().map(|acl| format!("ACL {}", acl_text(acl))).collect())
 }
 
 async fn quotas(target: &Cluster, desired: &Access) -> Result<Vec<String>, CopyError> {

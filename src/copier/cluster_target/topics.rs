@@ -7,10 +7,11 @@ use klamm_client::mirror::{MirrorSource, MirrorState, MirrorTopic, Mirrors, NewM
 use klamm_client::{ClientError, Cluster, IsolationLevel};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
+use super::own_records::{cuts_to_reopen, has_schemas};
 use super::replication::Replication;
 use super::settings::{self, Changes, Settings};
 use super::{Mode, TargetOptions};
-use crate::{PartitionError, SkippedItem, Topic};
+use crate::{PartitionError, SCHEMAS_TOPIC, SkippedItem, Topic, is_portable, kafka_default};
 
 #[derive(Clone)]
 pub struct Topics {
@@ -18,6 +19,8 @@ pub struct Topics {
     pub(super) mirrors: Mirrors,
     pub(super) options: Arc<TargetOptions>,
     pub(super) replication: Replication,
+    /// See [`settings::topic_defaults`].
+    pub(super) defaults: Arc<Settings>,
 }
 
 /// A topic that takes verbatim writes.
@@ -28,6 +31,8 @@ pub(super) struct Copy {
     pub(super) settings: Option<Settings>,
     /// The settings that the target rejected then.
     pub(super) rejected: Vec<SkippedItem>,
+    /// The partitions from this number on were added to a copy that existed, so it should get all their records.
+    pub(super) first_new_partition: usize,
 }
 
 /// Whether `present` is or was a copy of `source`. Without an ID, only the cluster and the name identify a topic.
@@ -45,6 +50,7 @@ impl Topics {
             cluster_id: cluster_id.unwrap_or_default().to_owned(),
             topic: self.options.source_names.get(&topic.name).unwrap_or(&topic.name).to_string(),
             topic_id: topic.id.unwrap_or_default(),
+            restore: self.options.restore,
         }
     }
 
@@ -77,36 +83,69 @@ impl Topics {
         present: Option<&MirrorTopic>,
         known: Option<Copy>,
     ) -> Result<Copy, PartitionError> {
-        let mut copy = match present {
-            None => self.create(topic, source).await?,
+        let present = match present {
+            Some(present) if self.make_way_for_schemas(topic, source, present).await? => None,
+            present => present,
+        };
+        let (id, first_new_partition) = match present {
+            None => (self.create(topic, source).await?, topic.partitions.len()),
             Some(present) => {
                 self.take_up(topic, source, present).await?;
-                let unknown = Copy { id: present.id, settings: None, rejected: Vec::new() };
-                known.filter(|known| known.id == present.id).unwrap_or(unknown)
+                (present.id, present.partitions.len())
             }
         };
-        if let Some(desired) = topic.portable_settings().filter(|it| copy.settings.as_ref() != Some(it)) {
+        let unknown = Copy { id, settings: None, rejected: Vec::new(), first_new_partition };
+        let mut copy = known.filter(|known| known.id == id && present.is_some()).unwrap_or(unknown);
+        let desired = topic.portable_settings();
+        if copy.settings.as_ref() != Some(&desired) {
             copy.rejected = self.apply_settings(topic, &desired).await?;
             copy.settings = Some(desired);
         }
         Ok(copy)
     }
 
-    async fn create(&self, topic: &Topic, source: &MirrorSource) -> Result<Copy, ClientError> {
-        let mut settings = topic.portable_settings();
-        let configs = settings.iter().flatten().chain(&self.options.settings);
-        let configs = configs.map(|(key, value)| (key.clone(), value.clone())).collect();
-        let id = match self.mirrors.create(&self.new_topic(topic, source, configs), false).await {
+    async fn create(&self, topic: &Topic, source: &MirrorSource) -> Result<Uuid, ClientError> {
+        let mut configs = topic.portable_settings();
+        configs.extend(self.options.settings.clone());
+        match self.mirrors.create(&self.new_topic(topic, source, configs), false).await {
+            // They are then applied one by one.
             Err(error) if settings::is_rejection(&error) => {
-                // They are then applied one by one.
-                settings = None;
                 self.mirrors
                     .create(&self.new_topic(topic, source, self.options.settings.clone()), false)
-                    .await?
+                    .await
             }
-            created => created?,
-        };
-        Ok(Copy { id, settings, rejected: Vec::new() })
+            created => created,
+        }
+    }
+
+    /// Deletes a schemas topic in which a standby's registry has only noted its starts. Returns whether it has.
+    async fn make_way_for_schemas(
+        &self,
+        topic: &Topic,
+        source: &MirrorSource,
+        present: &MirrorTopic,
+    ) -> Result<bool, PartitionError> {
+        let is_own = present.state == MirrorState::Ordinary || present.source.topic_id == present.id;
+        let is_in_the_way = topic.name.as_str() == SCHEMAS_TOPIC && is_own && topic.id != Some(present.id);
+        if self.options.mode != Mode::Mirror
+            || !is_in_the_way
+            || has_schemas(&self.cluster, &topic.name, present).await?
+        {
+            return Ok(false);
+        }
+        // Once it is read-only, no schema can arrive between the second look and the deletion.
+        let itself = MirrorSource { topic_id: present.id, ..source.clone() };
+        self.mirrors.demote(&present.name, present.id, MirrorState::Mirror, &itself).await?;
+        if has_schemas(&self.cluster, &topic.name, present).await? {
+            self.mirrors.promote(&topic.name, present.id).await?;
+            return Err(PartitionError::Permanent(
+                "a schema has just been registered in the target".to_owned(),
+            ));
+        }
+        for (_, deleted) in self.cluster.delete_topics(&[&present.name]).await? {
+            deleted.map_err(ClientError::from)?;
+        }
+        Ok(true)
     }
 
     /// Continues with a topic that exists, unless it is another one.
@@ -117,10 +156,17 @@ impl Topics {
         present: &MirrorTopic,
     ) -> Result<(), PartitionError> {
         let mode = self.options.mode;
-        if mode == Mode::Restore && !present.state.is_read_only() {
+        let mut state = present.state;
+        if mode == Mode::Restore
+            && matches!(state, MirrorState::Promoted | MirrorState::Restore)
+            && is_copy_of(present, source)
+        {
+            self.reopen(topic, source, present).await?;
+            state = MirrorState::Restore;
+        } else if mode == Mode::Restore && !state.is_read_only() {
             return self.adopt(topic, source, present).await;
         }
-        let rejection = match present.state {
+        let rejection = match state {
             MirrorState::Promoted | MirrorState::Stopping if is_copy_of(present, source) => {
                 "it has been promoted in the target, and no longer follows its source".to_owned()
             }
@@ -167,6 +213,27 @@ impl Topics {
         Ok(())
     }
 
+    /// Continues a restore that has been promoted, by cutting the abort markers of the promotion. Does nothing if there was none.
+    async fn reopen(
+        &self,
+        topic: &Topic,
+        source: &MirrorSource,
+        present: &MirrorTopic,
+    ) -> Result<(), PartitionError> {
+        if present.state == MirrorState::Promoted {
+            self.mirrors.demote(&present.name, present.id, MirrorState::Restore, source).await?;
+        }
+        let Some(cuts) = cuts_to_reopen(&self.cluster, &topic.name, present).await? else {
+            // A producer came in between.
+            self.mirrors.promote(&topic.name, present.id).await?;
+            return Err(PartitionError::Permanent("the target's topic holds other records".to_owned()));
+        };
+        for (partition, offset) in cuts {
+            self.mirrors.cut(&partition, present.id, offset).await?;
+        }
+        Ok(())
+    }
+
     async fn is_unwritten(&self, topic: &Topic) -> Result<bool, ClientError> {
         let partitions: Vec<TopicPartition> = topic.topic_partitions().map(|(it, _)| it).collect();
         let ends = self.cluster.offsets_at(&partitions, LATEST, IsolationLevel::ReadUncommitted).await;
@@ -183,17 +250,28 @@ impl Topics {
         let present = settings::describe(&self.cluster, resource).await?;
         let mut changes: Changes =
             desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+        for (key, default) in present.overridden_defaults() {
+            changes.entry(key).or_insert(Some(default));
+        }
         match self.options.mode {
             Mode::Restore => changes.retain(|key, _| !present.own.contains_key(key)),
+            Mode::Mirror if topic.settings.is_none() => {}
             Mode::Mirror => {
-                let own = Some(present.own.clone());
-                let in_target = Topic { settings: own, inherited_settings: Settings::new(), ..topic.clone() };
-                for key in in_target.portable_settings().unwrap_or_default().into_keys() {
-                    changes.entry(key).or_default();
+                for key in present.own.keys().filter(|key| is_portable(key)) {
+                    // Unless the target is known to have Kafka's default, that has to stay a setting of the topic.
+                    let needed = kafka_default(key)
+                        .filter(|default| self.defaults.get(key).is_none_or(|it| it != default));
+                    changes.entry(key.clone()).or_insert(needed.map(str::to_owned));
                 }
             }
         }
         changes.extend(self.options.settings.iter().map(|(key, value)| (key.clone(), Some(value.clone()))));
-        settings::change(&self.cluster, resource, &present.lacking(changes)).await
+        let changes = present.lacking(changes);
+        let rejected = settings::change(&self.cluster, resource, &changes).await?;
+        if rejected.is_empty() {
+            // A broker that has not learned of them could delete the first records.
+            settings::await_changes(&self.cluster, resource, &changes).await;
+        }
+        Ok(rejected)
     }
 }

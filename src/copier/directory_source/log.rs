@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes};
 use klamm_log_reader::{LogCursor, LogReader};
-use klamm_record::{Batch, BatchError, BatchHeader, batches};
+use klamm_record::{Batch, BatchError, BatchHeader, DecompressionLimits, batches};
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Offset, Uuid};
 
@@ -31,13 +31,20 @@ pub struct StoredLog {
     is_whole: bool,
     /// No batch in `offsets` has a later timestamp.
     until_ms: Option<i64>,
-    /// Whether records were left out for their timestamps.
-    pub is_cut: bool,
+    /// The offsets that were left out for their timestamps.
+    cut_off: Range<Offset>,
 }
 
 impl StoredLog {
     pub fn new(topic_id: Uuid, pieces: Vec<Piece>, offsets: Range<Offset>) -> Self {
-        Self { topic_id, pieces: pieces.into(), offsets, is_whole: false, until_ms: None, is_cut: false }
+        Self {
+            topic_id,
+            pieces: pieces.into(),
+            offsets,
+            is_whole: false,
+            until_ms: None,
+            cut_off: Offset::ZERO..Offset::ZERO,
+        }
     }
 
     pub fn whole(topic_id: Uuid, reader: LogReader, offsets: Range<Offset>) -> Self {
@@ -90,12 +97,46 @@ impl StoredLog {
             later = later.or(found.map(|it| it.offset.max(offsets.start)).filter(|it| *it < offsets.end));
         }
         if let Some(header) = later.map(|offset| self.header_at(offset)).transpose()?.flatten() {
-            self.offsets.end = header.base_offset.max(self.offsets.start);
+            self.cut_off = header.base_offset.max(self.offsets.start)..self.offsets.end;
+            self.offsets.end = self.cut_off.start;
             self.is_whole = false;
-            self.is_cut = true;
         }
         self.until_ms = Some(until_ms);
         Ok(())
+    }
+
+    pub fn until_ms(&self) -> Option<i64> {
+        self.until_ms
+    }
+
+    /// Whether records were left out for their timestamps.
+    pub fn is_cut(&self) -> bool {
+        !self.cut_off.is_empty()
+    }
+
+    /// The number of records that [`Self::cut`] has left out although they are not later than its time. Damage ends the count.
+    pub fn earlier_records_cut_off(&self) -> u64 {
+        let Some(until_ms) = self.until_ms.filter(|_| self.is_cut()) else { return 0 };
+        let rest = Self { offsets: self.cut_off.clone(), until_ms: None, ..self.clone() };
+        let mut batches = rest.read_from(rest.offsets.start);
+        let mut count = 0;
+        while let Ok(Some(batch)) = batches.next_batch() {
+            let header = &batch.header;
+            if header.is_control() {
+                continue;
+            }
+            if header.max_timestamp_ms <= until_ms {
+                count += u64::try_from(header.record_count).unwrap_or(0);
+            } else if header.base_timestamp_ms <= until_ms || header.base_offset <= rest.offsets.start {
+                let records = batch
+                    .records(&DecompressionLimits::default())
+                    .into_iter()
+                    .flatten()
+                    .map_while(Result::ok);
+                count += records.filter(|record| record.timestamp_ms <= until_ms).count() as u64;
+            }
+        }
+        count
     }
 
     /// The log as it was before its records from `offset` on were moved to `superseded`, cut at `until_ms`.

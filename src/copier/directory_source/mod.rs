@@ -23,6 +23,8 @@ pub struct StoredTopic {
     /// With only their offsets in this topic.
     pub groups: Vec<Group>,
     pub gaps: Vec<Gap>,
+    /// The backup's last run before it replaced records of the topic. What was restored until then cannot be continued.
+    pub replaced_after_run: Option<u64>,
 }
 
 /// Joins the offsets of groups with the same name.

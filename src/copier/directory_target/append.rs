@@ -3,14 +3,14 @@
 use std::ops::Range;
 
 use klamm_log_reader::backup::Gap;
-use klamm_record::{BatchHeader, batches};
+use klamm_record::{BatchHeader, NO_TIMESTAMP, batches};
 use klamm_storage::backup::gap_batches;
+use klamm_storage::gaps::is_filler;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
 use super::logs::Slot;
 use super::store::Store;
-use crate::losses::is_filler;
-use crate::{Context as _, CopyError, LastBatch, Position, Run};
+use crate::{Context as _, CopyError, LastBatch, PartitionError, Position, Run};
 
 /// Bounds what a power cut loses, and what the next run validates again after a kill.
 const UNSYNCED_BYTES_MAX: u64 = 2 << 30;
@@ -25,9 +25,21 @@ impl Store {
         let end = slot.log.log_end_offset();
         let last = if slot.is_empty() { None } else { slot.reader().cursor(end + -1).read(1, end)? };
         let last = last.as_deref().map(BatchHeader::parse).transpose()?;
-        // The source never had the empty batches that stand for a gap.
-        let last = last.filter(|header| !is_filler(header));
+        // The source never had the empty batches and the markers that stand for a gap.
+        let is_own = |header: &BatchHeader| {
+            is_filler(header) || (header.is_control() && header.max_timestamp_ms == NO_TIMESTAMP)
+        };
+        let last = last.filter(|header| !is_own(header));
+        let topic = self.catalog.topics.get(partition.topic.as_str());
+        let cuts = topic.into_iter().flat_map(|topic| self.catalog.cuts_of(topic.id));
+        let recopies = cuts.filter(|(_, _, cut)| cut.is_recopy && cut.partition == partition.partition);
+        let emptied_ms = recopies.map(|(_, log, _)| log.found_ms).max();
+        let first_new = topic.and_then(|topic| topic.first_new_partition);
+        let has_appeared = first_new.is_some_and(|first| partition.partition >= first);
+        let begins = emptied_ms.is_some() || (end == Offset::ZERO && !has_appeared);
         Ok(Position {
+            begun_at_ms: emptied_ms.max(topic.and_then(|topic| topic.found_ms)),
+            is_new: begins && slot.is_empty() && slot.complete_ms.is_none(),
             start: slot.start().0,
             end: end.0,
             last: last.as_ref().map(LastBatch::from),
@@ -35,8 +47,25 @@ impl Store {
         })
     }
 
-    pub(super) fn write(&mut self, runs: &[Run]) -> Result<(), CopyError> {
+    pub(super) fn write(&mut self, runs: &[Run]) -> Result<Vec<Result<(), PartitionError>>, CopyError> {
+        let mut outcomes = Vec::new();
+        let mut accepted = Vec::new();
+        for run in runs {
+            if self.logs.get(&run.partition)?.has_room_for_markers(run) {
+                accepted.push(run);
+                outcomes.push(Ok(()));
+            } else {
+                self.copy_again(&run.partition)?;
+                let why = "the gap is too short to end its open transactions, so it is copied again";
+                outcomes.push(Err(PartitionError::Transient(why.to_owned())));
+            }
+        }
+        self.write_accepted(&accepted).map(|()| outcomes)
+    }
+
+    fn write_accepted(&mut self, runs: &[&Run]) -> Result<(), CopyError> {
         self.store_gaps(runs)?;
+        self.store_purged(runs)?;
         let mut producer_id = 0;
         let mut leader_epoch = 0;
         let mut with_holes = Vec::new();
@@ -85,21 +114,41 @@ impl Store {
         self.update(catalog)
     }
 
-    fn store_gaps(&mut self, runs: &[Run]) -> Result<(), CopyError> {
+    /// One range stands for all that a partition has purged, because there is more in every run.
+    fn store_purged(&mut self, runs: &[&Run]) -> Result<(), CopyError> {
+        if runs.iter().all(|run| run.purged.is_none()) {
+            return Ok(());
+        }
+        let mut catalog = self.catalog.clone();
+        for gap in runs.iter().filter_map(|run| run.purged.as_ref()) {
+            let Some(topic) = catalog.topics.get_mut(gap.topic.as_str()) else { continue };
+            let earlier = topic.empty_at_source.extract_if(.., |known| known.partition == gap.partition);
+            let start = earlier.map(|known| known.start).fold(gap.from, i64::min);
+            topic.empty_at_source.push(Gap {
+                partition: gap.partition,
+                start,
+                end: gap.to,
+                found_ms: self.now_ms,
+            });
+        }
+        self.update(catalog)
+    }
+
+    fn store_gaps(&mut self, runs: &[&Run]) -> Result<(), CopyError> {
         if runs.iter().all(|run| run.gap.is_none()) {
             return Ok(());
         }
         let mut catalog = self.catalog.clone();
-        for gap in runs.iter().filter_map(|run| run.gap.as_ref()) {
+        for (run, gap) in runs.iter().filter_map(|run| Some((run, run.gap.as_ref()?))) {
             let Some(topic) = catalog.topics.get_mut(gap.topic.as_str()) else { continue };
+            let found = Gap { partition: gap.partition, start: gap.from, end: gap.to, found_ms: self.now_ms };
             // After a crash the same gap is found again, and may have grown.
-            topic.gaps.retain(|known| known.partition != gap.partition || known.start < gap.from);
-            topic.gaps.push(Gap {
-                partition: gap.partition,
-                start: gap.from,
-                end: gap.to,
-                found_ms: self.now_ms,
-            });
+            let is_earlier = |known: &Gap| known.partition != gap.partition || known.start < gap.from;
+            topic.gaps.retain(is_earlier);
+            topic.defects.retain(|known| is_earlier(&known.gap));
+            let defects = self.logs.get(&run.partition)?.defects_of(&found, topic);
+            topic.defects.extend(defects);
+            topic.gaps.push(found);
             self.unreported_gaps.retain(|known| {
                 (&known.topic, known.partition, known.from) != (&gap.topic, gap.partition, gap.from)
             });
@@ -108,14 +157,20 @@ impl Store {
     }
 }
 
+/// The offsets between the log's end and this one were deleted from the source.
+pub(super) fn beginning_of(run: &Run) -> Offset {
+    let first = BatchHeader::parse(&run.batches).map_or(run.next, |header| header.base_offset.0);
+    Offset(first.min(run.source_start))
+}
+
 impl Slot {
     /// Accounts for the offsets between the log's end and the source's start.
     fn lead_up_to(&mut self, run: &Run, now_ms: i64) -> Result<(), CopyError> {
-        let first = BatchHeader::parse(&run.batches).map_or(run.next, |header| header.base_offset.0);
-        let begins = Offset(first.min(run.source_start));
+        let begins = beginning_of(run);
         if self.is_empty() && run.gap.is_none() && begins > self.log.log_end_offset() {
             self.restart_at(begins, now_ms)?;
         }
+        self.abort_in_gap(begins, now_ms)?;
         self.fill_to(begins, now_ms)
     }
 

@@ -19,7 +19,7 @@ use klamm_protocol::messages::share_group_state_partition_metadata_value::{
     ShareGroupStatePartitionMetadataValue, TopicPartitionsInfo,
 };
 use klamm_record::{BatchBuilder, Compression, DecompressionLimits, Scratch, batches};
-use klamm_types::{LeaderEpoch, TopicPartition, Uuid, random};
+use klamm_types::{LeaderEpoch, TopicName, TopicPartition, Uuid, random};
 
 use super::logs::Slot;
 use super::store::{Store, partitions_of};
@@ -55,13 +55,17 @@ impl Store {
         let offsets = self.groups.0.values().flat_map(|group| &group.offsets);
         self.reserve(0, offsets.map(|offset| offset.leader_epoch).max().unwrap_or(0))?;
         self.add_coordinator_topics()?;
+        let groups = self.groups.within(|offset| {
+            let partition = TopicPartition::new(TopicName::new(&offset.topic).ok()?, offset.partition);
+            Some(self.logs.get(&partition).ok()?.log.log_end_offset().0)
+        });
         // A share group must not be loaded without its state.
         let mut has_changed = false;
         for name in [SHARE_TOPIC, OFFSETS_TOPIC] {
             let Some(topic) = self.catalog.coordinator_topics.get(name) else { continue };
             let partitions = partitions_of(name, topic)?;
             let mut states = match name {
-                SHARE_TOPIC => share_states(&self.groups.0, &self.catalog, topic.partitions)?,
+                SHARE_TOPIC => share_states(&groups.0, &self.catalog, topic.partitions)?,
                 _ => BTreeMap::new(),
             };
             for partition in &partitions {
@@ -69,7 +73,7 @@ impl Store {
                 let is_here = |id: &str| {
                     name == OFFSETS_TOPIC && group_partition(id, topic.partitions) == partition.partition
                 };
-                for (id, group) in self.groups.0.iter().filter(|(id, _)| is_here(id)) {
+                for (id, group) in groups.0.iter().filter(|(id, _)| is_here(id)) {
                     records.extend(group_records(id, group, &self.catalog)?);
                 }
                 let slot = self.logs.get_mut(partition)?;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use klamm_log_reader::backup::{Catalog, Group, GroupOffset, Run};
+use klamm_log_reader::backup::{Catalog, Cut, Group, GroupOffset, Run};
 use klamm_types::TopicPartition;
 
 use crate::{Description, GroupKind, SkippedKind};
 
 /// Each group's offsets are sorted by topic and partition.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Groups(pub(super) BTreeMap<String, Group>);
 
 impl Groups {
@@ -19,9 +19,8 @@ impl Groups {
         groups.retain(|offset| id_in(&run.catalog, &offset.topic) == id_in(catalog, &offset.topic));
         let superseded_logs = catalog.topics.values().filter_map(|topic| topic.superseded.as_ref());
         for superseded in superseded_logs.filter(|superseded| superseded.last_run >= run.number) {
-            if let Some(cut) =
-                superseded.cut.as_ref().filter(|cut| id_in(catalog, &superseded.topic) == Some(cut.topic_id))
-            {
+            let is_of_topic = |cut: &&Cut| id_in(catalog, &superseded.topic) == Some(cut.topic_id);
+            for cut in superseded.cuts().filter(is_of_topic).filter(|cut| !cut.is_recopy) {
                 groups.clamp_named(&superseded.topic, cut.partition, cut.offset);
             }
         }
@@ -74,13 +73,28 @@ impl Groups {
         let is_old =
             |offset: &GroupOffset| offset.found_ms < before_ms && description.topic(&offset.topic).is_some();
         self.0.retain(|name, group| {
-            description.groups.binary_search_by(|found| found.name.cmp(name)).is_ok()
+            description
+                .groups
+                .binary_search_by(|found| found.name.cmp(name))
+                .is_ok_and(|at| !description.groups[at].offsets.is_empty())
                 || !group.offsets.iter().all(is_old)
         });
     }
 
     pub(super) fn clamp(&mut self, partition: &TopicPartition, end: i64) {
         self.clamp_named(partition.topic.as_str(), partition.partition, end);
+    }
+
+    /// Moves back the offsets beyond their logs' ends. Only a partition that is being copied again has such offsets.
+    pub(super) fn within(&self, end_of: impl Fn(&GroupOffset) -> Option<i64>) -> Self {
+        let mut groups = self.clone();
+        for offset in groups.0.values_mut().flat_map(|group| &mut group.offsets) {
+            if let Some(end) = end_of(offset).filter(|end| *end < offset.offset) {
+                offset.offset = end;
+                offset.leader_epoch = -1;
+            }
+        }
+        groups
     }
 
     fn clamp_named(&mut self, topic: &str, partition: i32, end: i64) {

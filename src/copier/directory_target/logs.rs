@@ -94,7 +94,9 @@ impl Logs {
         // A topic may have become a superseded log since.
         let names: BTreeMap<_, _> = run.catalog.topics.iter().map(|(name, topic)| (topic.id, name)).collect();
         for (partition, slot) in &mut self.slots {
-            if let Some(name) = catalog.topics.get(partition.topic.as_str()).and_then(|it| names.get(&it.id))
+            if let Some(topic) = catalog.topics.get(partition.topic.as_str())
+                && let Some(name) = names.get(&topic.id)
+                && !catalog.is_recopied_after(run.number, topic.id, partition.partition)
             {
                 slot.complete_ms = run.offsets_of(name, partition.partition).and_then(|it| it.complete_ms);
             }

@@ -10,6 +10,7 @@
 
 mod append;
 mod coordinator_logs;
+mod defects;
 mod groups;
 mod logs;
 mod metadata;
@@ -42,7 +43,8 @@ pub struct Settings {
     pub selection: Selection,
     /// How long to keep what the source has deleted; `None` is forever.
     pub keep: Option<Duration>,
-    /// Whether a partition is cut and copied again from the first record that a repair has dropped.
+    /// Whether a partition is cut and copied again from the first record that a repair has dropped, or from its start if it
+    /// has a defect.
     pub cuts_at_losses: bool,
     pub segment_bytes: u64,
     /// The number of partitions of a new coordinator topic.
@@ -123,6 +125,9 @@ impl DirectoryTarget {
         }
         self.with_store(|store| store.prepare(description))?;
         if is_first {
+            if self.settings.cuts_at_losses {
+                self.with_store(|store| store.copy_defective_again(description))?;
+            }
             self.with_store(|store| store.check_for_losses(description))?;
         }
         Ok(Prepared::default())
@@ -159,8 +164,7 @@ impl Target for DirectoryTarget {
         &'a mut self,
         runs: &'a [Run],
     ) -> Boxed<'a, Result<Vec<Result<(), PartitionError>>, CopyError>> {
-        let written = self.with_store(|store| store.write(runs));
-        Box::pin(ready(written.map(|()| vec![Ok(()); runs.len()])))
+        Box::pin(ready(self.with_store(|store| store.write(runs))))
     }
 
     fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>> {
@@ -176,6 +180,6 @@ impl Target for DirectoryTarget {
         &'a mut self,
         checkpoint: &'a Checkpoint,
     ) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>> {
-        Box::pin(ready(self.with_store(|store| store.commit(checkpoint)).map(|()| Vec::new())))
+        Box::pin(ready(self.with_store(|store| store.commit(checkpoint))))
     }
 }

@@ -18,7 +18,7 @@ use super::logs::Logs;
 use super::runs::Runs;
 use super::store::Store;
 use super::{Settings, metadata, unchanged};
-use crate::{Context as _, CopyError, Gap};
+use crate::{Context as _, CopyError, Gap, Selection};
 
 /// Returns the marker, or `None` for a directory that is missing or empty.
 pub(super) fn check(shared: &Arc<dyn Disk>, path: &Path) -> Result<Option<Marker>, CopyError> {
@@ -78,6 +78,9 @@ impl Store {
             groups: Groups::of(&last_run, &catalog),
             coordinator_logs: CoordinatorLogs::default(),
             unreported_gaps: gaps_since(&last_run, &catalog),
+            last_selection: (last_run.number > 0)
+                .then(|| Selection { topics: last_run.selected.clone(), exclude: last_run.excluded.clone() }),
+            last_success: last_run.last_success(),
             stopped: BTreeMap::new(),
             notices: Vec::new(),
             settings,

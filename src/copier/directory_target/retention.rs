@@ -44,6 +44,8 @@ impl Store {
             topic
                 .gaps
                 .retain(|gap| gap.found_ms >= before_ms || start_of(gap.partition) < Some(Offset(gap.end)));
+            // A defect is in the records before its gap.
+            topic.defects.retain(|it| start_of(it.gap.partition) < Some(Offset(it.gap.start)));
         }
         self.update(catalog)
     }

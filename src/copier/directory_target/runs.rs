@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use klamm_log_reader::backup::{Offsets, Run};
+use klamm_log_reader::backup::{Offsets, Run, StoppedPartition};
 use klamm_storage::Disk;
 use klamm_storage::backup::run_file_name;
 use klamm_storage::disk::{Access, replace_file};
 
 use super::store::{Store, partitions_of};
-use crate::{Checkpoint, Context as _, CopyError};
+use crate::{Checkpoint, Context as _, CopyError, SkippedItem};
 
 const NEWEST_KEPT: usize = 10;
 const HOUR_MS: i64 = 3_600_000;
@@ -68,13 +68,18 @@ impl Runs {
 impl Store {
     pub(super) fn write_run(&mut self, checkpoint: &Checkpoint) -> Result<(), CopyError> {
         let Checkpoint { description, report, .. } = checkpoint;
-        let stopped = report.partitions.iter().filter_map(|partition| {
-            Some(format!(
-                "{} is not copied to its end: {}",
-                partition.topic_partition(),
-                partition.error.as_ref()?
-            ))
+        let stopped = report.partitions.iter().filter_map(|it| {
+            Some(StoppedPartition {
+                topic: it.topic.to_string(),
+                partition: it.partition,
+                error: it.error.clone()?,
+            })
         });
+        let stopped: Vec<_> = stopped.collect();
+        let skipped = SkippedItem::condensed(&report.skipped).into_iter().map(|item| item.to_string());
+        let sentence = |it: &StoppedPartition| {
+            format!("{}-{} is not copied to its end: {}", it.topic, it.partition, it.error)
+        };
         let run = Run {
             number: self.runs.last_number() + 1,
             time_ms: description.time_ms,
@@ -82,8 +87,14 @@ impl Store {
             catalog: self.catalog.clone(),
             offsets: self.offsets()?,
             groups: std::mem::take(&mut self.groups.0),
-            skipped: report.skipped.iter().map(ToString::to_string).chain(stopped).collect(),
+            skipped: skipped.chain(stopped.iter().map(sentence)).collect(),
+            stopped,
+            has_failed: report.has_failed(),
+            earlier_success: self.last_success,
+            selected: self.settings.selection.topics.clone(),
+            excluded: self.settings.selection.exclude.clone(),
         };
+        self.last_success = run.last_success();
         let json = serde_json::to_vec(&run);
         self.groups.0 = run.groups;
         let path = self.path().join(run_file_name(run.number));

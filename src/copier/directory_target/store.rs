@@ -15,7 +15,9 @@ use super::groups::Groups;
 use super::logs::Logs;
 use super::runs::Runs;
 use super::{Settings, metadata};
-use crate::{Checkpoint, Context as _, CopyError, Description, Gap, Notice, SkippedKind};
+use crate::{
+    Checkpoint, Context as _, CopyError, Description, Gap, Notice, Selection, SkippedItem, SkippedKind,
+};
 
 /// The distance that the next producer ID keeps from those in the logs. The source has also given out IDs that are in no
 /// log yet, and their producers may turn to a served backup.
@@ -33,6 +35,10 @@ pub(super) struct Store {
     pub(super) groups: Groups,
     pub(super) coordinator_logs: CoordinatorLogs,
     pub(super) runs: Runs,
+    /// The topics that the last run of an earlier process was to copy.
+    pub(super) last_selection: Option<Selection>,
+    /// The number and the time of the last run that has succeeded.
+    pub(super) last_success: Option<(u64, i64)>,
     /// The time of the current round.
     pub(super) now_ms: i64,
     /// Gaps that are in the catalog, but in no list of an earlier process.
@@ -93,7 +99,7 @@ impl Store {
         })
     }
 
-    pub(super) fn commit(&mut self, checkpoint: &Checkpoint) -> Result<(), CopyError> {
+    pub(super) fn commit(&mut self, checkpoint: &Checkpoint) -> Result<Vec<SkippedItem>, CopyError> {
         let Checkpoint { description, report, .. } = checkpoint;
         for partition in report.partitions.iter().filter(|it| it.complete && it.error.is_none()) {
             self.logs.get_mut(&partition.topic_partition())?.complete_ms = Some(description.time_ms);
@@ -103,7 +109,8 @@ impl Store {
         self.groups.merge(description);
         self.update(self.catalog_with_access_rules(description))?;
         self.write_groups()?;
-        self.write_run(checkpoint)
+        self.write_run(checkpoint)?;
+        Ok(self.defects())
     }
 
     fn catalog_with_access_rules(&self, description: &Description) -> Catalog {
@@ -117,10 +124,13 @@ impl Store {
             catalog.quotas.clone_from(quotas);
         }
         let has_settings = description.skipped.iter().all(|it| it.kind != SkippedKind::GroupSettings);
-        for group in description.groups.iter().filter(|_| has_settings) {
-            catalog.group_settings.insert(group.name.clone(), group.settings.clone());
+        if has_settings {
+            catalog.group_settings.retain(|name, _| self.groups.has(name));
+            catalog
+                .group_settings
+                .extend(description.groups.iter().map(|it| (it.name.clone(), it.settings.clone())));
         }
-        catalog.group_settings.retain(|name, settings| !settings.is_empty() && self.groups.has(name));
+        catalog.group_settings.retain(|_, settings| !settings.is_empty());
         catalog
     }
 

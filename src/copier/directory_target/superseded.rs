@@ -1,5 +1,5 @@
-//! Keeps what the source has replaced, as topics named `old.NUMBER.TOPIC`: the whole of a topic that was recreated, or the
-//! end of a partition that diverged.
+//! Keeps what the source has replaced, as topics named `old.NUMBER.TOPIC`: the whole of a topic that was recreated, the end
+//! of a partition that diverged, or the whole of one that is copied again.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use klamm_types::{Offset, TopicName, TopicPartition, random};
 use super::logs::Slot;
 use super::metadata;
 use super::store::{Store, partitions_of};
-use crate::{Context as _, CopyError, Cut, Notice};
+use crate::{Context as _, CopyError, Cut, CutCause, Notice};
 
 const TOPIC_NAME_BYTES_MAX: usize = 249;
 const READ_BYTES: usize = 1 << 20;
@@ -56,7 +56,17 @@ impl Store {
             if !self.catalog.topics.contains_key(&name) {
                 let topic = topic.to_owned();
                 let last_run = self.runs.last_number();
-                return (name, SupersededLog { number, topic, found_ms: self.now_ms, last_run, cut });
+                return (
+                    name,
+                    SupersededLog {
+                        number,
+                        topic,
+                        found_ms: self.now_ms,
+                        last_run,
+                        cut,
+                        further_cuts: Vec::new(),
+                    },
+                );
             }
         }
     }
@@ -135,6 +145,8 @@ impl Store {
         let name = cut.partition.topic.as_str();
         let slot = self.logs.get_mut(partition)?;
         let offset = slot.end_after(cut)?;
+        let is_recopy = cut.cause == CutCause::Recopy;
+        let complete_ms = slot.complete_ms.take_if(|_| is_recopy);
         if offset >= slot.log.log_end_offset() {
             return Ok(());
         }
@@ -155,28 +167,52 @@ impl Store {
             partition: partition.partition,
             offset: offset.0,
             is_done: false,
+            is_recopy,
+            complete_ms,
         };
-        let (old_name, superseded) = self.new_superseded_log(name, Some(cut));
-        let kept = lists::Topic {
-            id: random::id(),
-            partitions: partition.partition + 1,
-            replication_factor: topic.replication_factor,
-            settings: topic.settings.clone(),
-            losses: lost.into_iter().map(loss).collect(),
-            superseded: Some(superseded),
-            ..lists::Topic::default()
-        };
+        let (old_name, mut kept) = self.log_to_keep(name, topic, cut);
+        kept.partitions = kept.partitions.max(partition.partition + 1);
+        kept.losses.extend(lost.into_iter().map(loss));
         let mut catalog = self.catalog.clone();
         catalog.topics.insert(old_name, kept);
         self.update(catalog)?;
         self.finish_cuts()
     }
 
+    /// The superseded log that takes the records of `cut`, with its name.
+    fn log_to_keep(&self, name: &str, topic: &lists::Topic, cut: lists::Cut) -> (String, lists::Topic) {
+        let has_room = |(_, log, other): &(&str, &SupersededLog, &lists::Cut)| {
+            cut.is_recopy
+                && other.is_recopy
+                && log.last_run == self.runs.last_number()
+                && log.cuts().all(|other| other.partition != cut.partition)
+        };
+        // The numbers of the superseded logs give the order of a partition's cuts, so only the latest can be shared.
+        let latest = self.catalog.cuts_of(topic.id).max_by_key(|(_, log, _)| log.number).filter(has_room);
+        if let Some((old_name, shared)) =
+            latest.and_then(|(old_name, ..)| self.catalog.topics.get_key_value(old_name))
+        {
+            let mut shared = shared.clone();
+            shared.superseded.iter_mut().for_each(|log| log.further_cuts.push(cut.clone()));
+            return (old_name.clone(), shared);
+        }
+        let (old_name, superseded) = self.new_superseded_log(name, Some(cut));
+        let kept = lists::Topic {
+            id: random::id(),
+            replication_factor: topic.replication_factor,
+            settings: topic.settings.clone(),
+            superseded: Some(superseded),
+            ..lists::Topic::default()
+        };
+        (old_name, kept)
+    }
+
     /// Moves the records of each unfinished cut to its superseded log. Every step can be repeated after a crash.
     pub(super) fn finish_cuts(&mut self) -> Result<(), CopyError> {
         let unfinished = self.catalog.topics.iter().filter_map(|(name, topic)| {
             let superseded = topic.superseded.as_ref()?;
-            Some((name.clone(), superseded.topic.clone(), superseded.cut.clone().filter(|cut| !cut.is_done)?))
+            let cut = superseded.cuts().find(|cut| !cut.is_done)?;
+            Some((name.clone(), superseded.topic.clone(), cut.clone()))
         });
         for (old_name, name, cut) in unfinished.collect::<Vec<_>>() {
             let [from, to] = [&name, &old_name]
@@ -185,24 +221,14 @@ impl Store {
             let to = to?;
             let offset = Offset(cut.offset);
             self.copy_end(&from, &to, offset)?;
+            let unclamped = cut.is_recopy.then(|| self.groups.clone());
             self.groups.clamp(&from, offset.0);
             self.write_groups()?;
             self.truncate(&from, offset)?;
-            let mut catalog = self.catalog.clone();
-            let is_moved = |gap: &mut lists::Gap| gap.partition == cut.partition && gap.start >= offset.0;
-            let moved = catalog.topics.get_mut(&name).map(|topic| {
-                [&mut topic.gaps, &mut topic.empty_at_source]
-                    .map(|all| all.extract_if(.., is_moved).collect())
-            });
-            if let Some(topic) = catalog.topics.get_mut(&old_name) {
-                [topic.gaps, topic.empty_at_source] = moved.unwrap_or_default();
-                topic
-                    .superseded
-                    .iter_mut()
-                    .flat_map(|superseded| &mut superseded.cut)
-                    .for_each(|cut| cut.is_done = true);
+            if let Some(groups) = unclamped {
+                self.groups = groups;
             }
-            self.update(catalog)?;
+            self.update(with_finished_cut(self.catalog.clone(), &name, &old_name, &cut))?;
             self.notices.push(Notice::PartitionCut { partition: from, offset: offset.0, kept_in: to });
         }
         Ok(())
@@ -268,6 +294,25 @@ impl Store {
         disk.rename(draft.as_ref(), path)?;
         disk.sync_dir(path.parent().unwrap_or(path))
     }
+}
+
+/// Gives the superseded log what the catalog knows about the records that it has taken.
+fn with_finished_cut(mut catalog: Catalog, name: &str, old_name: &str, cut: &lists::Cut) -> Catalog {
+    let is_moved = |gap: &lists::Gap| gap.partition == cut.partition && gap.start >= cut.offset;
+    let mut moved = lists::Topic::default();
+    if let Some(topic) = catalog.topics.get_mut(name) {
+        moved.gaps.extend(topic.gaps.extract_if(.., |gap| is_moved(gap)));
+        moved.empty_at_source.extend(topic.empty_at_source.extract_if(.., |gap| is_moved(gap)));
+        moved.defects.extend(topic.defects.extract_if(.., |defect| is_moved(&defect.gap)));
+    }
+    if let Some(kept) = catalog.topics.get_mut(old_name) {
+        kept.gaps.extend(moved.gaps);
+        kept.empty_at_source.extend(moved.empty_at_source);
+        kept.defects.extend(moved.defects);
+        let cuts = kept.superseded.iter_mut().flat_map(|log| log.cut.iter_mut().chain(&mut log.further_cuts));
+        cuts.filter(|it| it.partition == cut.partition).for_each(|it| it.is_done = true);
+    }
+    catalog
 }
 
 impl Slot {

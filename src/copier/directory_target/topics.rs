@@ -19,6 +19,12 @@ impl Store {
             let copy = catalog.topics.entry(topic.name.to_string()).or_insert_with(|| lists::Topic {
                 id: topic.id.unwrap_or_else(random::id),
                 has_source_id: topic.id.is_some(),
+                found_ms: Some(self.now_ms),
+                first_new_partition: Some(if self.was_watching(&topic.name) {
+                    0
+                } else {
+                    partition_count(topic)
+                }),
                 ..lists::Topic::default()
             });
             follow(copy, topic);
@@ -52,6 +58,11 @@ impl Store {
         }
     }
 
+    /// Whether the last run would have copied a topic of this name.
+    fn was_watching(&self, name: &TopicName) -> bool {
+        self.last_selection.as_ref().is_some_and(|selection| selection.includes(name))
+    }
+
     fn is_deleted(&self, name: &str, description: &Description) -> bool {
         let is_unread = || {
             description
@@ -82,10 +93,17 @@ fn follow(copy: &mut lists::Topic, topic: &Topic) {
     if source_id(copy).is_none() {
         copy.later_source_id = topic.id.map(|id| id.to_string());
     }
-    copy.partitions = copy.partitions.max(i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
+    copy.first_new_partition.get_or_insert(copy.partitions);
+    copy.partitions = copy.partitions.max(partition_count(topic));
     copy.replication_factor = topic.replication_factor;
     copy.deleted_ms = None;
-    if let Some(settings) = topic.portable_settings() {
-        copy.settings = settings;
+    copy.has_unread_settings = topic.settings.is_none();
+    if !copy.has_unread_settings {
+        copy.settings.clear();
     }
+    copy.settings.extend(topic.portable_settings());
+}
+
+fn partition_count(topic: &Topic) -> i32 {
+    i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
 }

@@ -96,7 +96,6 @@ struct Totals {
     records: u64,
     bytes: u64,
     gaps: Vec<Gap>,
-    skipped: Vec<SkippedItem>,
 }
 
 impl Engine<'_> {
@@ -150,7 +149,7 @@ impl Engine<'_> {
     }
 
     fn report_skipped(&mut self, skipped: &[SkippedItem]) {
-        skipped.iter().for_each(|item| self.observer.event(Event::Skipped(item)));
+        SkippedItem::condensed(skipped).iter().for_each(|item| self.observer.event(Event::Skipped(item)));
     }
 
     fn wake_at(&self, may_describe: bool, status_at: Option<Duration>) -> Duration {
@@ -288,14 +287,15 @@ impl Engine<'_> {
         let Some(round) = &self.round else { return Ok(Report { interrupted, ..Report::default() }) };
         let description = self.partitions.applicable(&round.description, &round.rejected);
         let partitions = self.partitions.reports(self.clock.now_ms());
-        let skipped = [&description.skipped, &round.skipped, &self.totals.skipped];
+        let skipped = [&description.skipped, &round.skipped];
         let report = Report {
             complete: partitions.iter().all(|partition| partition.complete),
             interrupted,
             records: self.totals.records,
             bytes: self.totals.bytes,
             elapsed_ms: self.clock.elapsed_ms().unsigned_abs(),
-            groups: description.groups.len(),
+            time_ms: description.time_ms,
+            groups: description.groups.iter().filter(|group| !group.offsets.is_empty()).count(),
             partitions,
             gaps: self.totals.gaps.clone(),
             skipped: skipped.into_iter().flatten().cloned().collect(),
@@ -311,7 +311,11 @@ impl Engine<'_> {
 
     /// Gives a partition its state for a new round.
     fn admit(&mut self, name: &TopicPartition, bounds: Option<Bounds>, rejection: Option<&PartitionError>) {
-        let partition = self.partitions.all.entry(name.clone()).or_insert_with(Partition::new);
+        let partition = self.partitions.all.entry(name.clone()).or_insert_with(|| {
+            let mut new = Partition::new();
+            new.has_appeared = self.round.is_some();
+            new
+        });
         partition.describe(bounds);
         let is_reading = matches!(partition.state, State::Reading { .. });
         let why = match (&partition.state, rejection) {

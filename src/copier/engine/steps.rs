@@ -7,11 +7,10 @@ use klamm_types::{TopicName, TopicPartition, print_duration};
 
 use super::{Engine, QUIET};
 use crate::fetcher::{Delivery, Update};
-use crate::partitions::{Partition, State, Tombstones};
+use crate::partitions::{Partition, State};
 use crate::reading::{Reading, Step};
 use crate::{
     CopyError, Cut, CutCause, Divergence, Event, MissedTombstones, PartitionError, PartitionEvent, Run,
-    SkippedItem, SkippedKind,
 };
 
 impl Engine<'_> {
@@ -36,7 +35,7 @@ impl Engine<'_> {
             let (Some(topic), Some(partition)) = (topic, self.partitions.all.get_mut(&name)) else {
                 continue;
             };
-            let plan = partition.plan(position, partition.bounds.unwrap_or_default());
+            let plan = partition.plan(position, partition.bounds.unwrap_or_default(), self.clock.now_ms());
             let ticket = self.fetchers.assign(Reading::new(name, topic, plan, self.options));
             partition.state = State::Reading { _ticket: ticket };
         }
@@ -63,15 +62,22 @@ impl Engine<'_> {
     async fn take_together(&mut self, deliveries: Vec<Delivery>) -> Result<(), CopyError> {
         let all = deliveries.iter().flat_map(|delivery| &delivery.updates);
         let updates: Vec<&Update> = all.filter(|update| update.is_current()).collect();
-        let runs: Vec<Run> = updates.iter().filter_map(|update| run_of(update).cloned()).collect();
+        let mut runs: Vec<Run> = updates.iter().filter_map(|update| run_of(update).cloned()).collect();
+        for run in &mut runs {
+            if let Some(gap) = &run.gap
+                && self.source.is_purged(&run.partition, gap.to).await
+            {
+                run.purged = run.gap.take();
+            }
+        }
         let written =
             if runs.is_empty() { Vec::new() } else { for_each(runs.len(), self.target.write(&runs).await)? };
-        let mut written = written.into_iter();
+        let mut written = runs.iter().zip(written);
         for update in updates {
-            if let Some(run) = run_of(update) {
+            if let Some((run, outcome)) = run_of(update).and_then(|_| written.next()) {
                 // A write that seems to have failed may have moved the end over the gap.
                 self.note_gap(run);
-                if let Some(Err(error)) = written.next() {
+                if let Err(error) = outcome {
                     self.fail(&update.partition, error);
                 }
             }
@@ -144,14 +150,8 @@ impl Engine<'_> {
         let missed = MissedTombstones { offset };
         self.restart(name);
         let Some(partition) = self.partitions.all.get_mut(name) else { return };
-        if !self.options.recopies_compacted {
-            partition.tombstones = Tombstones::IgnoredUntilComplete;
-            let item = SkippedItem::warning(SkippedKind::Tombstones, name, missed);
-            self.observer.event(Event::Skipped(&item));
-            return self.totals.skipped.push(item);
-        }
         let offset = partition.lowest_start();
-        let cause = CutCause::MissedTombstones;
+        let cause = CutCause::Recopy;
         match self.target.cut(&Cut { partition: name.clone(), offset, leader_epoch: None, cause }).await {
             Ok(()) => {
                 partition.begin_again();

@@ -37,8 +37,11 @@ impl FailBack {
             let offset = self.kept_of(it);
             (offset < it.offset).then(|| GroupOffset { offset, leader_epoch: None, ..it.clone() })
         };
-        let group =
-            |it: &Group| Group { offsets: it.offsets.iter().filter_map(rewound).collect(), ..it.clone() };
+        let group = |it: &Group| Group {
+            offsets: it.offsets.iter().filter_map(rewound).collect(),
+            settings: BTreeMap::new(),
+            ..it.clone()
+        };
         self.groups.iter().map(group).collect()
     }
 }

@@ -10,14 +10,14 @@ pub use fail_back::{Demotion, FailBack};
 use klamm_client::admin::EpochQuery;
 use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
 use klamm_client::{Assignment, ClientError, Cluster};
-use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid, plural};
 use saved::{SaveDirectory, Saved};
 
 use crate::cluster_target::groups::{self, Existing};
 use crate::cluster_target::{ClusterTarget, TargetOptions, is_copy_of};
 use crate::{
-    Checkpoint, CopyError, Cut, CutCause, Description, Notice, PartitionError, Position, Prepared,
-    ReopenedTransactions, Run, SkippedItem, Target,
+    Bounds, Checkpoint, CopyError, Cut, CutCause, Description, Notice, PartitionError, Position, Prepared,
+    ReopenedTransactions, Run, SkippedItem, SkippedKind, Target, Topic,
 };
 
 pub struct MirrorTarget {
@@ -29,11 +29,32 @@ pub struct MirrorTarget {
     fail_back: FailBack,
     /// The offsets at which the partitions of demoted topics still have to be cut.
     uncut: BTreeMap<TopicPartition, i64>,
+    /// Whether the source has topics, and none of them follows it.
+    copies_nothing: bool,
+    /// The topics that had been promoted before the first round, while the source has further records.
+    left_behind: Option<Vec<SkippedItem>>,
     on_notice: Box<dyn Fn(Notice) + Send + Sync>,
 }
 
 fn is_promoted(topic: &MirrorTopic) -> bool {
     matches!(topic.state, MirrorState::Stopping | MirrorState::Promoted)
+}
+
+/// A failure if the source has records beyond the promotion of `present`.
+fn further_records(topic: &Topic, present: &MirrorTopic) -> Option<SkippedItem> {
+    let promoted_at = |number: usize| Some(present.partitions.get(number)?.promotions.last()?.offset.0);
+    let further = |(number, bounds): (usize, &Option<Bounds>)| {
+        bounds.map_or(0, |bounds| (bounds.end - promoted_at(number).unwrap_or(0).max(bounds.start)).max(0))
+    };
+    let count: i64 = topic.partitions.iter().enumerate().map(further).sum();
+    (present.state == MirrorState::Promoted && count > 0).then(|| {
+        let why = format!(
+            "it has been promoted or restored in the target, and the source has {} more; '--fail-back --once --execute' \
+             makes it a mirror again, and '--exclude' leaves it out",
+            plural(count, "record")
+        );
+        SkippedItem::failure(SkippedKind::Topic, &topic.name, why)
+    })
 }
 
 impl MirrorTarget {
@@ -49,6 +70,8 @@ impl MirrorTarget {
             saved: None,
             fail_back: FailBack::default(),
             uncut: BTreeMap::new(),
+            copies_nothing: false,
+            left_behind: None,
             on_notice: Box::new(on_notice),
         })
     }
@@ -66,6 +89,9 @@ impl MirrorTarget {
         self.demote().await?;
         let mut prepared = self.inner.prepare(description).await?;
         let present = describe(&self.mirrors, prepared.rejected.iter().map(|(name, _)| name)).await?;
+        self.copies_nothing =
+            !prepared.rejected.is_empty() && prepared.rejected.len() == description.topics.len();
+        let mut left_behind = Vec::new();
         for (name, error) in std::mem::take(&mut prepared.rejected) {
             let Some((topic, present)) = description.topic(name.as_str()).zip(present.get(name.as_str()))
             else {
@@ -74,6 +100,7 @@ impl MirrorTarget {
             };
             let source = self.inner.topics().source_of(description.cluster_id.as_deref(), topic);
             if is_promoted(present) && is_copy_of(present, &source) {
+                left_behind.extend(further_records(topic, present));
                 prepared.promoted.push(name);
             } else if topic.id == Some(present.id) && !present.state.is_read_only() {
                 let why = "the target has this topic as an ordinary one; if the source is its promoted mirror, \
@@ -83,6 +110,7 @@ impl MirrorTarget {
                 prepared.rejected.push((name, error));
             }
         }
+        prepared.skipped.extend_from_slice(self.left_behind.get_or_insert(left_behind));
         Ok(prepared)
     }
 
@@ -266,6 +294,10 @@ impl MirrorTarget {
 
     /// A promotion has copied newer group offsets than those of a round that began before it.
     async fn commit_unpromoted(&mut self, checkpoint: &Checkpoint) -> Result<Vec<SkippedItem>, CopyError> {
+        // The target is no standby of this source, so its groups, ACLs and quotas are its own.
+        if self.copies_nothing {
+            return Ok(Vec::new());
+        }
         let present =
             describe(&self.mirrors, checkpoint.description.topics.iter().map(|topic| &topic.name)).await?;
         let is_mirror =
@@ -316,7 +348,7 @@ impl Target for MirrorTarget {
         match cut.cause {
             CutCause::Diverged => Box::pin(self.cut_diverged(cut)),
             // The source still has every record that is to be kept.
-            CutCause::MissedTombstones => self.inner.cut(cut),
+            CutCause::Recopy => self.inner.cut(cut),
         }
     }
 

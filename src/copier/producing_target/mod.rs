@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use comparison::{PartitionContents, compare};
+use comparison::compare;
+pub use comparison::{PartitionContents, compare_all};
 use klamm_client::admin::{ConfigResource, NewTopic, concurrently};
 use klamm_client::{ClientError, Cluster};
 use klamm_types::{Offset, ProducerId, TopicName, TopicPartition};
@@ -90,6 +91,11 @@ impl Inspection {
             _ if is_complete => TargetState::Finished,
             _ => TargetState::Unfinished,
         }
+    }
+
+    /// Whether an interrupted restore has left its notes, and its `--until`.
+    pub fn interrupted(&self) -> Option<Option<i64>> {
+        self.entries.values().next().map(|entry| entry.until_ms)
     }
 
     /// A topic's own settings as they are when none is suspended.
@@ -185,6 +191,10 @@ impl ProducingTarget {
     ) -> Result<Produced, CopyError> {
         let cluster = &self.cluster;
         let resource = &ConfigResource::topic(stored.name().as_str());
+        let present = settings::describe(cluster, resource).await?;
+        let mut with_defaults = present.overridden_defaults();
+        with_defaults.extend(desired.clone());
+        let desired = &with_defaults;
         let suspended = SUSPENDED.iter().map(|(key, _)| *key).chain([MAX_MESSAGE_BYTES]);
         let last_settings: Changes =
             suspended.map(|key| (key.to_owned(), desired.get(key).cloned())).collect();
@@ -195,7 +205,6 @@ impl ProducingTarget {
             .await
             .map_err(|error| self.explain_resume_group(error, stored.name()))?;
 
-        let present = settings::describe(cluster, resource).await?;
         let changes = present.lacking(while_restoring(desired, &present));
         let skipped = settings::change(cluster, resource, &changes).await?;
         if skipped.is_empty() {
@@ -251,10 +260,25 @@ impl ProducingTarget {
                 earlier.map_or((producer, end), |it| (it.producer, it.sequence_base));
             (
                 number,
-                Entry { source: log.identity(), base, producer, sequence_base, settings: settings.clone() },
+                Entry {
+                    source: log.identity(),
+                    base,
+                    producer,
+                    sequence_base,
+                    settings: settings.clone(),
+                    until_ms: log.until_ms(),
+                },
             )
         };
         Ok((0..).zip(&stored.logs).enumerate().map(entry).collect())
+    }
+
+    /// The groups of a topic with the offsets of a target whose partitions have these contents.
+    pub fn translate_for(
+        stored: &StoredTopic,
+        partitions: Vec<PartitionContents>,
+    ) -> Result<Vec<Group>, CopyError> {
+        Self::translate(stored, &Inspection { partitions, ..Inspection::default() })
     }
 
     /// The groups of a finished topic, with the target's offsets.

@@ -26,6 +26,9 @@ pub(super) struct Entry {
     pub(super) sequence_base: i64,
     /// The values that the suspended settings get in the end.
     pub(super) settings: Changes,
+    /// The time of `--until`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) until_ms: Option<i64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,7 +86,8 @@ impl ResumeGroup {
     pub(super) async fn write(&self, entries: &BTreeMap<i32, Entry>) -> Result<(), ClientError> {
         let offset = |(partition, entry): (&i32, &Entry)| {
             let metadata = serde_json::json!(entry).to_string();
-            let committed = Committed { offset: entry.base, leader_epoch: -1, metadata };
+            let committed =
+                Committed { offset: entry.base, leader_epoch: -1, metadata, ..Committed::default() };
             (TopicPartition::new(self.topic.clone(), *partition), committed)
         };
         let offsets = entries.iter().map(offset).collect();

@@ -2,14 +2,13 @@
 
 use bytes::Bytes;
 use klamm_record::{BatchError, BatchHeader, batches};
-use klamm_types::{TopicPartition, Uuid};
+use klamm_storage::gaps::lacks_records;
+use klamm_types::{Offset, TopicPartition, Uuid};
 
 use super::{
     Bounds, Cursor, Cut, CutCause, EpochEnd, Gap, LastBatch, Options, PartitionError, Position, Read, Run,
     Topic,
 };
-
-const DELETE_RETENTION_MS_DEFAULT: i64 = 24 * 60 * 60 * 1_000;
 
 /// The result of one read.
 #[derive(Debug, PartialEq, Eq)]
@@ -106,8 +105,8 @@ impl Reading {
             reported_end: None,
             may_be_compacted: is_compacted || topic.settings.is_none(),
             follows_start: options.follows_start,
-            tombstone_retention_ms: (is_compacted && options.source_compacts)
-                .then(|| retention_ms.unwrap_or(DELETE_RETENTION_MS_DEFAULT)),
+            // Only compaction leaves holes, whatever the topic's policy is now.
+            tombstone_retention_ms: retention_ms.filter(|_| options.source_compacts),
             tombstones_since_ms,
         }
     }
@@ -224,8 +223,7 @@ impl Reading {
                 accepted.has_passed_until = true;
                 break;
             }
-            let has_holes = base > next || header.record_count <= header.last_offset_delta;
-            if has_holes && self.may_miss_tombstones(now_ms) {
+            if lacks_records(&header, Offset(next)) && self.may_miss_tombstones(now_ms) {
                 return Err(Step::MissedTombstones { offset: next });
             }
             if base < accepted.last.map_or(self.end, |last| last.next_offset) || header.last_offset_delta < 0
@@ -240,8 +238,11 @@ impl Reading {
             accepted.leader_epoch = accepted.leader_epoch.max(Some(header.leader_epoch.0));
             accepted.records += u64::try_from(header.record_count).unwrap_or(0);
             // The records after this batch were appended after it.
-            let appended_ms = header.max_timestamp_ms.min(now_ms);
-            self.tombstones_since_ms = self.tombstones_since_ms.map(|since_ms| since_ms.max(appended_ms));
+            if let Some(since_ms) =
+                self.tombstones_since_ms.as_mut().filter(|_| header.max_timestamp_ms <= now_ms)
+            {
+                *since_ms = header.max_timestamp_ms.max(*since_ms);
+            }
         }
         Ok(accepted)
     }
@@ -306,6 +307,7 @@ impl Reading {
                 from: missing.start,
                 to: missing.end,
             }),
+            purged: None,
         });
         self.start = self.start.max(source_start);
         self.end = next;

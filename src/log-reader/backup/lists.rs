@@ -21,6 +21,21 @@ pub struct Catalog {
     pub quotas: Vec<Quota>,
 }
 
+impl Catalog {
+    /// The cuts of a topic, each with its superseded log and that log's name.
+    pub fn cuts_of(&self, topic_id: Uuid) -> impl Iterator<Item = (&str, &SupersededLog, &Cut)> {
+        let logs = self.topics.iter().filter_map(|(name, topic)| Some((name, topic.superseded.as_ref()?)));
+        let cuts = logs.flat_map(|(name, log)| log.cuts().map(move |cut| (name.as_str(), log, cut)));
+        cuts.filter(move |(_, _, cut)| cut.topic_id == topic_id)
+    }
+
+    /// Whether a partition was emptied after that run, to be copied again.
+    pub fn is_recopied_after(&self, run: u64, topic_id: Uuid, partition: i32) -> bool {
+        self.cuts_of(topic_id)
+            .any(|(_, log, cut)| cut.is_recopy && cut.partition == partition && log.last_run >= run)
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Topic {
     /// The source's ID, or a random one.
@@ -43,6 +58,18 @@ pub struct Topic {
     /// In a superseded log, what a repair had dropped before the cut. Its `.kept` files stay in the partition that was cut.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<Gap>,
+    /// Where the copy differs from what the source had, in a way that no run can make up for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub defects: Vec<Defect>,
+    /// Whether the last run could not read the settings, so that `settings` keep every record.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unread_settings: bool,
+    /// When a run began to copy it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub found_ms: Option<i64>,
+    /// The partitions from this number on were created between two runs, so all their records should be in the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_new_partition: Option<i32>,
     /// When a run first found that the source no longer has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted_ms: Option<i64>,
@@ -67,8 +94,42 @@ pub struct Gap {
     pub found_ms: i64,
 }
 
+/// What a gap has done to the records before it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Defect {
+    #[serde(flatten)]
+    pub gap: Gap,
+    #[serde(flatten)]
+    pub kind: DefectKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum DefectKind {
+    /// The marker of a transaction may have been in the gap. An abort marker stands there, so that no later one decides it.
+    LostMarker { producer_id: i64, first_offset: i64 },
+    /// The topic is compacted, and tombstones may have been in the gap.
+    LostTombstones,
+}
+
+impl Defect {
+    pub fn describe(&self, topic: &str) -> String {
+        let Gap { partition, start, end, .. } = self.gap;
+        let gap = format!("the gap at offsets {start} to {}", end - 1);
+        match self.kind {
+            DefectKind::LostMarker { producer_id, first_offset } => format!(
+                "{topic}-{partition} has a defect: the transaction of producer {producer_id} from offset {first_offset} \
+                 on may have lost its marker in {gap}, and counts as aborted"
+            ),
+            DefectKind::LostTombstones => format!(
+                "{topic}-{partition} has a defect: tombstones may be lost in {gap}, so deleted keys may have values"
+            ),
+        }
+    }
+}
+
 /// Marks a topic `old.NUMBER.TOPIC`, which has records that the source has replaced: all those of a topic that was
-/// recreated, under its old ID, or those that were cut from one partition.
+/// recreated, under its old ID, or those that were cut from partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SupersededLog {
     /// Counts the superseded logs of the directory.
@@ -81,6 +142,15 @@ pub struct SupersededLog {
     /// `None` for a recreated topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut: Option<Cut>,
+    /// The partitions that one run copies again share a superseded log.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further_cuts: Vec<Cut>,
+}
+
+impl SupersededLog {
+    pub fn cuts(&self) -> impl Iterator<Item = &Cut> {
+        self.cut.iter().chain(&self.further_cuts)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +163,12 @@ pub struct Cut {
     pub offset: i64,
     /// `false` while the records are being moved.
     pub is_done: bool,
+    /// Whether the whole partition is copied again. The source has replaced no record, so its offsets keep their meaning.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recopy: bool,
+    /// The time of the last run that had copied the partition to its end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_ms: Option<i64>,
 }
 
 /// The numbers are those of Kafka's protocol.
@@ -132,9 +208,39 @@ pub struct Run {
     /// What the run could not read or copy, one sentence each.
     #[serde(rename = "omissions")]
     pub skipped: Vec<String>,
+    /// The partitions that it could not copy to their ends.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stopped: Vec<StoppedPartition>,
+    /// Whether something that it should have copied could not be read.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_failed: bool,
+    /// The number and the time of the last earlier run that has succeeded, whose list may no longer be kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_success: Option<(u64, i64)>,
+    /// Its `TOPIC` arguments.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub selected: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoppedPartition {
+    pub topic: String,
+    pub partition: i32,
+    pub error: String,
 }
 
 impl Run {
+    pub fn has_succeeded(&self) -> bool {
+        self.is_complete && !self.has_failed
+    }
+
+    /// The number and the time of this run if it has succeeded, or else of the last one that has.
+    pub fn last_success(&self) -> Option<(u64, i64)> {
+        self.has_succeeded().then_some((self.number, self.time_ms)).or(self.earlier_success)
+    }
+
     pub fn offsets_of(&self, topic: &str, partition: i32) -> Option<Offsets> {
         self.offsets.get(topic)?.get(usize::try_from(partition).ok()?).copied()
     }

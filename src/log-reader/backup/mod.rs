@@ -13,7 +13,10 @@ use std::sync::Arc;
 use klamm_storage::backup::{CATALOG_FILE, Marker, parse_run_file_name, run_file_name};
 use klamm_storage::disk::read_small;
 use klamm_storage::{Disk, StorageError};
-pub use lists::{Acl, Catalog, Cut, Gap, Group, GroupOffset, Offsets, Quota, Run, SupersededLog, Topic};
+pub use lists::{
+    Acl, Catalog, Cut, Defect, DefectKind, Gap, Group, GroupOffset, Offsets, Quota, Run, StoppedPartition,
+    SupersededLog, Topic,
+};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
@@ -80,16 +83,11 @@ impl Backup {
             return Vec::new();
         };
         let dir = |name: &str| self.path.join(format!("{name}-{partition}"));
-        let later_cuts = self.catalog.topics.iter().filter_map(|(name, now)| {
-            let (superseded, cut) = now
-                .superseded
-                .as_ref()
-                .and_then(|superseded| Some((superseded, superseded.cut.as_ref()?)))?;
-            let applies =
-                cut.topic_id == then.id && cut.partition == partition && superseded.last_run >= run.number;
-            applies.then_some((superseded.number, cut.offset, name))
-        });
-        let mut cuts: Vec<_> = later_cuts.collect();
+        let later = self
+            .catalog
+            .cuts_of(then.id)
+            .filter(|(_, log, cut)| cut.partition == partition && log.last_run >= run.number);
+        let mut cuts: Vec<_> = later.map(|(name, log, cut)| (log.number, cut.offset, name)).collect();
         cuts.sort_unstable();
         let mut pieces = Vec::new();
         let mut end = offsets.end;

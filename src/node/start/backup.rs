@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, SecurityProtocol};
+use klamm_log_reader::backup::Backup;
 use klamm_metadata::Image;
 use klamm_storage::backup::{Marker, Stage, is_complete, log_options};
 use klamm_storage::checkpoint::LOCK_FILE;
@@ -56,6 +57,9 @@ pub(super) fn open(
     if (begins_to_listen || marker.stage == Stage::Backup) && !is_complete(disk, path) {
         warn!("the last run of the backup in {dir} did not finish, so it may lack records and group offsets");
     }
+    if begins_to_listen || marker.stage == Stage::Backup {
+        warn_of_defects(directory);
+    }
     if marker.stage != Stage::Served {
         marker.stage = Stage::Opening;
         marker.write(disk, path)?;
@@ -64,6 +68,16 @@ pub(super) fn open(
         marker.write(disk, path)?;
     }
     Ok(Some(OpenedBackup { path: path.to_owned(), is_released: marker.is_released }))
+}
+
+fn warn_of_defects(directory: &LogDirectory) {
+    // A broker needs no catalog, and `is_complete` has reported a damaged one.
+    let Ok(Some(backup)) = Backup::open(Arc::clone(&directory.context().disk), directory.path()) else {
+        return;
+    };
+    for (name, topic) in backup.catalog.topics.iter().filter(|(_, topic)| topic.superseded.is_none()) {
+        topic.defects.iter().for_each(|defect| warn!("in the backup, {}", defect.describe(name)));
+    }
 }
 
 /// Leaves every log closed and checkpointed, as the broker expects to find it.

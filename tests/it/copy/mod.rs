@@ -5,3 +5,4 @@ mod mirror;
 mod mirror_topics;
 mod restore;
 mod verify_against;
+mod whole;

@@ -246,7 +246,10 @@ fn old_and_large_records_survive_the_settings_of_the_target() {
         let output = restore(copy.path(), &target, way, &[]);
         assert!(output.code == Some(0) && output.err.contains("so it gets retention.ms=-1"), "{output:?}");
         assert_eq!(consume(&target, "t", "%T %s"), [format!("{old} {line}")]);
-        assert_eq!(described(&target, "t")["configs"], json!({"retention.ms": "-1"}));
+        assert_eq!(
+            described(&target, "t")["configs"],
+            json!({"max.message.bytes": "1048588", "message.timestamp.type": "CreateTime", "retention.ms": "-1"})
+        );
         let shown = plan(copy.path(), &target, &["t", "--as", "u", "-c", "retention.ms=1000"]);
         assert!(shown.err.contains("which the target will delete"), "{shown:?}");
     }

@@ -17,7 +17,15 @@ const PURE: &[(&str, &[&str])] = &[
     ("query", &["query/limits.rs"]),
     ("metadata", &[]),
     ("coordinator", &[]),
-    ("replication", &["replication/manager.rs", "replication/fetcher.rs", "replication/fetchers.rs"]),
+    (
+        "replication",
+        &[
+            "replication/manager.rs",
+            "replication/fetcher.rs",
+            "replication/fetchers.rs",
+            "replication/refetch.rs",
+        ],
+    ),
     (
         "controller",
         &[

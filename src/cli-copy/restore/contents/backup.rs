@@ -14,6 +14,7 @@ use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::{Choice, Contents, groups_by_topic};
+use crate::copying::time_text;
 
 struct Reader<'a> {
     directory: &'a Directory,
@@ -36,6 +37,10 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     let starts =
         DirectoryReader::open(RealDisk::new(), directory.path())?.checkpoint(LOG_START_OFFSET_FILE)?;
     let reader = Reader { directory, backup, choice, catalog, run, starts, groups: groups_of(run) };
+    let is_note = |item: &String| ["user ", "users "].iter().any(|noun| item.starts_with(noun));
+    let (notes, warnings) = run.skipped.iter().cloned().partition::<Vec<_>, _>(is_note);
+    let in_backup = |items: Vec<String>| items.iter().map(|item| format!("in the backup, {item}")).collect();
+    let idle = run.catalog.group_settings.iter().filter(|(name, _)| !run.groups.contains_key(*name));
     let mut contents = Contents {
         cluster_id: Some(backup.marker.source_cluster_id.clone()),
         run: (run.number > 0).then_some((run.number, run.time_ms)),
@@ -43,7 +48,15 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         acls: catalog.acls.clone(),
         quotas: catalog.quotas.clone(),
         defects: Vec::new(),
-        warnings: run.skipped.iter().map(|item| format!("in the backup, {item}")).collect(),
+        idle_groups: idle
+            .map(|(name, settings)| Group {
+                name: name.clone(),
+                settings: settings.clone(),
+                ..Group::default()
+            })
+            .collect(),
+        notes: in_backup(notes),
+        warnings: in_backup(warnings),
     };
     if run.number == 0 {
         let defect = "no run of the backup has ended, so it has no groups and may lack records";
@@ -61,6 +74,12 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
             let stored = reader.topic_at_time(&name, listed, &mut contents.warnings)?;
             reader.check_finished(&stored, &mut contents);
             contents.defects.extend(reader.losses(&stored)?);
+            if let Some(deleted_ms) = listed.deleted_ms.filter(|_| !choice.is_named(&name)) {
+                let time = time_text(deleted_ms / 1_000 * 1_000);
+                contents.notes.push(format!(
+                    "the source had deleted topic {name} by {time}; '--exclude {name}' leaves it out"
+                ));
+            }
             contents.topics.push(stored);
         }
     }
@@ -83,6 +102,7 @@ fn groups_of(run: &Run) -> BTreeMap<TopicName, Vec<Group>> {
             offset: it.offset,
             leader_epoch: Some(it.leader_epoch).filter(|epoch| *epoch >= 0),
             metadata: it.metadata.clone(),
+            is_mirrored: false,
         })
     };
     groups_by_topic(run.groups.iter().map(|(name, group)| Group {
@@ -136,27 +156,29 @@ impl Reader<'_> {
         let mut passed = Vec::new();
         for (superseded, superseded_name, listed) in superseded_logs {
             let superseded_name = TopicName::new(superseded_name)?;
-            match &superseded.cut {
-                None if stored.logs.iter().all(|log| log.offsets.is_empty()) => {
-                    stored = self.topic(&superseded_name, listed)?;
-                    stored.cut(Some(until_ms))?;
-                    stored.rename(name);
-                    stored.source_name = name.clone();
-                    taken = vec![format!(
-                        "topic {name} was recreated after that time, so {superseded_name} is restored"
-                    )];
-                }
+            if superseded.cut.is_none() && stored.logs.iter().all(|log| log.offsets.is_empty()) {
+                stored = self.topic(&superseded_name, listed)?;
+                stored.cut(Some(until_ms))?;
+                stored.rename(name);
+                stored.source_name = name.clone();
+                taken = vec![format!(
+                    "topic {name} was recreated after that time, so {superseded_name} is restored"
+                )];
+                continue;
+            }
+            let before = taken.len();
+            for cut in superseded.cuts() {
                 // It begins with a loss, and what the source still had has been copied again.
-                Some(cut) if listed.losses.first().is_some_and(|lost| lost.start == cut.offset) => {
-                    passed.push(passed_over(superseded_name.as_str()));
-                }
-                Some(cut) if self.undo_cut(&mut stored, &superseded_name, superseded, cut, until_ms)? => {
+                let is_repair = listed.losses.first().is_some_and(|lost| lost.start == cut.offset);
+                if !is_repair && self.undo_cut(&mut stored, &superseded_name, superseded, cut, until_ms)? {
                     taken.push(format!(
                         "{name}-{} was cut after that time, so its records from offset {} on are those of {superseded_name}",
                         cut.partition, cut.offset
                     ));
                 }
-                _ => passed.push(passed_over(superseded_name.as_str())),
+            }
+            if taken.len() == before {
+                passed.push(passed_over(superseded_name.as_str()));
             }
         }
         warnings.extend(taken.into_iter().chain(passed));
@@ -175,7 +197,9 @@ impl Reader<'_> {
         let offset = Offset(cut.offset);
         let is_available = cut.is_done && self.backup.catalog.topics.contains_key(superseded_name.as_str());
         let log = usize::try_from(cut.partition).ok().and_then(|at| stored.logs.get_mut(at));
-        let Some(log) = log.filter(|log| log.offsets.end <= offset) else { return Ok(false) };
+        // The earlier copy has the records that the source has compacted since.
+        let was_copied = cut.is_recopy && cut.complete_ms.is_some_and(|complete_ms| until_ms <= complete_ms);
+        let Some(log) = log.filter(|log| was_copied || log.offsets.end <= offset) else { return Ok(false) };
         if !is_available || stored.topic.id != Some(cut.topic_id) {
             return Ok(false);
         }
@@ -204,7 +228,10 @@ impl Reader<'_> {
             return;
         };
         let offsets = name_in(self.run, listed.id).and_then(|name| self.run.offsets.get(name));
-        let copied = offsets.into_iter().flatten().filter(|it| it.complete_ms.is_some()).count();
+        let is_emptied = |number| self.catalog.is_recopied_after(self.run.number, listed.id, number);
+        let partitions = (0..).zip(offsets.into_iter().flatten());
+        let copied =
+            partitions.filter(|(number, it)| it.complete_ms.is_some() && !is_emptied(*number)).count();
         let is_cut = listed.superseded.as_ref().is_some_and(|superseded| superseded.cut.is_some());
         if self.run.number == 0 || is_cut || copied >= stored.logs.len() {
             return;
@@ -229,6 +256,15 @@ impl Reader<'_> {
                 found.extend(
                     lost.iter().map(|lost| format!("in the backup, {}", losses::describe(&partition, lost))),
                 );
+                let is_restored = |it: &&lists::Defect| {
+                    it.gap.partition == partition.partition && offsets.contains(&Offset(it.gap.start))
+                };
+                let defects = holder.defects.iter().filter(is_restored);
+                found.extend(
+                    defects.map(|defect| {
+                        format!("in the backup, {}", defect.describe(partition.topic.as_str()))
+                    }),
+                );
             }
         }
         Ok(found)
@@ -247,6 +283,10 @@ impl Reader<'_> {
             from: it.start,
             to: it.end,
         };
+        // An older klamm has only noted that it could not read them.
+        let unread = format!("the settings of topic {name} are not copied");
+        let is_unread =
+            listed.settings.is_empty() && self.run.skipped.iter().any(|item| item.starts_with(&unread));
         let mut stored = StoredTopic {
             topic: Topic {
                 name: name.clone(),
@@ -254,13 +294,14 @@ impl Reader<'_> {
                 replication_factor: listed.replication_factor,
                 partitions: Vec::new(),
                 leader_epochs: vec![self.catalog.leader_epoch; logs.len()],
-                settings: Some(listed.settings.clone()),
+                settings: (!is_unread).then(|| listed.settings.clone()),
                 inherited_settings: BTreeMap::new(),
             },
             source_name: name.clone(),
             logs,
             groups: self.groups_in(listed, in_run)?,
             gaps: listed.gaps.iter().map(gap).collect(),
+            replaced_after_run: self.catalog.cuts_of(listed.id).map(|(_, log, _)| log.last_run).max(),
         };
         stored.rename(name);
         Ok(stored)

@@ -14,7 +14,7 @@ use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Sel
 use klamm_log_reader::backup::Backup;
 use klamm_storage::backup::Stage;
 use klamm_storage::{RealDisk, StorageError};
-use klamm_types::TopicName;
+use klamm_types::{TopicName, plural};
 
 /// Which part of the directory is restored.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +45,10 @@ pub struct Contents {
     pub topics: Vec<StoredTopic>,
     pub acls: Vec<Acl>,
     pub quotas: Vec<Quota>,
+    /// The groups that have settings, but no offsets in any topic.
+    pub idle_groups: Vec<Group>,
+    /// What no backup has, such as users.
+    pub notes: Vec<String>,
     /// What the directory is known to lack.
     pub warnings: Vec<String>,
     /// Why topics would be restored without records or groups that a backup should have.
@@ -74,14 +78,28 @@ pub fn open(dir: &Path, choice: Choice<'_>) -> anyhow::Result<Contents> {
     for stored in &mut contents.topics {
         stored.logs.iter().try_for_each(StoredLog::check)?;
         stored.clamp();
-        if stored.logs.iter().all(|log| log.offsets.is_empty()) && stored.logs.iter().any(|log| log.is_cut) {
+        if stored.logs.iter().all(|log| log.offsets.is_empty()) && stored.logs.iter().any(StoredLog::is_cut) {
             let name = stored.name();
             contents.warnings.push(format!(
                 "topic {name} is restored empty: its records begin after the time of '--until'"
             ));
         }
+        contents.warnings.extend(earlier_records_cut_off(stored));
     }
     Ok(contents)
+}
+
+/// A warning for each partition in which one late timestamp makes `--until` leave out earlier records.
+fn earlier_records_cut_off(stored: &StoredTopic) -> impl Iterator<Item = String> {
+    stored.partitions().filter_map(|(partition, log)| {
+        let count = Some(log.earlier_records_cut_off()).filter(|count| *count > 0)?;
+        Some(format!(
+            "{partition} ends at offset {}, where a batch has a later timestamp than '--until'; that leaves out {} with \
+             earlier timestamps",
+            log.offsets.end,
+            plural(count, "record")
+        ))
+    })
 }
 
 /// Whether an error says that the directory is damaged.

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, anyhow};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::groups::stored::{StoredGroup, StoredGroups};
+use klamm_cli_base::topic_defaults::broker_config;
 use klamm_cli_base::topics::TopicView;
+use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
-use klamm_copier::{Group, GroupKind, GroupOffset, Quota, Topic, acl_of};
+use klamm_copier::{Group, GroupKind, GroupOffset, Quota, Topic, acl_of, kafka_default};
 use klamm_log_reader::DirectoryReader;
 use klamm_log_reader::backup::Backup;
-use klamm_metadata::{ConfigResource, Image};
+use klamm_metadata::{ConfigResource, ConfigResourceType, Image};
 use klamm_storage::RealDisk;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
@@ -24,10 +26,13 @@ pub(super) fn read(
 ) -> anyhow::Result<Contents> {
     // Groups are read first, so that none is ahead of its partition if a broker is running.
     let stored = StoredGroups::read(directory)?;
-    let mut groups = groups_by_topic(stored.groups.iter().map(|(name, group)| group_of(name, group)));
     let directory = &*stored.directory;
+    let (groups, idle_groups) =
+        groups_of(&stored).into_iter().partition::<Vec<_>, _>(|group| !group.offsets.is_empty());
+    let mut groups = groups_by_topic(groups);
     let meta = DirectoryReader::open(RealDisk::new(), directory.path())?.meta_properties()?;
-    let mut contents = Contents { cluster_id: meta.and_then(|meta| meta.cluster_id), ..Contents::default() };
+    let mut contents =
+        Contents { cluster_id: meta.and_then(|meta| meta.cluster_id), idle_groups, ..Contents::default() };
     match directory.image() {
         Some(image) => add_access(&mut contents, image),
         None => contents.warnings.push(
@@ -59,6 +64,10 @@ pub(super) fn read(
                     "the records of topic {name} that are only in remote storage are left out"
                 ));
             }
+            let defects = listed.into_iter().flat_map(|listed| &listed.defects);
+            contents
+                .defects
+                .extend(defects.map(|defect| format!("in the backup, {}", defect.describe(&view.topic))));
             contents.topics.push(topic);
         }
     }
@@ -78,7 +87,7 @@ fn topic_of(directory: &Directory, name: &TopicName, view: &TopicView) -> anyhow
         let offsets = reader.log_start_offset()?..end;
         Ok(StoredLog::whole(id.unwrap_or_default(), reader, offsets))
     };
-    let settings = directory.image().map(|image| image.configs(&ConfigResource::topic(name.as_str())));
+    let own = directory.image().map(|image| settings_of(image, &ConfigResource::topic(name.as_str())));
     Ok(StoredTopic {
         topic: Topic {
             name: name.clone(),
@@ -86,15 +95,40 @@ fn topic_of(directory: &Directory, name: &TopicName, view: &TopicView) -> anyhow
             replication_factor: i16::try_from(view.replication_factor())?,
             partitions: Vec::new(),
             leader_epochs: view.partitions.iter().map(|it| it.leader_epoch.unwrap_or(-1)).collect(),
-            settings: settings
-                .map(|all| all.iter().map(|(key, value)| (key.clone(), value.clone())).collect()),
-            inherited_settings: BTreeMap::new(),
+            settings: Some(own.unwrap_or_default()),
+            inherited_settings: inherited_settings(directory),
         },
         source_name: name.clone(),
         logs: (0..count).map(log).collect::<anyhow::Result<_>>()?,
         groups: Vec::new(),
         gaps: Vec::new(),
+        replaced_after_run: None,
     })
+}
+
+fn settings_of(image: &Image, resource: &ConfigResource) -> Settings {
+    image.configs(resource).iter().map(|(key, value)| (key.clone(), value.clone())).collect()
+}
+
+/// The directory's topic defaults, where they are not Kafka's.
+fn inherited_settings(directory: &Directory) -> Settings {
+    let Some(image) = directory.image() else { return Settings::new() };
+    let described = broker_config(directory.path(), image, None).describe_topic(&Default::default());
+    let values = described.into_iter().filter_map(|config| Some((config.name, config.value?)));
+    values.filter(|(key, value)| kafka_default(key).is_some_and(|default| default != value)).collect()
+}
+
+/// Those that have offsets or settings.
+fn groups_of(stored: &StoredGroups) -> Vec<Group> {
+    let mut groups: BTreeMap<&str, Group> =
+        stored.groups.iter().map(|(name, group)| (name.as_str(), group_of(name, group))).collect();
+    if let Some(image) = stored.directory.image() {
+        for resource in image.config_resources().filter(|it| it.type_id == ConfigResourceType::Group.id()) {
+            let idle = || Group { name: resource.name.clone(), ..Group::default() };
+            groups.entry(&resource.name).or_insert_with(idle).settings = settings_of(image, resource);
+        }
+    }
+    groups.into_values().filter(|group| !group.offsets.is_empty() || !group.settings.is_empty()).collect()
 }
 
 fn group_of(name: &str, stored: &StoredGroup) -> Group {
@@ -104,6 +138,7 @@ fn group_of(name: &str, stored: &StoredGroup) -> Group {
         offset,
         leader_epoch: None,
         metadata: String::new(),
+        is_mirrored: false,
     };
     let committed = stored.offsets.iter().map(|(partition, committed)| GroupOffset {
         leader_epoch: Some(committed.leader_epoch).filter(|epoch| *epoch >= 0),

@@ -7,12 +7,14 @@ use klamm_storage::RealDisk;
 use klamm_storage::backup::Marker;
 use klamm_types::TopicName;
 
-use crate::verify::against::side::{Side, Store};
+use crate::verify::against::side::{Side, Store, Topic};
 
 /// What each side says that it has copied from the other.
 pub(super) struct Copies {
     /// A directory that is a backup of the other side.
-    backup: Option<usize>,
+    pub(super) backup: Option<usize>,
+    /// A directory that is a backup of any cluster, if the other side is a cluster.
+    any_backup: Option<usize>,
     /// The topics of a cluster that were mirrored or restored from the other side.
     topics: [BTreeMap<String, MirrorState>; 2],
 }
@@ -20,12 +22,13 @@ pub(super) struct Copies {
 impl Copies {
     pub(super) async fn find(sides: &[Side; 2]) -> anyhow::Result<Self> {
         let ids = [cluster_id(&sides[0])?, cluster_id(&sides[1])?];
-        let mut copies = Self { backup: None, topics: Default::default() };
+        let mut copies = Self { backup: None, any_backup: None, topics: Default::default() };
         for (at, side) in sides.iter().enumerate() {
             let is_other = |id: &String| ids[1 - at].as_ref() == Some(id);
             match (&side.store, &sides[1 - at].store) {
-                (Store::Directory(_), Store::Cluster(_)) if ids[at].as_ref().is_some_and(is_other) => {
-                    copies.backup = Some(at);
+                (Store::Directory(_), Store::Cluster(_)) if ids[at].is_some() => {
+                    copies.any_backup = Some(at);
+                    copies.backup = ids[at].as_ref().is_some_and(is_other).then_some(at);
                 }
                 (Store::Directory(_), _) => {}
                 (Store::Cluster(cluster), _) => {
@@ -47,6 +50,26 @@ impl Copies {
             [None, None] => self.backup,
             both => both.iter().position(|state| state.is_some_and(|state| state.is_copying())),
         }
+    }
+
+    /// Whether a backup's topic was restored by producing its records. Every other copy has its ID, or names its source.
+    pub(super) fn is_produced(&self, names: &[TopicName; 2], topics: [&Topic; 2]) -> bool {
+        let Some(backup) = self.any_backup else { return false };
+        let cluster = 1 - backup;
+        let is_original = self.backup.is_some() && names[0] == names[1];
+        !is_original
+            && !self.topics[cluster].contains_key(names[cluster].as_str())
+            && topics[backup].stored_id != topics[cluster].id
+    }
+
+    /// Whether the side is a cluster into which the other side was restored by producing.
+    pub(super) fn is_restored_into(&self, side: usize, topics: &[BTreeMap<TopicName, Topic>; 2]) -> bool {
+        let is_produced = |(name, one): (&TopicName, &Topic)| {
+            topics[1]
+                .get(name)
+                .is_some_and(|other| self.is_produced(&[name.clone(), name.clone()], [one, other]))
+        };
+        self.any_backup == Some(1 - side) && topics[0].iter().any(is_produced)
     }
 
     /// Whether the side is a cluster that topics were copied into, and so may have topics of its own. A source is not, even if

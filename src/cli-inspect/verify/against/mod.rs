@@ -1,12 +1,15 @@
 //! `klamm verify --against`: compares the topics of two clusters or log directories, such as a cluster and its backup
 //! or mirror.
 //!
-//! `side.rs` describes each of the two, `copy.rs` tells the copy from the original, `snapshot.rs` pairs their
-//! partitions, `partition.rs` compares a pair as `reader.rs` reads it, and `report.rs` prints the result.
+//! `side.rs` describes each of the two, `copy.rs` tells the copy from the original, `pairing.rs` pairs their
+//! partitions, `partition.rs` compares a pair as `reader.rs` reads it, and `report.rs` prints the result. `produced.rs`
+//! compares the topics whose offsets were not kept, and `metadata.rs` all that is not records.
 
 mod copy;
+mod metadata;
 mod pairing;
 mod partition;
+mod produced;
 mod reader;
 mod report;
 mod side;
@@ -30,6 +33,10 @@ pub(super) struct Options<'a> {
     pub(super) topics: &'a [String],
     /// Whether to ignore offsets that only one side has at its start or end.
     pub(super) overlap: bool,
+    /// Whether to compare committed records, whatever their offsets and batches.
+    pub(super) by_records: bool,
+    /// Whether to compare settings, groups, ACLs and quotas too.
+    pub(super) all: bool,
     pub(super) timeout: Duration,
     pub(super) concurrency: Option<usize>,
     pub(super) json: bool,
@@ -47,7 +54,11 @@ pub(super) fn run(options: &Options<'_>, output: &mut Output) -> anyhow::Result<
             return Err(usage(format!("'--against': {} and {} are the same", sides[0].name, sides[1].name)));
         }
         let mut report = Report::new(&sides, options.json, options.quiet);
-        let pairs = pairing::pairs(&sides, &named, options, &mut report, output).await?;
+        if options.by_records && produced::directory_and_cluster(&sides).is_none() {
+            return Err(usage("'--records' compares a directory with a cluster"));
+        }
+        let pairing = pairing::pair(&sides, &named, options, &mut report, output).await?;
+        let pairs = pairing.partitions;
         let bar = output.progress(pairs.iter().map(partition::Pair::span).sum(), "comparing");
         let mut waiting = pairs.into_iter();
         let mut running = tokio::task::JoinSet::new();
@@ -62,7 +73,17 @@ pub(super) fn run(options: &Options<'_>, output: &mut Output) -> anyhow::Result<
             bar.suspend(|| report.take(&outcome, output))?;
         }
         bar.finish_and_clear();
-        report.conclude(output)
+        let translated = produced::compare(&sides, &pairing.produced, options, &mut report, output).await?;
+        if options.all {
+            let compared = metadata::Compared {
+                topics: &pairing.topics,
+                translated,
+                is_whole: named.is_empty(),
+                backup: pairing.backup,
+            };
+            metadata::compare(&sides, &compared, &mut report, output).await?;
+        }
+        report.conclude(options.overlap, output)
     })
 }
 

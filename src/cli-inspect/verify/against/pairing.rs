@@ -17,16 +17,29 @@ use crate::verify::comparison::PartitionRef;
 /// The interval between looks at a cluster that is behind the other side.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-type Topics = [BTreeMap<TopicName, Topic>; 2];
+pub(super) type Topics = [BTreeMap<TopicName, Topic>; 2];
+
+/// What both sides have.
+#[derive(Default)]
+pub(super) struct Pairing {
+    /// By their names on each side.
+    pub(super) topics: Vec<[TopicName; 2]>,
+    /// The partitions of those whose offsets are the same.
+    pub(super) partitions: Vec<Pair>,
+    /// The others, and whether they are compacted.
+    pub(super) produced: Vec<([TopicName; 2], bool)>,
+    /// The side that is a backup of the other.
+    pub(super) backup: Option<usize>,
+}
 
 /// Reports the topics and partitions that one side lacks, and returns the others.
-pub(super) async fn pairs(
+pub(super) async fn pair(
     sides: &[Side; 2],
     named: &[[TopicName; 2]],
     options: &Options<'_>,
     report: &mut Report,
     output: &mut Output,
-) -> anyhow::Result<Vec<Pair>> {
+) -> anyhow::Result<Pairing> {
     let names = |side: usize| named.iter().map(|names| names[side].as_str()).collect::<BTreeSet<_>>();
     let topics = [sides[0].topics(&names(0), output).await?, sides[1].topics(&names(1), output).await?];
     let copies = Copies::find(sides).await?;
@@ -34,6 +47,7 @@ pub(super) async fn pairs(
         [] => topics.iter().flat_map(BTreeMap::keys).map(|name| [name.clone(), name.clone()]).collect(),
         named => named.iter().cloned().collect(),
     };
+    let mut pairing = Pairing { backup: copies.backup, ..Pairing::default() };
     let mut pairs = Vec::new();
     for names in &requested {
         let found = [topics[0].get(&names[0]), topics[1].get(&names[1])];
@@ -41,12 +55,18 @@ pub(super) async fn pairs(
             bail!("topic {} does not exist in {} or in {}", names[0], sides[0].name, sides[1].name);
         };
         let [Some(one), Some(other)] = found else {
-            let is_difference = !named.is_empty() || !(options.overlap || copies.is_target(has));
+            let is_target = copies.is_target(has) || copies.is_restored_into(has, &topics);
+            let is_difference = !named.is_empty() || !(options.overlap || is_target);
             report.topic_only_in(has, &names[has], is_difference, output)?;
             continue;
         };
         if one.partitions != other.partitions && !options.overlap {
             report.partition_counts(&names[0], [one.partitions, other.partitions], output)?;
+        }
+        pairing.topics.push(names.clone());
+        if options.by_records || copies.is_produced(names, [one, other]) {
+            pairing.produced.push((names.clone(), one.is_compacted || other.is_compacted));
+            continue;
         }
         pairs.extend((0..one.partitions.min(other.partitions)).map(|number| Pair {
             partitions: [0, 1].map(|side| partition_ref(&topics, side, &names[side], number)),
@@ -56,6 +76,18 @@ pub(super) async fn pairs(
             overlap: options.overlap,
         }));
     }
+    pairing.partitions = with_ranges(sides, pairs, options, report, output).await?;
+    Ok(pairing)
+}
+
+/// Reports the pairs whose offsets are unknown, and returns the others.
+async fn with_ranges(
+    sides: &[Side; 2],
+    mut pairs: Vec<Pair>,
+    options: &Options<'_>,
+    report: &mut Report,
+    output: &mut Output,
+) -> anyhow::Result<Vec<Pair>> {
     for (side, of) in sides.iter().enumerate() {
         let ranges = of.ranges(&partitions(&pairs, side)).await;
         let mut readable = Vec::new();

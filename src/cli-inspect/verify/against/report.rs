@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klamm_cli_base::exit::Exit;
+use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::output::{Output, Table};
 use klamm_types::{ByteSize, TopicName, TopicPartition};
 use serde_json::json;
@@ -18,6 +19,8 @@ struct Row {
     partitions: usize,
     batches: u64,
     bytes: u64,
+    /// Whether both sides have some offset.
+    has_common: bool,
     differences: usize,
     not_compared: usize,
     /// For each side, the number of offsets that only it has, without that being a difference.
@@ -31,6 +34,9 @@ pub(super) struct Report {
     rows: BTreeMap<TopicName, Row>,
     /// Whether a difference is one that `--overlap` ignores.
     is_one_sided: bool,
+    /// Those in groups, ACLs and quotas, and how many of these could not be compared.
+    other_differences: usize,
+    others_not_compared: usize,
 }
 
 impl Report {
@@ -41,6 +47,8 @@ impl Report {
             quiet,
             rows: BTreeMap::new(),
             is_one_sided: false,
+            other_differences: 0,
+            others_not_compared: 0,
         }
     }
 
@@ -76,9 +84,60 @@ impl Report {
         self.topic_difference(topic, &what, output)
     }
 
+    /// `values` are those of each side, if it has one.
+    pub(super) fn values_text(&self, values: [Option<String>; 2]) -> String {
+        let [one, other] = values.map(|value| value.unwrap_or_else(|| "none".to_owned()));
+        format!("({}: {one} | {}: {other})", self.names[0], self.names[1])
+    }
+
+    /// A difference that belongs to no topic. `kind` is `group`, `acl` or `quota`.
+    pub(super) fn other_difference(
+        &mut self,
+        kind: &str,
+        name: &str,
+        what: &str,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        self.other_differences += 1;
+        if self.json {
+            output.json(&json!({"severity": "difference", kind: name, "what": what}))?;
+        } else {
+            output.line(format_args!(
+                "difference: {kind} {}: {what}",
+                String::from_utf8_lossy(&escape_text(name.as_bytes()))
+            ))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn other_not_compared(
+        &mut self,
+        side: usize,
+        why: &str,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        self.others_not_compared += 1;
+        let what = format!("{}: {why}", self.names[side]);
+        if self.json {
+            output.json(&json!({"severity": "not compared", "what": what}))?;
+        } else {
+            output.line(format_args!("not compared: {what}"))?;
+        }
+        Ok(())
+    }
+
     fn topic_difference(&mut self, topic: &TopicName, what: &str, output: &mut Output) -> anyhow::Result<()> {
-        self.row(topic).differences += 1;
         self.is_one_sided = true;
+        self.setting_difference(topic, what, output)
+    }
+
+    pub(super) fn setting_difference(
+        &mut self,
+        topic: &TopicName,
+        what: &str,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        self.row(topic).differences += 1;
         if self.json {
             output.json(&json!({"severity": "difference", "topic": topic.as_str(), "what": what}))?;
         } else {
@@ -136,6 +195,7 @@ impl Report {
         }
         let row = self.row(&partition.topic);
         row.partitions += 1;
+        row.has_common |= !outcome.common.is_empty();
         row.batches += outcome.batches;
         row.bytes += outcome.bytes;
         for (side, offsets) in &outcome.surplus {
@@ -162,7 +222,7 @@ impl Report {
     }
 
     /// Prints the summary and returns the exit code.
-    pub(super) fn conclude(self, output: &mut Output) -> anyhow::Result<Exit> {
+    pub(super) fn conclude(self, is_overlap: bool, output: &mut Output) -> anyhow::Result<Exit> {
         let mut table =
             Table::new(["TOPIC", ">PARTITIONS", ">BATCHES", ">SIZE", ">DIFFERENCES", ">NOT COMPARED"]);
         for (topic, row) in self.rows.iter().filter(|_| !self.quiet) {
@@ -183,15 +243,25 @@ impl Report {
         if !self.json {
             output.table(&table)?;
         }
-        if self.rows.values().any(|row| row.differences > 0) {
+        if self.other_differences > 0 || self.rows.values().any(|row| row.differences > 0) {
             if self.is_one_sided && !self.quiet {
                 output.info("to compare only what both sides have, name the topics or add '--overlap'");
             }
             return Ok(Exit::Damage);
         }
-        if self.rows.is_empty() {
-            output.warn(format_args!("{} and {} have no topic in common", self.names[0], self.names[1]));
-        }
-        Ok(Exit::failed_if(self.rows.values().any(|row| row.not_compared > 0)))
+        let [one, other] = &self.names;
+        anyhow::ensure!(
+            !self.rows.is_empty(),
+            "nothing was compared: {one} and {other} have no topic in common"
+        );
+        let has_only_surplus = self.rows.values().all(|row| !row.has_common)
+            && self.rows.values().any(|row| row.surplus != [0, 0]);
+        anyhow::ensure!(
+            !(is_overlap && has_only_surplus),
+            "nothing was compared: {one} and {other} have no offsets in common"
+        );
+        Ok(Exit::failed_if(
+            self.others_not_compared > 0 || self.rows.values().any(|row| row.not_compared > 0),
+        ))
     }
 }

@@ -11,6 +11,8 @@ use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::output::Output;
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST};
 use klamm_client::{BrokerError, Cluster, ClusterMetadata, Topics};
+use klamm_copier::Selection;
+use klamm_copier::cluster_source::hidden_topics;
 use klamm_log_reader::CleanupPolicy;
 use klamm_log_reader::backup::Backup;
 use klamm_protocol::ErrorCode;
@@ -36,6 +38,8 @@ pub(super) enum Store {
 pub(super) struct Topic {
     /// Zero in a directory, and before Kafka 2.8.
     pub(super) id: Uuid,
+    /// The ID in a directory's metadata log.
+    pub(super) stored_id: Uuid,
     pub(super) partitions: i32,
     pub(super) is_compacted: bool,
 }
@@ -124,6 +128,10 @@ async fn topics_of_cluster(
     let requested =
         if names.is_empty() { Topics::All } else { Topics::Named { names: &names, create: false } };
     let metadata = cluster.metadata(requested).await?;
+    if names.is_empty() {
+        let hidden = hidden_topics(cluster, &Selection::default(), &[]).await?;
+        hidden.iter().for_each(|item| output.warn(item));
+    }
     let mut existing = Vec::new();
     for topic in metadata.topics.values().filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition) {
         BrokerError::check(topic.error.code(), || format!("topic {}", topic.name), None)?;
@@ -134,7 +142,10 @@ async fn topics_of_cluster(
     for topic in existing {
         let partitions = topic.partitions.len().try_into()?;
         let is_compacted = compacted.contains(&*topic.name);
-        topics.insert(TopicName::new(&topic.name)?, Topic { id: topic.id, partitions, is_compacted });
+        topics.insert(
+            TopicName::new(&topic.name)?,
+            Topic { id: topic.id, stored_id: Uuid::ZERO, partitions, is_compacted },
+        );
     }
     Ok(topics)
 }
@@ -154,7 +165,8 @@ fn topics_of_directory(
         let name = TopicName::new(&view.topic)?;
         let partitions = view.partitions.iter().map(|one| one.partition + 1).max().unwrap_or(0);
         let is_compacted = directory.cleanup_policy(&name) == CleanupPolicy::Compact;
-        topics.insert(name, Topic { id: Uuid::ZERO, partitions, is_compacted });
+        let stored_id = view.id.as_deref().and_then(|id| id.parse().ok()).unwrap_or_default();
+        topics.insert(name, Topic { id: Uuid::ZERO, stored_id, partitions, is_compacted });
     }
     Ok(topics)
 }

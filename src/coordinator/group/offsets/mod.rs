@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use klamm_protocol::Str;
 use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
 use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
+use klamm_protocol::mirror::is_marked;
 use klamm_types::Uuid;
 
 use crate::records::GroupRecord;
@@ -25,6 +26,8 @@ pub struct CommittedOffset {
     pub expire_timestamp_ms: i64,
     /// All zeros if unknown.
     pub topic_id: Uuid,
+    /// Whether `klamm mirror` has committed it.
+    is_mirrored: bool,
     /// The position of its record in the log; of two commits, the later wins.
     record_offset: i64,
 }
@@ -41,6 +44,7 @@ impl CommittedOffset {
             commit_timestamp_ms: value.commit_timestamp,
             expire_timestamp_ms: value.expire_timestamp,
             topic_id: value.topic_id,
+            is_mirrored: is_marked(&value.unknown_tags),
             record_offset,
         }
     }

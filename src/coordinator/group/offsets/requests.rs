@@ -17,6 +17,7 @@ use klamm_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use klamm_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
+use klamm_protocol::mirror::{is_marked, mark};
 use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_types::Uuid;
 
@@ -112,7 +113,7 @@ impl State {
         };
         let Some(requested) = &group.topics else {
             if is_readable {
-                response.topics = self.all_offsets(&group.group_id, require_stable);
+                response.topics = self.all_offsets(group, require_stable);
             }
             return response;
         };
@@ -134,15 +135,23 @@ impl State {
         response
     }
 
-    fn all_offsets(&self, group_id: &Str, require_stable: bool) -> Vec<OffsetFetchResponseTopics> {
+    fn all_offsets(
+        &self,
+        group: &OffsetFetchRequestGroup,
+        require_stable: bool,
+    ) -> Vec<OffsetFetchResponseTopics> {
+        let group_id = &group.group_id;
+        // Some clients fail at tagged fields that they do not know.
+        let shows_marks = is_marked(&group.unknown_tags);
         let topics = self.offsets.of_group(group_id).into_iter().flatten();
         topics
             .map(|(topic, partitions)| OffsetFetchResponseTopics {
                 name: topic.clone(),
                 partitions: partitions
                     .iter()
-                    .map(|(index, committed)| {
-                        self.fetched(group_id, topic, *index, Some(committed), require_stable)
+                    .map(|(index, committed)| OffsetFetchResponsePartitions {
+                        unknown_tags: mark(shows_marks && committed.is_mirrored),
+                        ..self.fetched(group_id, topic, *index, Some(committed), require_stable)
                     })
                     .collect(),
                 ..OffsetFetchResponseTopics::default()
@@ -278,7 +287,7 @@ pub(super) fn offset_record(
             retention_ms => now_ms.saturating_add(retention_ms),
         },
         topic_id: topic.topic_id,
-        ..OffsetCommitValue::default()
+        unknown_tags: mark(is_marked(&partition.unknown_tags)),
     };
     Ok((key, value))
 }

@@ -5,6 +5,7 @@ use klamm_protocol::Str;
 use klamm_protocol::messages::share_group_describe_response::{
     Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
 };
+use klamm_protocol::mirror::mark;
 
 use super::Member;
 use super::offsets::check_id;
@@ -21,6 +22,7 @@ impl State {
                 assignment_epoch: group.assignment_epoch,
                 assignor_name: Str::from_static(simple::NAME),
                 members: group.members.iter().map(|(id, member)| member.describe(id, image)).collect(),
+                unknown_tags: mark(group.is_mirrored),
                 ..Default::default()
             },
             Err(error) => {

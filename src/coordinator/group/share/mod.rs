@@ -55,6 +55,8 @@ pub struct ShareGroup {
     /// The topics that members subscribe to.
     topics: Counts,
     partition_metadata: PartitionMetadata,
+    /// Whether `klamm mirror` has set its offsets last, and no member has joined since.
+    is_mirrored: bool,
     /// The metadata hash must be recomputed. This and the following fields are in memory only.
     metadata_is_stale: bool,
     pending_task: Option<PendingTask>,
@@ -98,6 +100,7 @@ impl ShareGroup {
             targets: BTreeMap::new(),
             topics: Counts::default(),
             partition_metadata: PartitionMetadata::default(),
+            is_mirrored: false,
             metadata_is_stale: true,
             pending_task: None,
             retry: Retry::default(),

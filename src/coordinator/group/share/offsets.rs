@@ -15,6 +15,7 @@ use klamm_protocol::messages::delete_share_group_offsets_request::DeleteShareGro
 use klamm_protocol::messages::delete_share_group_offsets_response::{
     DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic,
 };
+use klamm_protocol::mirror::is_marked;
 use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_types::Uuid;
@@ -51,7 +52,9 @@ impl State {
             .and_then(|()| self.check_partition_metadata_size(step, group_id, names))
             .and_then(|()| {
                 if !changes.is_empty() || self.groups.contains_key(group_id) {
-                    self.share_group_or_new(group_id)?.check_empty()?.bump_epoch(step);
+                    let group = self.share_group_or_new(group_id)?.check_empty()?;
+                    group.is_mirrored = is_marked(&request.unknown_tags);
+                    group.bump_epoch(step);
                 }
                 Ok(())
             });

@@ -16,16 +16,17 @@ use klamm_protocol::messages::share_group_target_assignment_member_value::{
 };
 use klamm_protocol::messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey;
 use klamm_protocol::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
+use klamm_protocol::mirror::mark;
 
 use super::{CurrentAssignment, MemberMetadata, PartitionMetadata};
 use crate::assignor::Partitions;
 use crate::records::GroupRecord;
 
-pub(super) fn epoch(group_id: &Str, epoch_and_hash: Option<(i32, i64)>) -> GroupRecord {
+pub(super) fn epoch(group_id: &Str, epoch_and_hash: Option<(i32, i64)>, is_mirrored: bool) -> GroupRecord {
     let value = epoch_and_hash.map(|(epoch, metadata_hash)| ShareGroupMetadataValue {
         epoch,
         metadata_hash,
-        ..Default::default()
+        unknown_tags: mark(is_mirrored),
     });
     (ShareGroupMetadataKey { group_id: group_id.clone() }, value).into()
 }

@@ -4,6 +4,7 @@
 use klamm_protocol::Str;
 use klamm_protocol::messages::share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue;
 use klamm_protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
+use klamm_protocol::mirror::is_marked;
 
 use super::{CurrentAssignment, MemberMetadata, PartitionMetadata, ShareGroup, records};
 use crate::assignor::Partitions;
@@ -56,7 +57,11 @@ impl ShareGroup {
     /// The tombstones of an empty group, in the order that Kafka requires when it loads them.
     pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
         let id = &self.id;
-        vec![records::target_epoch(id, None), records::partition_metadata(id, None), records::epoch(id, None)]
+        vec![
+            records::target_epoch(id, None),
+            records::partition_metadata(id, None),
+            records::epoch(id, None, false),
+        ]
     }
 
     fn apply(&mut self, record: &GroupRecord) {
@@ -64,6 +69,7 @@ impl ShareGroup {
             GroupRecord::ShareGroupMetadata(_, Some(value)) => {
                 self.group_epoch = value.epoch;
                 self.metadata_hash = value.metadata_hash;
+                self.is_mirrored = is_marked(&value.unknown_tags);
             }
             GroupRecord::ShareGroupMemberMetadata(key, value) => {
                 self.apply_member_metadata(&key.member_id, value.as_ref());
@@ -92,6 +98,7 @@ impl ShareGroup {
     }
 
     fn apply_member_metadata(&mut self, member_id: &Str, value: Option<&ShareGroupMemberMetadataValue>) {
+        self.is_mirrored &= value.is_none();
         let mut member = self.members.remove(member_id).unwrap_or_default();
         member.metadata.topics.iter().for_each(|topic| self.topics.remove(topic));
         let Some(value) = value else { return };

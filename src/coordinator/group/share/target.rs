@@ -36,7 +36,7 @@ impl ShareGroup {
     pub(super) fn bump_epoch(&mut self, step: &mut Step<'_>) {
         let epoch = self.group_epoch.max(self.used_epoch).saturating_add(1);
         let hash = metadata_hash::of_group(self.topic_names(), step.image);
-        self.write(step, records::epoch(&self.id, Some((epoch, hash))));
+        self.write(step, records::epoch(&self.id, Some((epoch, hash)), self.is_mirrored));
         if self.members.is_empty() {
             // No timestamp, so that the next member does not wait for the assignment interval.
             self.write(step, records::target_epoch(&self.id, Some((epoch, 0))));

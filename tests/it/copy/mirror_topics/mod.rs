@@ -36,7 +36,12 @@ impl Copy {
             name: TopicName::new(TOPIC).unwrap(),
             id: Some(ID),
             state: MirrorState::Mirror,
-            source: MirrorSource { cluster_id: "east".to_owned(), topic: TOPIC.to_owned(), topic_id: ID },
+            source: MirrorSource {
+                cluster_id: "east".to_owned(),
+                topic: TOPIC.to_owned(),
+                topic_id: ID,
+                ..MirrorSource::default()
+            },
             partitions: 1,
             replication_factor: Some(replicas),
             configs: configs.collect::<BTreeMap<_, _>>(),

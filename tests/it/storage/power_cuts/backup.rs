@@ -114,6 +114,7 @@ impl Source {
             inherited_settings: BTreeMap::new(),
         });
         let offsets = self.committed.iter().map(|&(topic, offset)| GroupOffset {
+            is_mirrored: false,
             topic: partition(topic).topic,
             partition: 0,
             offset,
@@ -198,8 +199,16 @@ async fn copy(
         gaps.extend(gap.clone());
         let batches = batch.clone();
         let source_start = given.start;
-        let run =
-            Run { partition: partition.clone(), from, batches, next, leader_epoch: None, source_start, gap };
+        let run = Run {
+            purged: None,
+            partition: partition.clone(),
+            from,
+            batches,
+            next,
+            leader_epoch: None,
+            source_start,
+            gap,
+        };
         target.write(&[run]).await?.remove(0)?;
         from = next;
     }

@@ -1,0 +1,53 @@
+//! Refuses a mirror whose source and target are swapped. It would copy no record, but would overwrite the production cluster's
+//! ACLs, quotas and groups with those of its standby.
+
+use anyhow::bail;
+use klamm_client::mirror::{MirrorState, Mirrors};
+use klamm_client::{Cluster, Topics};
+use klamm_copier::mirror_target::describe;
+use klamm_copier::{SCHEMAS_TOPIC, Selection};
+use klamm_types::TopicName;
+
+use super::is_mirror_of;
+
+/// If other topics are named, and the schemas are mirrored in the other direction, it leaves those out of `selection`.
+pub(super) async fn check(
+    target: &Cluster,
+    source: &Cluster,
+    selection: &mut Selection,
+    is_failing_back: bool,
+) -> anyhow::Result<()> {
+    let metadata = source.metadata(Topics::All).await?;
+    let names = metadata.topics.keys().filter_map(|name| TopicName::new(name).ok());
+    let names: Vec<TopicName> = names.filter(|name| selection.includes(name)).collect();
+    let in_target = describe(&Mirrors::new(target.clone()), names.iter()).await?;
+    // Apache Kafka has no mirrors.
+    let in_source = describe(&Mirrors::new(source.clone()), names.iter()).await.unwrap_or_default();
+    let target_id = target.latest().cluster_id.clone().unwrap_or_default();
+    for name in &names {
+        let present = in_target.get(name.as_str());
+        let is_mirror = in_source
+            .get(name.as_str())
+            .is_some_and(|it| it.state == MirrorState::Mirror && is_mirror_of(it, &target_id));
+        let source_id = metadata.topics.get(name.as_str()).map(|topic| topic.id);
+        let is_original =
+            present.is_some_and(|it| it.state == MirrorState::Ordinary && Some(it.id) == source_id);
+        if !is_mirror && (!is_original || is_failing_back) {
+            continue;
+        }
+        if name.as_str() == SCHEMAS_TOPIC && !selection.topics.is_empty() && !selection.names(name) {
+            selection.exclude.push(SCHEMAS_TOPIC.to_owned());
+        } else if is_mirror {
+            bail!(
+                "nothing was changed: topic {name} of '--from' is itself a mirror of '-b'; swap the two, or promote it \
+                 first. To mirror other topics in this direction, name them"
+            );
+        } else {
+            bail!(
+                "nothing was changed: the target has topic {name} as an ordinary one; check the direction. If the source \
+                 is its promoted mirror, '--fail-back' reverses the mirror"
+            );
+        }
+    }
+    Ok(())
+}

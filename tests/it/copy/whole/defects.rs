@@ -1,0 +1,146 @@
+//! Markers, tombstones and records that the source removes between two runs of a backup.
+
+use nix::sys::signal::Signal;
+
+use super::*;
+
+/// Waits until the tombstones and the markers that are in `t` now have been removed.
+fn compact(source: &Server, partition: i32) {
+    for _ in 0..2 {
+        produce(source, &format!("t -p {partition} -K : -Z"), "expiring:");
+        eventually_blocking("the tombstone is removed", || {
+            produce(source, &format!("t -p {partition} -K : -Z"), "filler:");
+            !at(source, "consume t -e -K :").succeeded().contains("expiring")
+        });
+    }
+}
+
+#[test]
+fn partitions_that_may_have_missed_markers_or_tombstones_are_copied_again() {
+    let source = broker("");
+    at(&source, &format!("topics create t -p 2 {FORGETFUL}")).succeeded();
+    produce(&source, "t -p 0 -K :", "alice:100");
+    produce(&source, "t -p 1 -K :", "bob:5");
+    at(&source, "consume t -g gone -e").succeeded();
+    let mut producer = open_transaction(&source, "t", "x", "alice:aborted");
+    let backup = Backup::of(&source);
+    producer.stop_with(Signal::SIGINT);
+    at(&source, "groups delete gone --execute").succeeded();
+    produce(&source, "t -p 0 -K : --transactional-id x", "carl:7");
+    produce(&source, "t -p 1 -K : -Z", "bob:");
+    (0..2).for_each(|partition| compact(&source, partition));
+
+    assert!(backup.run(&source, "").failed(0).contains("copied again"));
+    assert_eq!(backup.values("t"), "100 7");
+    assert_eq!(backup.values("old.1.t -p 1"), "5");
+    assert_eq!(backup.values("old.1.t -p 0 --uncommitted"), "100 aborted");
+    run(command("verify").arg(backup.path())).succeeded();
+    let target = broker("");
+    backup.restore(&target, "").succeeded();
+    assert_eq!(values(&target, "t"), "100 7");
+    assert_eq!(values(&target, "t -g gone"), "7");
+    backup.restore(&target, "t --run 1 --as earlier --config cleanup.policy=delete").succeeded();
+    assert_eq!(values(&target, "earlier -p 1"), "5");
+}
+
+#[test]
+fn a_transaction_whose_marker_is_in_a_gap_is_a_defect_until_the_partition_is_copied_again() {
+    let source = broker("");
+    produce(&source, "t -K :", "k:kept");
+    let mut producer = open_transaction(&source, "t", "x", "k:aborted");
+    let backup = Backup::of(&source);
+    producer.stop_with(Signal::SIGINT);
+    produce(&source, "t -K : --transactional-id x", "k:later");
+    at(&source, "offsets trim t:0=3 --execute").succeeded();
+    eventually_blocking("the commit is visible", || values(&source, "t") == "later");
+
+    assert!(backup.run(&source, "").failed(3).contains("has a defect"));
+    assert_eq!(backup.values("t"), "kept later");
+    run(command("verify").arg(backup.path())).succeeded();
+    assert!(backup.run(&source, "").failed(0).contains("has a defect"));
+    assert_eq!(backup.status("--json").json()[0]["defects"][0]["from"], 2);
+    let target = broker("");
+    assert!(backup.restore(&target, "").failed(1).contains("--partial"));
+    backup.restore(&target, "t --run 1 --as earlier").succeeded();
+    backup.restore(&target, "--partial --produce").succeeded();
+    assert_eq!(values(&target, "t"), "kept later");
+
+    backup.run(&source, "--cut").succeeded();
+    assert_eq!([backup.values("t"), backup.values("old.1.t")], ["later", "kept later"]);
+    backup.restore(&target, "t --as again").succeeded();
+}
+
+#[test]
+fn a_gap_with_fewer_offsets_than_open_transactions_has_the_partition_copied_again() {
+    let source = broker("");
+    let mut first = open_transaction(&source, "t", "x", "k:aborted");
+    let mut second = open_transaction(&source, "t", "y", "k:committed");
+    let backup = Backup::of(&source);
+    first.stop_with(Signal::SIGINT);
+    produce(&source, "t -K : --transactional-id x", "k:later");
+    second.finish().succeeded();
+    at(&source, "offsets trim t:0=3 --execute").succeeded();
+    eventually_blocking("the commit is visible", || values(&source, "t") == "later");
+    backup.run(&source, "").failed(3);
+    assert_eq!(backup.values("t"), "later");
+    assert_eq!(backup.values("old.1.t --uncommitted"), "aborted committed");
+}
+
+#[test]
+fn a_gap_in_a_compacted_topic_is_a_defect() {
+    let source = broker("--topic t:1");
+    at(&source, "configs set topic:t cleanup.policy=compact,delete").succeeded();
+    produce(&source, "t -K :", "bob:5");
+    let backup = Backup::of(&source);
+    produce(&source, "t -K : -Z", "bob:");
+    at(&source, "offsets trim t:0=end --execute").succeeded();
+    backup.run(&source, "").failed(3);
+    assert!(backup.restore(&broker(""), "").failed(1).contains("deleted keys may have values"));
+}
+
+#[test]
+fn what_a_new_topic_or_partition_loses_before_its_first_run_is_a_gap() {
+    let source = broker("--topic t:1 --topic unselected:1");
+    let lose_two = |topic: &str, partition: i32| {
+        produce(&source, &format!("{topic} -p {partition}"), "a b");
+        produce(&source, &format!("{topic} -p {partition}"), "c");
+        at(&source, &format!("offsets trim {topic}:{partition}=2 --execute")).succeeded();
+    };
+    lose_two("t", 0);
+    lose_two("unselected", 0);
+    let backup = Backup::new();
+    backup.run(&source, "--exclude unselected").succeeded();
+    at(&source, "topics alter t -p 2").succeeded();
+    lose_two("t", 1);
+    lose_two("new", 0);
+    let output = backup.run(&source, "--json");
+    let report: serde_json::Value = serde_json::from_str(&output.out).unwrap();
+    let mut gaps: Vec<String> = report["gaps"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| format!("{}-{}", it["topic"], it["partition"]))
+        .collect();
+    gaps.sort();
+    assert_eq!((output.code, gaps.join(" ")), (Some(3), r#""new"-0 "t"-1"#.to_owned()));
+}
+
+#[test]
+fn what_streams_has_purged_from_a_repartition_topic_is_no_gap() {
+    const TOPIC: &str = "app-counts-repartition";
+    let source = broker("");
+    produce(&source, TOPIC, "a");
+    let backup = Backup::of(&source);
+    let purge = |committed: i64, before: i64| {
+        for value in ["b", "c"] {
+            produce(&source, TOPIC, value);
+        }
+        at(&source, &format!("groups reset app {TOPIC} --to {committed} --execute")).succeeded();
+        at(&source, &format!("offsets trim {TOPIC}:0={before} --execute")).succeeded();
+    };
+    purge(2, 2);
+    backup.run(&source, "").succeeded();
+    backup.restore(&broker(""), "").succeeded();
+    purge(3, 4);
+    backup.run(&source, "").failed(3);
+}

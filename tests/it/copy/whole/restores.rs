@@ -1,0 +1,141 @@
+//! Later restores on top of earlier ones, `--until`, and checking a restore.
+
+use nix::sys::signal::Signal;
+
+use super::*;
+
+#[test]
+fn a_later_restore_tops_up_a_topic_that_nobody_has_written_to() {
+    for flags in ["", "--produce"] {
+        let [source, target] = [broker(""), broker("")];
+        produce(&source, "t", "a");
+        let mut producer = open_transaction(&source, "t", "x", "k:b");
+        let backup = Backup::of(&source);
+        backup.restore(&target, flags).succeeded();
+        assert_eq!(values(&target, "t"), "a");
+
+        producer.finish().succeeded();
+        produce(&source, "t", "c");
+        eventually_blocking("the commit is visible", || values(&source, "t") == "a b c");
+        at(&source, "consume t -g app -c 2").succeeded();
+        backup.run(&source, "").succeeded();
+        backup.restore(&target, flags).succeeded();
+        assert_eq!(values(&target, "t"), "a b c");
+        backup.compare(&target, "--all").succeeded();
+
+        produce(&target, "t", "own");
+        produce(&source, "t", "d e");
+        backup.run(&source, "").succeeded();
+        backup.restore(&target, flags).failed(1);
+        produce(&target, "t", "more");
+        assert_eq!(values(&target, "t -g app"), "c own more");
+    }
+}
+
+#[test]
+fn until_prints_its_time_and_what_it_leaves_out() {
+    let source = broker("--set log.retention.ms=-1");
+    for (time, words) in [("2020-01-01", "a"), ("2020-01-09", "early"), ("2020-01-02", "b c")] {
+        produce(&source, &format!("t --timestamp {time}"), words);
+    }
+    let messages = Backup::of(&source).restore(&broker(""), "--until 2020-01-05T01:00+01:00").failed(0);
+    assert!(
+        messages.contains("2020-01-05T00:00:00Z") && messages.contains("leaves out 2 records"),
+        "{messages}"
+    );
+}
+
+#[test]
+fn a_restore_continues_only_with_the_time_that_it_began_with() {
+    let source = broker("");
+    for _ in 0..8 {
+        produce(&source, "t --timestamp -1h", &"x".repeat(20_000));
+    }
+    let backup = Backup::of(&source);
+    for flags in ["", "--produce"] {
+        let target = broker("");
+        let line = format!(
+            "restore {} --execute --until -1m --throttle 10KiB {flags} -b {}",
+            backup.path().display(),
+            target.address()
+        );
+        let mut first = Process::start(&mut command(&line));
+        eventually_blocking("a record is restored", || at(&target, "consume t -e").out.contains('x'));
+        first.stop_with(Signal::SIGKILL);
+        for other in ["--until -1m", ""] {
+            assert!(
+                backup
+                    .restore(&target, &format!("{flags} {other}"))
+                    .failed(1)
+                    .contains("begun with another time")
+            );
+        }
+        let refusal = backup.restore(&target, flags).failed(1);
+        let until = refusal.split('\'').find(|part| part.starts_with("--until 2")).unwrap();
+        at(&target, "groups reset other t --to end --execute").succeeded();
+        backup.restore(&target, &format!("{flags} {until}")).succeeded();
+        assert_eq!(values(&target, "t").split(' ').count(), 8);
+    }
+}
+
+#[test]
+fn a_restore_by_producing_warns_of_a_group_that_is_ahead() {
+    let [source, target] = [broker(""), broker("")];
+    produce(&source, "t", "a b");
+    let backup = Backup::of(&source);
+    backup.restore(&target, "--produce").succeeded();
+    at(&target, "consume t -g app -e").succeeded();
+    produce(&source, "t", "c");
+    at(&source, "consume t -g app -c 1").succeeded();
+    backup.run(&source, "").succeeded();
+    assert!(backup.restore(&target, "--produce").failed(0).contains("group app stays at offset 2 of t-0"));
+}
+
+#[test]
+fn a_restore_by_producing_is_compared_by_its_records() {
+    let [source, target] = [broker(""), broker("--topic own:1")];
+    produce(&source, "t --transactional-id x", "a b");
+    open_transaction(&source, "t", "x", "k:aborted").stop_with(Signal::SIGINT);
+    produce(&source, "t", "c");
+    eventually_blocking("the abort is visible", || values(&source, "t") == "a b c");
+    at(&source, "consume t -g app -e").succeeded();
+    let backup = Backup::of(&source);
+    backup.restore(&target, "--produce").succeeded();
+    backup.compare(&target, "--all").succeeded();
+
+    at(&target, "groups reset app t --to 1 --execute").succeeded();
+    at(&target, "configs set topic:t retention.ms=3600000").succeeded();
+    at(&target, "quotas set user:eve consumer_byte_rate=1000").succeeded();
+    backup.compare(&target, "").succeeded();
+    let compared = backup.compare(&target, "--all");
+    let differences =
+        ["topic t: retention.ms differs", "group app: the offset in t-0 differs", "quota user:eve"];
+    assert!(
+        compared.code == Some(3) && differences.iter().all(|it| compared.out.contains(it)),
+        "{compared:?}"
+    );
+
+    produce(&source, "t", "d");
+    backup.run(&source, "").succeeded();
+    backup.compare(&target, "").failed(3);
+    backup.compare(&target, "--overlap").succeeded();
+    produce(&target, "t", "other");
+    assert!(backup.compare(&target, "--overlap").out.contains("t-0: offset 3: the records differ"));
+}
+
+#[test]
+fn a_record_that_a_restore_has_lost_to_compaction_is_a_difference_unless_its_key_was_replaced() {
+    let source = broker("");
+    produce(&source, "t -K :", "k:old");
+    produce(&source, "t -K :", "k:new other:x");
+    let backup = Backup::of(&source);
+    let target = broker("");
+    backup.restore(&target, &format!("--produce {FORGETFUL}")).succeeded();
+    eventually_blocking("the first record is removed", || {
+        produce(&target, "t -K :", "filler:y");
+        !values(&target, "t").contains("old")
+    });
+    backup.compare(&target, "--overlap").succeeded();
+    at(&target, "configs set topic:t cleanup.policy=delete").succeeded();
+    backup.compare(&target, "--overlap").failed(3);
+}

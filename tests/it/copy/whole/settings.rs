@@ -1,0 +1,111 @@
+//! A copy keeps what its source keeps, whatever the target's brokers would do.
+
+use super::*;
+
+const STRICT: &str =
+    "--set log.retention.hours=1 --set log.cleanup.policy=compact,delete --set log.retention.bytes=1";
+
+#[track_caller]
+fn assert_kafkas_defaults(broker: &Server) {
+    let found =
+        ["retention.ms", "retention.bytes", "cleanup.policy"].map(|key| setting(broker, "topic:t", key));
+    assert_eq!(found, ["604800000", "-1", "delete"]);
+}
+
+#[test]
+fn the_defaults_of_the_source_hold_in_a_target_with_others() {
+    let source = broker("");
+    produce(&source, "t --timestamp -2d", "a b c");
+    let backup = Backup::of(&source);
+    for flags in ["", "--produce"] {
+        let target = broker(STRICT);
+        backup.restore(&target, flags).succeeded();
+        assert_kafkas_defaults(&target);
+        backup.compare(&target, "--all").succeeded();
+    }
+    let standby = broker(STRICT);
+    mirror(&source, &standby, "run --once").succeeded();
+    assert_kafkas_defaults(&standby);
+
+    at(&source, "configs set topic:t retention.ms=-1").succeeded();
+    mirror(&source, &standby, "run --once").succeeded();
+    assert_eq!(setting(&standby, "topic:t", "retention.ms"), "-1");
+    at(&source, "configs unset topic:t retention.ms").succeeded();
+    mirror(&source, &standby, "promote --execute").succeeded();
+    assert_kafkas_defaults(&standby);
+    assert_eq!(values(&standby, "t"), "a b c");
+}
+
+#[test]
+fn a_copy_whose_settings_cannot_be_read_keeps_everything_and_fails() {
+    let source = broker("--user anna");
+    let files = tempfile::tempdir().unwrap();
+    let admin = format!("-F {}", source.dir().join("client.properties").display());
+    at(&source, &format!("users add carl --generate --client-files {} {admin}", files.path().display()))
+        .succeeded();
+    at(&source, &format!("acls allow carl read topic:t {admin}")).succeeded();
+    produce(&source, &format!("t {admin}"), "a");
+    produce(&source, &format!("hidden {admin}"), "b");
+    let carl = files.path().join("client-carl.properties").display().to_string();
+    let backup = Backup::new();
+    let messages = backup.run(&source, &format!("-F {carl}")).failed(1);
+    assert!(
+        messages.contains("settings of topic t are not copied") && messages.contains("topics may be missing"),
+        "{messages}"
+    );
+    let [standby, restored] = [broker(STRICT), broker(STRICT)];
+    mirror(&source, &standby, &format!("run --once --from-config {carl}")).failed(1);
+    backup.restore(&restored, "").succeeded();
+    for target in [&standby, &restored] {
+        let found =
+            ["retention.ms", "retention.bytes", "cleanup.policy"].map(|key| setting(target, "topic:t", key));
+        assert_eq!(found, ["-1", "-1", "delete"]);
+    }
+    backup.status("--fail-above 1h").failed(4);
+}
+
+#[test]
+fn a_mirror_that_has_deleted_what_its_source_keeps_is_not_promoted() {
+    let [source, standby] = [broker("--set log.retention.check.interval.ms=3600000"), broker("")];
+    produce(&source, "kept --timestamp -2d", "a");
+    produce(&source, "expired --timestamp -8d", "b");
+    mirror(&source, &standby, "run --once").succeeded();
+    at(&standby, "configs set topic:kept retention.ms=1").succeeded();
+    eventually_blocking("both topics are empty", || {
+        values(&standby, "kept").is_empty() && values(&standby, "expired").is_empty()
+    });
+    mirror(&source, &standby, "status expired").succeeded();
+    for line in ["status", "promote", "promote --execute"] {
+        let messages = mirror(&source, &standby, line).failed(1);
+        assert!(messages.contains("kept-0 starts at offset 1, but at 0 in the source"), "{messages}");
+    }
+}
+
+#[test]
+fn swapped_clusters_change_nothing_and_other_topics_may_go_the_other_way() {
+    let [main, standby] = [broker("--topic _schemas:1,cleanup.policy=compact"), broker("")];
+    produce(&main, "t", "a");
+    produce(&standby, "own", "b");
+    at(&main, "quotas set user:eve consumer_byte_rate=1000").succeeded();
+    mirror(&main, &standby, "run --once").succeeded();
+    at(&main, "quotas set user:eve consumer_byte_rate=5000").succeeded();
+    let state = || ["quotas list", "topics list"].map(|line| at(&main, line).succeeded());
+    let before = state();
+    assert!(mirror(&standby, &main, "run --once").failed(1).contains("swap the two"));
+    mirror(&main, &standby, "promote t --execute").succeeded();
+    assert!(mirror(&standby, &main, "run --once --exclude _schemas").failed(1).contains("--fail-back"));
+    assert_eq!(state(), before);
+    mirror(&standby, &main, "run own --once").succeeded();
+    assert_eq!(values(&main, "own"), "b");
+}
+
+#[test]
+fn a_mirror_that_cannot_copy_the_sources_further_records_fails() {
+    let [source, standby] = [broker(""), broker("")];
+    produce(&source, "t", "a");
+    Backup::of(&source).restore(&standby, "").succeeded();
+    produce(&source, "t", "b");
+    assert!(mirror(&source, &standby, "run").failed(1).contains("--fail-back --once --execute"));
+    mirror(&source, &standby, "run --fail-back --once --execute").succeeded();
+    assert_eq!(values(&standby, "t"), "a b");
+}
