@@ -2,6 +2,7 @@
 //! compared with a model. `docs/internals/testing.md` has the variables, and how to add a command.
 
 mod check;
+mod copies;
 mod damage;
 mod readers;
 mod segments;
@@ -40,6 +41,9 @@ struct Failure {
     title: String,
 }
 
+/// Runs a history, with only these readers.
+type Run<P> = fn(&[<P as ReferenceStateMachine>::Transition], Option<&str>) -> Option<Failure>;
+
 fn variable(name: &str) -> Option<u64> {
     Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} is not a number")))
 }
@@ -65,9 +69,13 @@ fn run(steps: &[Step], readers: Option<&str>) -> Option<Failure> {
 }
 
 /// Runs the history of a seed. A failure is shrunk, unless one with its title is among those `known`.
-fn run_case(seed: u64, known: &BTreeMap<String, Vec<u64>>) -> Option<Failure> {
+fn run_case<P: ReferenceStateMachine + 'static>(
+    run: Run<P>,
+    seed: u64,
+    known: &BTreeMap<String, Vec<u64>>,
+) -> Option<Failure> {
     let mut runner = TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() });
-    let mut tree = Plan::sequential_strategy(STEPS).new_tree(&mut runner).unwrap();
+    let mut tree = P::sequential_strategy(STEPS).new_tree(&mut runner).unwrap();
     let (_, steps, seen) = tree.current();
     let mut failure = run(&steps, std::env::var("KLAMM_MODEL_READERS").ok().as_deref())?;
     if known.contains_key(&failure.title) {
@@ -93,13 +101,18 @@ fn run_case(seed: u64, known: &BTreeMap<String, Vec<u64>>) -> Option<Failure> {
 }
 
 /// Runs the histories of consecutive seeds. It continues after a failure, because one fault would hide all others.
-fn run_cases(first_seed: u64, cases: u64, duration: Duration) {
+fn run_cases<P: ReferenceStateMachine + 'static>(
+    run: Run<P>,
+    first_seed: u64,
+    cases: u64,
+    duration: Duration,
+) {
     eprintln!("KLAMM_SEED={first_seed}");
     let started = Instant::now();
     let mut failed = BTreeMap::<String, Vec<u64>>::new();
 
     for seed in (first_seed..).take(cases as usize).take_while(|_| started.elapsed() < duration) {
-        let Some(Failure { violation, script, title, .. }) = run_case(seed, &failed) else {
+        let Some(Failure { violation, script, title, .. }) = run_case::<P>(run, seed, &failed) else {
             eprintln!("seed {seed} passed; {} s so far", started.elapsed().as_secs());
             continue;
         };
@@ -115,17 +128,36 @@ fn run_cases(first_seed: u64, cases: u64, duration: Duration) {
     assert!(failed.is_empty(), "the faults and their seeds: {failed:?}");
 }
 
+fn run_sample<P: ReferenceStateMachine + 'static>(run: Run<P>) {
+    let cases = variable("KLAMM_MODEL_CASES").unwrap_or(SAMPLE_CASES);
+    run_cases::<P>(run, variable("KLAMM_SEED").unwrap_or(SAMPLE_SEED), cases, Duration::MAX);
+}
+
+fn run_long<P: ReferenceStateMachine + 'static>(run: Run<P>) {
+    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
+    let minutes = variable("KLAMM_MODEL_MINUTES").unwrap_or(LONG_RUN_MINUTES);
+    let cases = variable("KLAMM_MODEL_CASES").unwrap_or(u64::MAX);
+    run_cases::<P>(run, variable("KLAMM_SEED").unwrap_or_else(now), cases, Duration::from_secs(minutes * 60));
+}
+
 #[test]
 fn no_record_is_lost_or_hidden_in_a_sample_of_histories() {
-    let cases = variable("KLAMM_MODEL_CASES").unwrap_or(SAMPLE_CASES);
-    run_cases(variable("KLAMM_SEED").unwrap_or(SAMPLE_SEED), cases, Duration::MAX);
+    run_sample::<Plan>(run);
 }
 
 #[test]
 #[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
 fn no_record_is_lost_or_hidden_in_a_long_run() {
-    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
-    let minutes = variable("KLAMM_MODEL_MINUTES").unwrap_or(LONG_RUN_MINUTES);
-    let cases = variable("KLAMM_MODEL_CASES").unwrap_or(u64::MAX);
-    run_cases(variable("KLAMM_SEED").unwrap_or_else(now), cases, Duration::from_secs(minutes * 60));
+    run_long::<Plan>(run);
+}
+
+#[test]
+fn copies_have_what_the_source_had_in_a_sample_of_histories() {
+    run_sample::<copies::Plan>(copies::run);
+}
+
+#[test]
+#[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
+fn copies_have_what_the_source_had_in_a_long_run() {
+    run_long::<copies::Plan>(copies::run);
 }

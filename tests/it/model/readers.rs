@@ -205,7 +205,7 @@ impl World {
         let directory = self.expendable_directory()?;
         let flags: String =
             broker_settings(&model.file_defaults).iter().map(|pair| format!(" --set {pair}")).collect();
-        self.start_broker("second", &directory, &flags)?;
+        self.shell.start_broker("second", &directory, &flags)?;
         accept_torn_tails(&mut model, &self.shell.read("second.log"));
         model.allow_housekeeping();
         self.fetch_from("second", &model)?;

@@ -99,6 +99,29 @@ impl Shell {
         }
     }
 
+    /// Runs a command that has to succeed.
+    pub fn must(&mut self, line: &str) -> Result<Output, Violation> {
+        let output = self.run(line)?;
+        if output.code == 0 {
+            Ok(output)
+        } else {
+            Err(Violation::new("a command fails without a reason", &output))
+        }
+    }
+
+    /// Starts a broker with the shell variables `NAME` and `NAME_address`, and the log `NAME.log`.
+    pub fn start_broker(&mut self, name: &str, directory: &str, flags: &str) -> Result<(), Violation> {
+        let command = format!("klamm serve -d {directory} --listen 127.0.0.1:0 {flags}");
+        self.run(&format!("rm -f ready; {BACKGROUND} {command} > ready 2> {name}.log & {name}=$!"))?;
+        let ready = format!("await ${name} '[ -s ready ]' && {name}_address=$(sed 's/.*listener=//' ready)");
+        let output = self.run(&ready)?;
+        if output.code != 0 {
+            let stderr = self.read(&format!("{name}.log"));
+            return Err(Violation::new("a broker does not start", &Output { stderr, ..output }));
+        }
+        Ok(())
+    }
+
     /// Runs a line that changes nothing, and keeps it in the script only if it hangs.
     pub fn query(&mut self, line: &str) -> Result<Output, Violation> {
         let output = self.run(line)?;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::check::Violation;
 use super::damage::SavedFiles;
 use super::segments::{Segment, lacks_marker, segments};
-use super::shell::{BACKGROUND, Output, Shell};
+use super::shell::{Output, Shell};
 use super::state::{Model, Outcome, Settings};
 use super::steps::{Name, Route, SETTINGS, Step};
 use super::writers::Writer;
@@ -17,7 +17,7 @@ use crate::support::PATIENCE;
 pub const TIMEOUT: &str = "--timeout 1m";
 
 /// Settings of every broker: groups start at once, and so do retention and compaction.
-const SHORT_PERIODS: &[&str] = &[
+pub const SHORT_PERIODS: &[&str] = &[
     "group.initial.rebalance.delay.ms=0",
     "log.initial.task.delay.ms=0",
     "log.retention.check.interval.ms=50",
@@ -132,14 +132,8 @@ impl World {
         }
     }
 
-    /// Runs a command that has to succeed.
     pub fn must(&mut self, line: &str) -> Result<Output, Violation> {
-        let output = self.shell.run(line)?;
-        if output.code == 0 {
-            Ok(output)
-        } else {
-            Err(Violation::new("a command fails without a reason", &output))
-        }
+        self.shell.must(line)
     }
 
     /// Runs a command that writes, and lets `change` tell the model.
@@ -283,19 +277,6 @@ impl World {
         self.end_writers_of_deleted(topic)
     }
 
-    /// Starts a broker with the shell variables `NAME` and `NAME_address`, and the log `NAME.log`.
-    pub fn start_broker(&mut self, name: &str, directory: &str, flags: &str) -> Result<(), Violation> {
-        let command = format!("klamm serve -d {directory} --listen 127.0.0.1:0 {flags}");
-        self.shell.run(&format!("rm -f ready; {BACKGROUND} {command} > ready 2> {name}.log & {name}=$!"))?;
-        let ready = format!("await ${name} '[ -s ready ]' && {name}_address=$(sed 's/.*listener=//' ready)");
-        let output = self.shell.run(&ready)?;
-        if output.code != 0 {
-            let stderr = self.shell.read(&format!("{name}.log"));
-            return Err(Violation::new("a broker does not start", &Output { stderr, ..output }));
-        }
-        Ok(())
-    }
-
     fn serve(&mut self, settings: &Settings, has_file: bool, is_durable: bool) -> Result<(), Violation> {
         if self.model.is_served {
             return Ok(());
@@ -314,7 +295,7 @@ impl World {
         self.model.is_created_by_serve |= !self.has_directory();
         self.model.file_defaults = settings.clone();
         self.model.is_served = true;
-        self.start_broker("broker", &self.directory.clone(), &flags)
+        self.shell.start_broker("broker", &self.directory.clone(), &flags)
     }
 
     fn stop_serving(&mut self, signal: Name) -> Result<(), Violation> {

@@ -1,0 +1,173 @@
+//! What happens at a source and what its operator does, and the generator of histories. A step that does not apply does nothing.
+
+use proptest::option;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::strategy::Union;
+use proptest_state_machine::ReferenceStateMachine;
+
+use crate::model::state::Settings;
+use crate::model::steps::{KEYS, Name};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Topic {
+    /// It takes its retention and its policy from its brokers.
+    Events,
+    /// It is compacted, and its tombstones and markers expire at once.
+    Table,
+}
+
+#[derive(Clone, Debug)]
+pub enum Step {
+    /// The brokers' defaults in the source, and in all targets. Only as the first step.
+    Defaults {
+        source: Settings,
+        target: Settings,
+    },
+    Produce {
+        topic: Topic,
+        key: Name,
+        is_old: bool,
+        is_transactional: bool,
+    },
+    DeleteKey {
+        key: Name,
+    },
+    /// Leaves a transaction open, of the producer that writes all others.
+    Begin {
+        topic: Topic,
+        key: Name,
+    },
+    End {
+        commits: bool,
+    },
+    /// Waits until the source has removed the tombstones and markers that it has now.
+    Compact,
+    Trim,
+    Consume {
+        count: usize,
+    },
+    DeleteGroup,
+    Backup,
+    Restore {
+        produces: bool,
+    },
+    ServeCopy,
+    Mirror,
+    /// Promotes the standby, and makes it a mirror again. With `writes`, the old source first mirrors it, and is promoted.
+    FailOver {
+        writes: bool,
+    },
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Plan {
+    /// Histories with one kind of copy reach deeper into it.
+    mirrors: bool,
+    steps: usize,
+    is_open: bool,
+    has_group: bool,
+    is_copied: bool,
+    /// A transaction or a key that a copy has was ended or deleted since.
+    is_outdated: bool,
+    is_compacted: bool,
+    /// A copy was made, and has not been looked at.
+    is_fresh: bool,
+}
+
+fn topic() -> impl Strategy<Value = Topic> {
+    select(&[Topic::Events, Topic::Table][..])
+}
+
+fn defaults() -> BoxedStrategy<Step> {
+    let setting = |key: Name, values: &'static [Name]| option::weighted(0.45, (Just(key), select(values)));
+    let source = setting("retention.ms", &["30d", "-1", "1d"]);
+    let target = [
+        setting("retention.ms", &["1d", "1d", "-1"]),
+        setting("cleanup.policy", &["compact"]),
+        setting("retention.bytes", &["1"]),
+    ];
+    (source, target)
+        .prop_map(|(source, target)| Step::Defaults {
+            source: source.into_iter().collect(),
+            target: target.into_iter().flatten().collect(),
+        })
+        .boxed()
+}
+
+impl ReferenceStateMachine for Plan {
+    type State = Self;
+    type Transition = Step;
+
+    fn init_state() -> BoxedStrategy<Self> {
+        prop::bool::weighted(0.4).prop_map(|mirrors| Self { mirrors, ..Self::default() }).no_shrink().boxed()
+    }
+
+    fn transitions(plan: &Self) -> BoxedStrategy<Step> {
+        if plan.steps == 0 {
+            return defaults();
+        }
+        let key = || select(&KEYS[..]);
+        let produce = (topic(), key(), any::<bool>(), any::<bool>()).prop_map(
+            |(topic, key, is_old, is_transactional)| Step::Produce { topic, key, is_old, is_transactional },
+        );
+        let (copy, look) = if plan.mirrors {
+            (Step::Mirror, any::<bool>().prop_map(|writes| Step::FailOver { writes }).boxed())
+        } else {
+            let restore = any::<bool>().prop_map(|produces| Step::Restore { produces });
+            (Step::Backup, prop_oneof![2 => restore, 1 => Just(Step::ServeCopy)].boxed())
+        };
+        let may_look = plan.is_fresh || (plan.mirrors && plan.is_copied && !plan.is_open);
+        let kinds = [
+            (true, 6, produce.boxed()),
+            (plan.steps > 2, 2, key().prop_map(|key| Step::DeleteKey { key }).boxed()),
+            (!plan.is_open, 3, (topic(), key()).prop_map(|(topic, key)| Step::Begin { topic, key }).boxed()),
+            (
+                plan.is_open,
+                if plan.is_fresh { 12 } else { 2 },
+                prop::bool::weighted(0.3).prop_map(|commits| Step::End { commits }).boxed(),
+            ),
+            (!plan.is_open, if plan.is_outdated { 12 } else { 1 }, Just(Step::Compact).boxed()),
+            (plan.steps > 2, 1, Just(Step::Trim).boxed()),
+            (
+                plan.steps > 1,
+                if plan.has_group { 1 } else { 4 },
+                (1..3_usize).prop_map(|count| Step::Consume { count }).boxed(),
+            ),
+            (
+                plan.has_group,
+                if plan.is_copied && plan.mirrors { 8 } else { 1 },
+                Just(Step::DeleteGroup).boxed(),
+            ),
+            (
+                plan.steps > 1 && !plan.is_fresh,
+                if plan.is_open || plan.is_compacted { 16 } else { 4 },
+                Just(copy).boxed(),
+            ),
+            (may_look, if plan.is_outdated || plan.is_open { 2 } else { 8 }, look),
+        ];
+        let applicable = kinds.into_iter().filter(|(applies, ..)| *applies);
+        Union::new_weighted(applicable.map(|(_, weight, steps)| (weight, steps)).collect()).boxed()
+    }
+
+    fn apply(mut plan: Self, step: &Step) -> Self {
+        plan.steps += 1;
+        match step {
+            Step::Begin { .. } => plan.is_open = true,
+            Step::End { .. } | Step::DeleteKey { .. } => {
+                plan.is_open &= !matches!(step, Step::End { .. });
+                plan.is_outdated = plan.is_copied;
+            }
+            Step::Compact => plan.is_compacted = std::mem::take(&mut plan.is_outdated),
+            Step::Consume { .. } => plan.has_group = true,
+            Step::DeleteGroup => plan.has_group = false,
+            Step::Backup | Step::Mirror => {
+                plan.is_copied = true;
+                plan.is_compacted = false;
+            }
+            _ => {}
+        }
+        plan.is_fresh = matches!(step, Step::Backup | Step::Mirror);
+        plan
+    }
+}

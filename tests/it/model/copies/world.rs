@@ -1,0 +1,395 @@
+//! Runs the steps of a history of copies. The shell's `$source_address`, `$standby_address` and `$spare_address` are the brokers.
+
+use std::path::Path;
+use std::time::SystemTime;
+
+use serde_json::Value;
+
+use super::state::{Line, Record, Source};
+use super::steps::{Step, Topic};
+use crate::model::check::Violation;
+use crate::model::shell::{BACKGROUND, Output, Shell};
+use crate::model::state::{Outcome, Settings};
+use crate::model::steps::KEYS;
+use crate::model::world::{SHORT_PERIODS, TIMEOUT, broker_settings};
+
+const TABLE_SETTINGS: &str = "--config cleanup.policy=compact --config delete.retention.ms=1 --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+const SOURCE: &str = "-b $source_address";
+const TO_STANDBY: &str = "--from $source_address -b $standby_address";
+const FROM_STANDBY: &str = "--from $standby_address -b $source_address";
+
+type Checked = Result<(), Violation>;
+
+pub struct World {
+    pub shell: Shell,
+    /// The address of a cluster that several histories use as their source. Their names then have a prefix.
+    shared_source: Option<String>,
+    prefix: String,
+    source: Source,
+    target_defaults: Settings,
+    is_started: bool,
+    has_open_transaction: bool,
+    /// The source at the last backup, and whether any run has reported a gap.
+    backed_up: Option<Source>,
+    has_gap: bool,
+    has_standby: bool,
+    next_number: usize,
+}
+
+impl World {
+    pub fn new(binary: &Path) -> Self {
+        let shared_source = std::env::var("KLAMM_MODEL_SOURCE").ok();
+        let unique = || format!("h{}.", SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis());
+        Self {
+            shell: Shell::start(binary),
+            prefix: shared_source.as_ref().map_or_else(String::new, |_| unique()),
+            shared_source,
+            source: Source::default(),
+            target_defaults: Settings::new(),
+            is_started: false,
+            has_open_transaction: false,
+            backed_up: None,
+            has_gap: false,
+            has_standby: false,
+            next_number: 0,
+        }
+    }
+
+    pub fn step(&mut self, step: &Step) -> Checked {
+        if let (Step::Defaults { source, target }, false) = (step, self.is_started) {
+            self.source.defaults = source.clone();
+            self.target_defaults = target.clone();
+        }
+        if !std::mem::replace(&mut self.is_started, true) {
+            self.start()?;
+        }
+        match *step {
+            Step::Defaults { .. } => Ok(()),
+            Step::Produce { topic, key, is_old, is_transactional } => {
+                self.produce(topic, key, is_old, is_transactional)
+            }
+            Step::DeleteKey { key } => self.delete_key(key),
+            Step::Begin { topic, key } => self.begin(topic, key),
+            Step::End { commits } => self.end(commits),
+            Step::Compact => self.compact(),
+            Step::Trim => self.trim(),
+            Step::Consume { count } => self.consume(count),
+            Step::DeleteGroup => self.delete_group(),
+            Step::Backup => self.back_up(),
+            Step::Restore { produces } => self.restore(produces),
+            Step::ServeCopy => self.serve_copy(),
+            Step::Mirror => self.mirror(),
+            Step::FailOver { writes } => self.fail_over(writes),
+        }
+    }
+
+    fn name(&self, topic: Topic) -> String {
+        format!("{}{}", self.prefix, if topic == Topic::Events { "events" } else { "table" })
+    }
+
+    fn topics(&self) -> String {
+        format!("{} {}", self.name(Topic::Events), self.name(Topic::Table))
+    }
+
+    fn klamm(&mut self, line: &str) -> Result<Output, Violation> {
+        self.shell.must(&format!("klamm {line} {TIMEOUT}"))
+    }
+
+    fn start_broker(&mut self, name: &str, defaults: &Settings) -> Checked {
+        let mut pairs = broker_settings(defaults);
+        pairs.extend(SHORT_PERIODS.iter().map(ToString::to_string));
+        self.shell.start_broker(name, &format!("{name}.data"), &format!("--set {}", pairs.join(" --set ")))
+    }
+
+    fn start_target(&mut self, name: &str) -> Checked {
+        self.start_broker(name, &self.target_defaults.clone())
+    }
+
+    fn start(&mut self) -> Checked {
+        let defaults = self.source.defaults.clone();
+        if let Some(address) = &self.shared_source {
+            self.shell.must(&format!("source_address={address}"))?;
+            match broker_settings(&defaults).first() {
+                Some(pair) => self.klamm(&format!("configs set broker {pair} {SOURCE}"))?,
+                None => self.klamm(&format!("configs unset broker log.retention.ms {SOURCE}"))?,
+            };
+        } else {
+            self.start_broker("source", &defaults)?;
+        }
+        self.klamm(&format!(
+            "topics create {} -p 1 --config segment.ms=1 {SOURCE}",
+            self.name(Topic::Events)
+        ))?;
+        self.klamm(&format!("topics create {} -p 1 {TABLE_SETTINGS} {SOURCE}", self.name(Topic::Table)))
+            .map(drop)
+    }
+
+    /// Adds a record to the model, and returns its line.
+    fn record(&mut self, topic: Topic, key: &str, outcome: Outcome, may_be_deleted: bool) -> String {
+        self.next_number += 1;
+        let value = format!("v{}", self.next_number);
+        let line = format!("{key}:{value}");
+        self.source.records.push(Record { topic, key: key.to_owned(), value, outcome, may_be_deleted });
+        line
+    }
+
+    fn produce(&mut self, topic: Topic, key: &str, is_old: bool, is_transactional: bool) -> Checked {
+        let expires =
+            is_old && topic == Topic::Events && self.source.defaults.get("retention.ms") == Some(&"1d");
+        let line = self.record(topic, key, Outcome::Committed, expires);
+        let mut command = format!("echo {line} | klamm produce {} -K : {SOURCE} {TIMEOUT}", self.name(topic));
+        if is_old {
+            command += " --timestamp -3d";
+        }
+        if is_transactional && !self.has_open_transaction {
+            self.shell.must(&format!("{command} --transactional-id {}x", self.prefix))?;
+            return self.await_markers();
+        }
+        self.shell.must(&command).map(drop)
+    }
+
+    fn delete_key(&mut self, key: &str) -> Checked {
+        let outcome = Outcome::Committed;
+        let topic = Topic::Table;
+        self.source.records.push(Record {
+            topic,
+            key: key.to_owned(),
+            value: String::new(),
+            outcome,
+            may_be_deleted: false,
+        });
+        self.shell
+            .must(&format!("echo {key}: | klamm produce {} -K : -Z {SOURCE} {TIMEOUT}", self.name(topic)))
+            .map(drop)
+    }
+
+    fn begin(&mut self, topic: Topic, key: &str) -> Checked {
+        if std::mem::replace(&mut self.has_open_transaction, true) {
+            return Ok(());
+        }
+        let line = self.record(topic, key, Outcome::Open, false);
+        let name = self.name(topic);
+        let command =
+            format!("klamm produce {name} -K : --transactional-id {}x {SOURCE} {TIMEOUT}", self.prefix);
+        self.shell.must(&format!(
+            "rm -f in; mkfifo in; {BACKGROUND} {command} < in & writer=$!; exec 3<> in; echo {line} >&3"
+        ))?;
+        let read = format!("klamm consume {name} -e --uncommitted -K : {SOURCE} {TIMEOUT}");
+        self.shell.must(&format!("await $writer '{read} | grep -qx {line}'")).map(drop)
+    }
+
+    fn end(&mut self, commits: bool) -> Checked {
+        if !std::mem::take(&mut self.has_open_transaction) {
+            return Ok(());
+        }
+        if commits {
+            self.shell.must("exec 3>&-; wait $writer")?;
+        } else {
+            self.shell.run("kill -INT $writer; wait $writer; exec 3>&-")?;
+        }
+        for record in self.source.records.iter_mut().filter(|record| record.outcome == Outcome::Open) {
+            record.outcome = if commits { Outcome::Committed } else { Outcome::Aborted };
+        }
+        self.await_markers()
+    }
+
+    fn await_markers(&mut self) -> Checked {
+        let list = format!("klamm transactions list {SOURCE} {TIMEOUT}");
+        self.shell.must(&format!("await $$ '! {list} | grep -qi prepare'")).map(drop)
+    }
+
+    /// A marker stays one cleaning longer than a tombstone. The transaction would decide an earlier one whose marker is missed.
+    fn compact(&mut self) -> Checked {
+        if self.has_open_transaction {
+            return Ok(());
+        }
+        self.produce(Topic::Table, "other", false, true)?;
+        let name = self.name(Topic::Table);
+        for _ in 0..2 {
+            self.delete_key("expiring")?;
+            let write = format!("echo filler: | klamm produce {name} -K : -Z {SOURCE} {TIMEOUT}");
+            let read = format!("klamm consume {name} -e -K : {SOURCE} {TIMEOUT}");
+            self.shell.must(&format!("await $$ '{write}; ! {read} | grep -q ^expiring'"))?;
+        }
+        Ok(())
+    }
+
+    fn trim(&mut self) -> Checked {
+        if self.has_open_transaction {
+            return Ok(());
+        }
+        let events = self.source.records.iter_mut().filter(|record| record.topic == Topic::Events);
+        events.for_each(|record| record.may_be_deleted = true);
+        self.klamm(&format!("offsets trim {}:0=end --execute {SOURCE}", self.name(Topic::Events))).map(drop)
+    }
+
+    fn consume(&mut self, count: usize) -> Checked {
+        let read = self.klamm(&format!(
+            "consume {} -g {}g -c {count} -e {SOURCE}",
+            self.name(Topic::Events),
+            self.prefix
+        ))?;
+        if self.position(SOURCE)?.is_some() {
+            self.source.consumed.get_or_insert_default().extend(read.stdout.lines().map(str::to_owned));
+        }
+        Ok(())
+    }
+
+    fn delete_group(&mut self) -> Checked {
+        if self.source.consumed.take().is_some() {
+            self.klamm(&format!("groups delete {}g --execute {SOURCE}", self.prefix))?;
+        }
+        Ok(())
+    }
+
+    /// Runs a command that copies, which may report a gap if the source may have deleted records.
+    fn copy(&mut self, line: &str) -> Result<bool, Violation> {
+        let output = self.shell.run(&format!("klamm {line} {TIMEOUT}"))?;
+        match output.code {
+            0 => Ok(false),
+            3 if self.source.may_have_deleted() => Ok(true),
+            _ => Err(Violation::new("a copy fails without a reason", &output)),
+        }
+    }
+
+    fn back_up(&mut self) -> Checked {
+        self.has_gap |= self.copy(&format!("backup safe {} {SOURCE}", self.topics()))?;
+        self.backed_up = Some(self.source.clone());
+        self.shell.must("klamm verify safe").map(drop)
+    }
+
+    /// Into a broker that may have an earlier restore of the same kind.
+    fn restore(&mut self, produces: bool) -> Checked {
+        let Some(backed_up) = self.backed_up.clone() else { return Ok(()) };
+        let (name, flag) = if produces { ("produced", " --produce") } else { ("spare", "") };
+        let target = format!("-b ${name}_address");
+        if self.shell.path(&format!("{name}.data")).exists() {
+            // No group is moved backward.
+            self.shell.run(&format!("klamm groups delete {}g --execute {target} {TIMEOUT}", self.prefix))?;
+        } else {
+            self.start_target(name)?;
+        }
+        let mut line = format!("klamm restore safe{flag} --execute {target} {TIMEOUT}");
+        let mut output = self.shell.run(&line)?;
+        if output.code == 1 && self.has_gap && output.stderr.contains("--partial") {
+            line += " --partial";
+            output = self.shell.run(&line)?;
+        }
+        if output.code == 1 && output.stderr.contains("delete it in the target") {
+            self.klamm(&format!("topics delete {} --execute {target}", self.topics()))?;
+            output = self.shell.run(&line)?;
+        }
+        if output.code != 0 {
+            return Err(Violation::new("a restore fails without a reason", &output));
+        }
+        self.check(name, &backed_up, backed_up.consumed.is_some())
+    }
+
+    fn serve_copy(&mut self) -> Checked {
+        let Some(backed_up) = self.backed_up.clone() else { return Ok(()) };
+        self.shell.must("rm -rf served.data; cp -a safe served.data")?;
+        self.start_target("served")?;
+        self.check_contents("served", &backed_up, backed_up.consumed.is_some())?;
+        self.shell.must("klamm backup --release served.data")?;
+        self.await_retention("served")?;
+        self.check_contents("served", &backed_up, backed_up.consumed.is_some())?;
+        self.shell.must("kill $served; wait $served").map(drop)
+    }
+
+    fn mirror(&mut self) -> Checked {
+        if !std::mem::replace(&mut self.has_standby, true) {
+            self.start_target("standby")?;
+        }
+        self.copy(&format!("mirror run {} --once {TO_STANDBY}", self.topics())).map(drop)
+    }
+
+    fn fail_over(&mut self, writes: bool) -> Checked {
+        if !self.has_standby || self.has_open_transaction {
+            return Ok(());
+        }
+        let topics = self.topics();
+        self.copy(&format!("mirror promote {topics} --execute {TO_STANDBY}"))?;
+        self.check("standby", &self.source.clone(), true)?;
+        if writes && self.shared_source.is_none() {
+            let line = self.record(Topic::Events, KEYS[0], Outcome::Committed, false);
+            self.shell.must(&format!(
+                "echo {line} | klamm produce {} -K : -b $standby_address {TIMEOUT}",
+                self.name(Topic::Events)
+            ))?;
+            self.copy(&format!("mirror run {topics} --fail-back --once --execute {FROM_STANDBY}"))?;
+            self.copy(&format!("mirror promote {topics} --execute {FROM_STANDBY}"))?;
+            self.check("source", &self.source.clone(), true)?;
+        }
+        self.copy(&format!("mirror run {topics} --fail-back --once --execute {TO_STANDBY}")).map(drop)
+    }
+
+    /// Waits until the broker has applied retention to every topic, which it does to all in turn.
+    fn await_retention(&mut self, broker: &str) -> Checked {
+        let at = format!("-b ${broker}_address {TIMEOUT}");
+        self.shell.query(&format!(
+            "klamm topics create expiring --config cleanup.policy=delete --config retention.ms=1 {at}"
+        ))?;
+        for _ in 0..2 {
+            self.shell.query(&format!("echo x | klamm produce expiring {at}"))?;
+            self.shell.query(&format!("await ${broker} '! klamm consume expiring -e {at} | grep -q x'"))?;
+        }
+        self.shell.note("sleep 0.5");
+        Ok(())
+    }
+
+    fn check(&mut self, broker: &str, expected: &Source, has_group: bool) -> Checked {
+        self.await_retention(broker)?;
+        self.check_contents(broker, expected, has_group)?;
+        for key in ["retention.ms", "retention.bytes", "cleanup.policy"] {
+            let described = self.klamm(&format!(
+                "configs get topic:{} {key} --json -b ${broker}_address",
+                self.name(Topic::Events)
+            ))?;
+            let value: Value = serde_json::from_str(&described.stdout).unwrap_or_default();
+            if !expected.allowed_values(key).iter().any(|allowed| value["value"] == *allowed) {
+                return Err(Violation::new("a copy has another setting than its source", &described));
+            }
+        }
+        Ok(())
+    }
+
+    /// A backup keeps the groups that its source has deleted, so `has_group` tells whether to look at the group.
+    fn check_contents(&mut self, broker: &str, expected: &Source, has_group: bool) -> Checked {
+        let at = format!("-b ${broker}_address");
+        for topic in [Topic::Table, Topic::Events] {
+            let (lines, output) = self.read(&at, topic)?;
+            expected.check_records(topic, &lines).map_err(|kind| Violation::new(kind, &output))?;
+            if topic == Topic::Events && has_group {
+                expected
+                    .check_group(self.position(&at)?, &lines)
+                    .map_err(|kind| Violation::new(kind, &output))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// With kcat, if that is to judge.
+    fn read(&mut self, at: &str, topic: Topic) -> Result<(Vec<Line>, Output), Violation> {
+        let name = self.name(topic);
+        let command = match std::env::var("KLAMM_MODEL_KCAT") {
+            Ok(kcat) => format!("{kcat} -C -t {name} -q -X isolation.level=read_committed"),
+            Err(_) => format!("klamm consume {name} {TIMEOUT}"),
+        };
+        let output = self.shell.must(&format!(r"{command} -e -f '%o,%k,%s\n' {at}"))?;
+        let line = |line: &str| {
+            let fields: Vec<&str> = line.split(',').collect();
+            Line {
+                offset: fields[0].parse().unwrap(),
+                key: fields[1].to_owned(),
+                value: fields[2].to_owned(),
+            }
+        };
+        Ok((output.stdout.lines().map(line).collect(), output))
+    }
+
+    /// The group's committed offset.
+    fn position(&mut self, at: &str) -> Result<Option<i64>, Violation> {
+        let exported = self.shell.query(&format!("klamm groups export {}g {at} {TIMEOUT}", self.prefix))?;
+        Ok(serde_json::from_str::<Value>(&exported.stdout).ok().and_then(|line| line["offset"].as_i64()))
+    }
+}
