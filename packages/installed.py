@@ -27,6 +27,6 @@ def licences() -> bytes:
     return subprocess.run([HERE / "licences"], stdout=subprocess.PIPE, check=True).stdout
 
 
-def unit() -> str:
-    """The unit file, for /usr."""
-    return (HERE / "system/klamm.service").read_text()
+def units() -> dict[str, str]:
+    """systemd's unit files by their names, for /usr."""
+    return {name: (HERE / "system" / name).read_text() for name in ("klamm.service", "klamm-backup.service", "klamm-backup.timer")}
