@@ -37,6 +37,7 @@ pages! {
     cluster: "docs/cluster.md",
     command_line: "docs/command-line.md",
     consumer_groups: "docs/consumer-groups.md",
+    disaster_recovery: "docs/disaster-recovery.md",
     from_kafka: "docs/from-kafka.md",
     inspecting: "docs/inspecting.md",
     install: "docs/install.md",
