@@ -199,6 +199,15 @@ impl BrokerConfig {
         self.quorum.is_none() || self.layers().accepts_nodes
     }
 
+    /// The partitions and the replication factor of a topic that this broker creates. Each is -1, for the controller's
+    /// value, unless it is set on this node.
+    pub fn new_topic_size(&self) -> (i32, i16) {
+        let is_set = |name| self.layers.set(name).is_some();
+        let partitions = if is_set("num.partitions") { self.num_partitions } else { -1 };
+        let factor = if is_set("default.replication.factor") { self.default_replication_factor } else { -1 };
+        (partitions, factor)
+    }
+
     pub(super) fn layers(&self) -> &BrokerLayers {
         &self.layers
     }

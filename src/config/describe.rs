@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::broker::BrokerConfig;
 use super::key::{ConfigKey, Kind, Scope};
 use super::layers::{ConfigSource, listener_key};
+use super::streams::{ASSIGNOR_NAME, STREAMS_ASSIGNOR};
 use super::table;
 use super::topic::{View, broker_keys};
 
@@ -36,7 +37,7 @@ pub struct Synonym {
 /// The key with which a broker advertises its schema registry.
 pub const REGISTRY_URL: &str = "confluent.schema.registry.url";
 
-/// Listed only if set, as in Kafka: reassignment throttles, the authorizer's own keys, and keys that Kafka does not
+/// Listed only if set, like internal keys: reassignment throttles, the authorizer's own keys, and keys that Kafka does not
 /// have.
 const SHOWN_ONLY_IF_SET: &[&str] = &[
     "allow.everyone.if.no.acl.found",
@@ -54,9 +55,7 @@ const SHOWN_ONLY_IF_SET: &[&str] = &[
 impl BrokerConfig {
     /// Every documented key of this broker.
     pub fn describe(&self) -> Vec<DescribedConfig> {
-        let is_shown = |key: &&ConfigKey| {
-            !key.internal && (self.layers().set(key.name).is_some() || !SHOWN_ONLY_IF_SET.contains(&key.name))
-        };
+        let is_shown = |key: &&ConfigKey| is_always_shown(key) || self.layers().set(key.name).is_some();
         let of_all = table::keys(Scope::Broker).filter(is_shown).map(|key| self.describe_key(key));
         of_all.chain(self.describe_listeners()).collect()
     }
@@ -97,23 +96,29 @@ impl BrokerConfig {
             }
             described(key, value, synonyms, false)
         };
-        let is_shown = |key: &&ConfigKey| {
-            !key.internal && (overrides.contains_key(key.name) || !SHOWN_ONLY_IF_SET.contains(&key.name))
-        };
+        let is_shown = |key: &&ConfigKey| is_always_shown(key) || overrides.contains_key(key.name);
         table::keys(Scope::Topic).filter(is_shown).map(describe).collect()
     }
 
     /// Every key of a group with these overrides. The default is the broker's `group.` key of the same name.
     pub fn describe_group(&self, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
         let describe = |key: &'static ConfigKey| {
-            let of_broker = format!("group.{}", key.name);
+            let of_broker = match key.name {
+                ASSIGNOR_NAME => "group.streams.assignors".to_owned(),
+                name => format!("group.{name}"),
+            };
             let below = match table::find(Scope::Broker, &of_broker) {
                 Some(_) => self.synonyms(&of_broker, &[&of_broker], false),
                 None => default_of(key),
             };
-            describe_over(key, ConfigSource::DynamicGroupConfig, overrides, below)
+            let mut described = describe_over(key, ConfigSource::DynamicGroupConfig, overrides, below);
+            if key.name == ASSIGNOR_NAME {
+                described.value = Some(STREAMS_ASSIGNOR.to_owned());
+            }
+            described
         };
-        table::keys(Scope::Group).filter(|key| !key.internal).map(describe).collect()
+        let is_shown = |key: &&ConfigKey| is_always_shown(key) || overrides.contains_key(key.name);
+        table::keys(Scope::Group).filter(is_shown).map(describe).collect()
     }
 
     /// The per-listener overrides.
@@ -170,8 +175,17 @@ impl BrokerConfig {
 /// Every key of a subscription to client metrics with these settings.
 pub fn describe_client_metrics(overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let own = ConfigSource::DynamicClientMetricsConfig;
-    let describe = |key| describe_over(key, own, overrides, default_of(key));
+    // Kafka lists no synonym for the default here.
+    let describe = |key| {
+        let mut described = describe_over(key, own, overrides, default_of(key));
+        described.synonyms.retain(|synonym| synonym.source == own);
+        described
+    };
     table::keys(Scope::ClientMetrics).map(describe).collect()
+}
+
+fn is_always_shown(key: &ConfigKey) -> bool {
+    !key.internal && !SHOWN_ONLY_IF_SET.contains(&key.name)
 }
 
 fn default_of(key: &'static ConfigKey) -> Vec<Synonym> {

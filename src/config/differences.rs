@@ -34,7 +34,13 @@ const RENAMED: &[(Scope, &str, &str, &[&str])] = &[
 ];
 
 /// The lists of Java classes that klamm accepts and does not load.
-const CLASS_LISTS: &[&str] = &["group.share.assignors", "kafka.metrics.reporters", "metric.reporters"];
+const CLASS_LISTS: &[&str] = &[
+    "group.consumer.assignors",
+    "group.share.assignors",
+    "group.streams.assignors",
+    "kafka.metrics.reporters",
+    "metric.reporters",
+];
 
 /// Whether the setting has an effect that only klamm provides.
 pub fn is_klamm_only(scope: Scope, name: &str, value: &str) -> bool {
@@ -57,8 +63,8 @@ pub fn missing_successors(
 /// Whether a broker setting that klamm ignores names a Java class which is not part of Apache Kafka.
 pub fn is_ignored_plugin(name: &str, value: &str) -> bool {
     let is_ignored = broker_key(name).is_some_and(|key| {
-        matches!(key.effect, Effect::NoEffect(_))
-            && (key.kind == Kind::Class || CLASS_LISTS.contains(&key.name))
+        (matches!(key.effect, Effect::NoEffect(_)) && key.kind == Kind::Class)
+            || CLASS_LISTS.contains(&key.name)
     });
     let is_foreign = |class: &str| {
         class.contains('.') && !["org.apache.kafka.", "kafka."].iter().any(|own| class.starts_with(own))

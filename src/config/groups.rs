@@ -8,6 +8,8 @@ use super::layers::BrokerLayers;
 use super::share::ShareSettings;
 use super::streams::StreamsSettings;
 
+pub(super) const CONSUMER_ASSIGNORS: &str = "group.consumer.assignors";
+
 /// Which conversions between the classic and the consumer protocol are allowed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MigrationPolicy {
@@ -69,7 +71,11 @@ impl GroupSettings {
             offsets_topic_codec: i8::try_from(layers.integer("offsets.topic.compression.codec")?)
                 .unwrap_or(0),
             rebalance_protocols: layers.list("group.coordinator.rebalance.protocols")?,
-            consumer_assignors: layers.list("group.consumer.assignors")?,
+            consumer_assignors: layers
+                .list(CONSUMER_ASSIGNORS)?
+                .iter()
+                .map(|name| assignor_name(name).unwrap_or(name).to_owned())
+                .collect(),
             consumer_max_size: layers.size("group.consumer.max.size")?,
             consumer_migration: migration(
                 &layers.text("group.consumer.migration.policy")?.unwrap_or_default(),
@@ -96,6 +102,15 @@ impl GroupSettings {
     /// The effective timeouts of a consumer group with these overrides, clamped to the current bounds.
     pub fn consumer_group(&self, overrides: &BTreeMap<String, String>) -> MemberTimeouts {
         self.consumer_times.of(overrides)
+    }
+}
+
+/// The name of a built-in assignor, which may be given by its class.
+pub(super) fn assignor_name(given: &str) -> Option<&'static str> {
+    match given.strip_prefix("org.apache.kafka.coordinator.group.assignor.").unwrap_or(given) {
+        "uniform" | "UniformAssignor" => Some("uniform"),
+        "range" | "RangeAssignor" => Some("range"),
+        _ => None,
     }
 }
 

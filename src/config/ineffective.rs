@@ -1,4 +1,4 @@
-//! Warnings about security settings that are valid, but have no effect with the rest of the configuration.
+//! Warnings about settings that are valid, but have no effect in klamm, or none with the rest of the configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,12 +6,43 @@ use super::authorizer::{ALLOW_EVERYONE, CLASS, SUPER_USERS};
 use super::broker::BrokerConfig;
 use super::classes::STANDARD_AUTHORIZER;
 use super::error::Warning;
-use super::layers::{listener_key, of_listener};
-use super::listeners::SecurityProtocol;
+use super::groups::{CONSUMER_ASSIGNORS, assignor_name};
+use super::key::{Effect, Scope};
+use super::layers::{broker_key, listener_key, of_listener};
+use super::listeners::{Listener, SecurityProtocol};
 use super::table;
 
 /// The settings of the file and of `--set`, without those that `--tls` and `--user` imply.
 type Given = BTreeMap<String, String>;
+
+/// The limits of client connections. Kafka applies them to controller listeners too.
+const CONNECTION_LIMITS: [&str; 4] = [
+    "max.connection.creation.rate",
+    "max.connections",
+    "max.connections.per.ip",
+    "max.connections.per.ip.overrides",
+];
+
+/// The warning for a setting that never has an effect, unless it has the default value.
+pub fn without_effect(scope: Scope, name: &str, value: &str) -> Option<Warning> {
+    let key = if scope == Scope::Broker { broker_key(name) } else { table::find(scope, name) }?;
+    let why = match key.effect {
+        Effect::NoEffect(why) => why.to_owned(),
+        Effect::NoEffectUntil(part) => format!("klamm does not support {part} yet"),
+        _ if name == CONSUMER_ASSIGNORS => {
+            let mut names = value.split(',').map(str::trim);
+            let unknown = names.find(|name| !name.is_empty() && assignor_name(name).is_none())?;
+            format!("klamm runs no Java classes, so it assigns with uniform or range instead of {unknown}")
+        }
+        _ => return None,
+    };
+    let shown = if key.is_sensitive() { "[hidden]" } else { value };
+    (!key.is_default(value)).then(|| Warning::NoEffect {
+        name: name.to_owned(),
+        value: shown.to_owned(),
+        why,
+    })
+}
 
 /// Completes `warnings`, which so far list every TLS and SASL key as unused.
 pub(super) fn report(config: &BrokerConfig, given: &Given, has_users: bool, warnings: &mut Vec<Warning>) {
@@ -29,6 +60,7 @@ pub(super) fn report(config: &BrokerConfig, given: &Given, has_users: bool, warn
     let of_mechanisms = without_mechanism(config, given, warnings);
     warnings.extend(of_mechanisms);
     warnings.extend(client_auth_with_sasl(config, given));
+    warnings.extend(limits_of_controller(config, given));
     if config.authorizer.is_none() {
         warnings.extend(has_users.then_some(Warning::AuthorizerIsOff));
         warnings.extend(without_authorizer(given));
@@ -78,6 +110,22 @@ fn client_auth_with_sasl(config: &BrokerConfig, given: &Given) -> Vec<Warning> {
         .filter(|(_, key)| !config.layers().fixed.contains_key(key))
         .map(|(listener, key)| Warning::ClientAuthWithSasl { listener, key, value: value.clone() })
         .collect()
+}
+
+fn limits_of_controller(config: &BrokerConfig, given: &Given) -> Vec<Warning> {
+    let is_broker = config.quorum.as_ref().is_none_or(|quorum| quorum.is_broker);
+    let is_unused = |name: &str| {
+        let is_of_controller = |it: &Listener| name.starts_with(&of_listener(&it.name, ""));
+        broker_key(name).is_some_and(|key| CONNECTION_LIMITS.contains(&key.name))
+            && (!is_broker || config.controller_listeners().any(is_of_controller))
+    };
+    let warning = |(name, value): (&String, &String)| Warning::NoEffect {
+        name: name.clone(),
+        value: value.clone(),
+        why: "a controller listener accepts every connection, so that no limit can break the quorum"
+            .to_owned(),
+    };
+    given.iter().filter(|(name, _)| is_unused(name)).map(warning).collect()
 }
 
 /// The settings that suggest that ACLs are enforced.

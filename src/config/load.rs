@@ -8,8 +8,8 @@ use super::broker::BrokerConfig;
 use super::differences::missing_successors;
 use super::error::{ConfigError, Warning};
 use super::ineffective;
-use super::key::{ConfigKey, Effect, Scope};
-use super::layers::{self, BrokerLayers, default_text, listener_key};
+use super::key::{Effect, Scope};
+use super::layers::{BrokerLayers, default_text, listener_key};
 use super::listeners::{SecurityProtocol, from_flags};
 use super::nearest::{nearest, suggest};
 use super::quorum;
@@ -242,11 +242,8 @@ fn check_supported(
 ) {
     let mut of_no_listener: BTreeMap<&'static str, Vec<String>> = BTreeMap::new();
     fixed.retain(|name, value| match classify(name, value) {
-        Ok(SettingEffect::Applies) => true,
-        Ok(SettingEffect::HasNoEffect(why)) => {
-            let is_secret = layers::key(name).is_ok_and(ConfigKey::is_sensitive);
-            let value = if is_secret { "[hidden]".to_owned() } else { value.clone() };
-            warnings.push(Warning::NoEffect { name: name.clone(), value, why });
+        Ok(SettingEffect::Accepted) => {
+            warnings.extend(ineffective::without_effect(Scope::Broker, name, value));
             true
         }
         Ok(SettingEffect::OfListeners(part)) => {
@@ -264,8 +261,7 @@ fn check_supported(
 }
 
 enum SettingEffect {
-    Applies,
-    HasNoEffect(String),
+    Accepted,
     OfListeners(&'static str),
 }
 
@@ -273,26 +269,24 @@ fn classify(name: &str, value: &str) -> Result<SettingEffect, ConfigError> {
     let (row, is_for_listener) = match (table::find(Scope::Broker, name), listener_key(name)) {
         (Some(row), _) => (row, false),
         (None, Some(row)) => (row, true),
-        (None, None) => return Ok(SettingEffect::Applies),
+        (None, None) => return Ok(SettingEffect::Accepted),
     };
     row.parse(value).map_err(|error| error.of_key(name))?;
     if row.is_default(value) {
-        return Ok(SettingEffect::Applies);
+        return Ok(SettingEffect::Accepted);
     }
     match row.effect {
-        Effect::NoEffect(why) => Ok(SettingEffect::HasNoEffect(why.to_owned())),
-        Effect::NoEffectUntil(part) => {
-            Ok(SettingEffect::HasNoEffect(format!("klamm does not support {part} yet")))
-        }
         Effect::AppliesToListeners(part) => Ok(SettingEffect::OfListeners(part)),
         Effect::Applies if is_for_listener && !row.is_per_listener() => Err(ConfigError::Unsupported {
             name: name.to_owned(),
             value: value.to_owned(),
             part: format!("{} for a single listener", row.name),
         }),
-        Effect::Applies | Effect::MultiNodeOnly => Ok(SettingEffect::Applies),
+        Effect::Applies | Effect::MultiNodeOnly | Effect::NoEffect(_) | Effect::NoEffectUntil(_) => {
+            Ok(SettingEffect::Accepted)
+        }
         Effect::AppliesFor(..) | Effect::RejectedUntil(_) => {
-            row.check_supported(value).map_err(|error| error.of_key(name)).map(|()| SettingEffect::Applies)
+            row.check_supported(value).map_err(|error| error.of_key(name)).map(|()| SettingEffect::Accepted)
         }
     }
 }

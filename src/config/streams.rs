@@ -10,7 +10,7 @@ use super::layers::BrokerLayers;
 /// The name of the one assignor of streams groups.
 pub const STREAMS_ASSIGNOR: &str = "sticky";
 
-const ASSIGNOR_NAME: &str = "streams.assignor.name";
+pub(super) const ASSIGNOR_NAME: &str = "streams.assignor.name";
 const TAGS: &str = "streams.rack.aware.assignment.tags";
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -42,6 +42,7 @@ const NO_LINGER: &str = "coordinator records are written immediately";
 const INTERNAL: &str = "it applies only to Kafka's own tests";
 const KERBEROS: &str = "it is for Kerberos (GSSAPI), which klamm does not support";
 const LOADING: &str = "klamm chooses the size of the buffer for loading groups";
+const LZ4: &str = "klamm has only the fast mode of lz4";
 const METRICS: &str = "it applies only to Kafka's own metrics";
 const NO_JAVA_TLS: &str = "klamm does not use Java's TLS implementation";
 const PREALLOCATE: &str = "segments grow as they are written";
@@ -185,7 +186,7 @@ pub static KEYS: &[ConfigKey] = &[
         "A Java class that computes client quotas."),
     broker("compression.gzip.level", Int, is("-1"), GzipLevel, Medium, ClusterWide, Applies,
         "The gzip level used when the broker compresses batches."),
-    broker("compression.lz4.level", Int, is("9"), Within(1, 17), Medium, ClusterWide, Applies,
+    broker("compression.lz4.level", Int, is("9"), Within(1, 17), Medium, ClusterWide, NoEffect(LZ4),
         "The lz4 level used when the broker compresses batches."),
     broker("compression.type", String, is("producer"), OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), High, ClusterWide, Applies,
         "The compression codec of stored batches; `producer` retains the producer's codec."),
@@ -927,7 +928,7 @@ pub static KEYS: &[ConfigKey] = &[
         "The cleanup policy for old segments: `delete`, `compact`, both, or none if empty.").with_synonym("log.cleanup.policy"),
     topic("compression.gzip.level", Int, is("-1"), GzipLevel, Medium, Applies,
         "The gzip level used when the broker compresses batches.").with_synonym("compression.gzip.level"),
-    topic("compression.lz4.level", Int, is("9"), Within(1, 17), Medium, Applies,
+    topic("compression.lz4.level", Int, is("9"), Within(1, 17), Medium, NoEffect(LZ4),
         "The lz4 level used when the broker compresses batches.").with_synonym("compression.lz4.level"),
     topic("compression.type", String, is("producer"), OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), Medium, Applies,
         "The compression codec of stored batches; `producer` retains the producer's codec.").with_synonym("compression.type"),
@@ -951,8 +952,8 @@ pub static KEYS: &[ConfigKey] = &[
         "The replicas whose fetching is throttled, as `partition:broker` separated by commas, or `*`."),
     topic("index.interval.bytes", Int, is("4096"), AtLeast(0), Medium, Applies,
         "The number of bytes of records between two index entries.").with_synonym("log.index.interval.bytes"),
-    topic("internal.segment.bytes", Int, NULL, Any, Medium, NoEffect(INTERNAL),
-        "Replaces `segment.bytes` in Kafka's own tests.").internal(),
+    topic("internal.segment.bytes", Int, NULL, Any, Medium, Applies,
+        "Replaces `segment.bytes`, and may be smaller; meant for tests.").internal(),
     topic("klamm.delivery.delay.enable", Boolean, is("false"), Any, Medium, Applies,
         "Whether share groups delay a record until the time in its `klamm-not-before` header: milliseconds since the Unix epoch, or RFC 3339."),
     topic("leader.replication.throttled.replicas", List, is(""), ThrottledReplicas, Medium, MultiNodeOnly,

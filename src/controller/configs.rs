@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_config::{
-    BrokerConfig, ConfigError, ConfigKey, Effect, Kind, Scope, TopicConfig, Update, Value, broker_key,
-    suggest, table,
+    BrokerConfig, ConfigError, ConfigKey, Effect, Kind, Scope, TopicConfig, Update, broker_key, suggest,
+    table,
 };
 use klamm_metadata::{ConfigResource, ConfigResourceType, MetadataRecord, MetricsSubscription};
 use klamm_protocol::messages::alter_configs_request::{self, AlterConfigsRequest};
@@ -315,8 +315,8 @@ fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Resu
         ));
     }
     let current = after.get(name).cloned().or_else(|| key.default_value().map(|value| value.to_string()));
-    let mut items = list(key, current.as_deref().unwrap_or_default())?;
-    let operands = list(key, value)?;
+    let mut items = list(current.as_deref().unwrap_or_default());
+    let operands = list(value);
     match change.operation {
         Operation::Append => {
             for item in operands {
@@ -331,11 +331,9 @@ fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Resu
     Ok(())
 }
 
-fn list(key: &ConfigKey, text: &str) -> Result<Vec<String>, ApiError> {
-    match key.parse(text).map_err(invalid_config)? {
-        Value::List(items) => Ok(items),
-        other => Ok(vec![other.to_string()]),
-    }
+/// Only the result of an operation is validated, so that an invalid item can be subtracted.
+fn list(text: &str) -> Vec<&str> {
+    text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
 }
 
 fn find_key(scope: Scope, name: &str) -> Result<&'static ConfigKey, ApiError> {

@@ -270,9 +270,15 @@ impl Controller {
 
     /// Forwards a read-only request to the quorum leader. `None` if the leader is this node, unknown or unreachable.
     pub async fn pass_on<R: Request + Sync>(&self, request: &R) -> Option<R::Response> {
-        let leader = self.leader().borrow().clone();
+        let mut changes = self.leader();
+        let leader = changes.borrow_and_update().clone();
         let endpoint = leader.endpoint.filter(|_| self.forwards && leader.id != Some(self.node_id))?;
-        self.channel.call(&endpoint, self.client.as_deref(), R::KEY, request, decode_response::<R>).await.ok()
+        let call =
+            self.channel.call(&endpoint, self.client.as_deref(), R::KEY, request, decode_response::<R>);
+        tokio::select! {
+            response = call => response.ok(),
+            _ = changes.wait_for(|known| known.epoch != leader.epoch) => None,
+        }
     }
 
     /// Makes one attempt with the current leader, if there is one.

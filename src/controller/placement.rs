@@ -62,7 +62,8 @@ impl Rack {
 fn racks(image: &Image) -> Vec<Rack> {
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
     for broker in image.brokers().values() {
-        if broker.in_controlled_shutdown || is_cordoned(broker) {
+        // Fencing ends a controlled shutdown, although the flag stays until the broker registers again.
+        if (broker.in_controlled_shutdown && !broker.fenced) || is_cordoned(broker) {
             continue;
         }
         let rack = racks.entry(broker.rack.as_deref()).or_default();

@@ -46,10 +46,11 @@ pub(super) fn alter(
         let outcome = match (&allowed, &changes[..]) {
             (Err(denied), _) => Err(denied.clone().into()),
             (Ok(()), [change]) => decide(context, user, change),
-            _ => Err(ApiError::new(
-                ErrorCode::DuplicateResource,
-                "A user credential cannot be altered twice in the same request",
-            )),
+            // As in Kafka, an invalid first change takes precedence.
+            (Ok(()), changes) => decide(context, user, &changes[0]).and_then(|_| {
+                let why = "A user credential cannot be altered twice in the same request";
+                Err(ApiError::new(ErrorCode::DuplicateResource, why))
+            }),
         };
         let mut result = AlterUserScramCredentialsResult { user: user.clone(), ..Default::default() };
         match outcome {

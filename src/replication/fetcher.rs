@@ -44,6 +44,8 @@ const CANCEL_INTERVAL: Duration = Duration::from_secs(1);
 /// The initial backoff when leader and follower disagree about the leader. It doubles with each attempt.
 const LEADER_MISMATCH_BACKOFF: Duration = Duration::from_millis(10);
 const BACKOFF_DOUBLINGS_MAX: u32 = 10;
+/// Keeps a throttled fetcher from spinning if `replica.fetch.backoff.ms` is 0.
+const QUOTA_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// The commands for a fetcher.
 #[derive(Default)]
@@ -199,6 +201,9 @@ impl ReplicaFetcher {
                     self.session.touch(key);
                     self.has_unstored_starts |=
                         partition.following().is_some_and(|it| it.epoch > LeaderEpoch(0));
+                    if self.must_wait_for_quota(&partition) {
+                        self.delay(key);
+                    }
                     self.partitions.insert(key, partition);
                 }
                 Command::End(key) => {
@@ -217,6 +222,10 @@ impl ReplicaFetcher {
         let now = self.context.clock().elapsed();
         let due: Vec<Key> = self.delayed.iter().filter(|(_, at)| **at <= now).map(|(key, _)| *key).collect();
         for key in due {
+            if self.partitions.get(&key).is_some_and(|partition| self.must_wait_for_quota(partition)) {
+                self.delay_for(key, self.backoff().max(QUOTA_CHECK_INTERVAL_MIN));
+                continue;
+            }
             self.delayed.remove(&key);
             self.session.touch(key);
         }
@@ -502,14 +511,21 @@ impl ReplicaFetcher {
 
     /// Records the bytes of a throttled replica, and returns whether it must wait before fetching more.
     fn should_throttle(&self, partition: &Partition, bytes: usize) -> bool {
-        let node = self.context.identity().0;
-        let is_throttled = partition.config().follower_throttled.contains(partition.id().partition, node.0);
-        if !is_throttled || self.context.is_in_sync(partition) {
-            return false;
+        if self.is_throttled(partition) {
+            self.throttle.record(self.context.clock().elapsed_ms(), bytes);
         }
-        let now_ms = self.context.clock().elapsed_ms();
-        self.throttle.record(now_ms, bytes);
-        self.throttle.is_exceeded(now_ms, self.context.config().replication.follower_throttled_rate)
+        self.must_wait_for_quota(partition)
+    }
+
+    fn must_wait_for_quota(&self, partition: &Partition) -> bool {
+        let rate = || self.context.config().replication.follower_throttled_rate;
+        self.is_throttled(partition) && self.throttle.is_exceeded(self.context.clock().elapsed_ms(), rate())
+    }
+
+    fn is_throttled(&self, partition: &Partition) -> bool {
+        let node = self.context.identity().0;
+        partition.config().follower_throttled.contains(partition.id().partition, node.0)
+            && !self.context.is_in_sync(partition)
     }
 
     /// Handles OFFSET_OUT_OF_RANGE: queries the leader's log start and end offsets, and continues within them.

@@ -22,7 +22,9 @@ pub struct Fetchers {
 #[derive(Default)]
 struct Inner {
     workers: HashMap<(i32, usize), Worker>,
-    assigned: HashMap<Key, (i32, usize)>,
+    assigned: HashMap<Key, ((i32, usize), Arc<Partition>)>,
+    /// `num.replica.fetchers`, as of the last assignment.
+    fetchers: usize,
 }
 
 struct Worker {
@@ -37,11 +39,16 @@ impl Fetchers {
         Self { context, throttle, inner: Mutex::default() }
     }
 
-    /// Starts, stops or moves the fetching of partitions whose role has changed. Requires a tokio runtime.
+    /// Starts, stops or moves the fetching of partitions whose role has changed, and of all if
+    /// `num.replica.fetchers` has. Requires a tokio runtime.
     pub fn follow(&self, changed: &[Arc<Partition>]) {
         let fetchers = self.context.config().replication.fetchers;
         let mut inner = self.inner.lock();
-        for partition in changed {
+        let mut moved = Vec::new();
+        if std::mem::replace(&mut inner.fetchers, fetchers) != fetchers {
+            moved.extend(inner.assigned.values().map(|(_, partition)| Arc::clone(partition)));
+        }
+        for partition in moved.iter().chain(changed) {
             let key = key_of(partition);
             let following = partition.following().filter(|following| following.leader != BrokerId::NONE);
             inner.end(&key);
@@ -75,11 +82,11 @@ impl Inner {
         });
         worker.partitions += 1;
         worker.inbox.put(Command::Begin(Arc::clone(partition)));
-        self.assigned.insert(key, slot);
+        self.assigned.insert(key, (slot, Arc::clone(partition)));
     }
 
     fn end(&mut self, key: &Key) {
-        let Some(slot) = self.assigned.remove(key) else { return };
+        let Some((slot, _)) = self.assigned.remove(key) else { return };
         if let Some(worker) = self.workers.get_mut(&slot) {
             worker.partitions -= 1;
             worker.inbox.put(Command::End(*key));

@@ -50,6 +50,8 @@ pub struct Partitions {
     compacts: AtomicBool,
     /// Replicas in a different log directory than the image assigns.
     misplaced: Mutex<Vec<ReplicaDirectory>>,
+    /// The directories that AlterReplicaLogDirs has named for replicas that do not exist yet.
+    preferred: Mutex<HashMap<TopicPartition, Arc<LogDirectory>>>,
     /// Partitions whose role has changed.
     changed: Mutex<Vec<Arc<Partition>>>,
 }
@@ -100,6 +102,7 @@ impl Partitions {
             flushes_by_time: watch::Sender::new(false),
             compacts: AtomicBool::new(false),
             misplaced: Mutex::default(),
+            preferred: Mutex::default(),
             changed: Mutex::default(),
         };
         let settings: Settings = image
@@ -266,6 +269,11 @@ impl Partitions {
             let replica = ReplicaDirectory { topic_id: topic.id, partition: index, directory };
             self.misplaced.lock().push(replica);
         }
+    }
+
+    /// Has the replica created in `directory`, if it is assigned to this broker before the broker stops.
+    pub fn prefer_directory(&self, id: TopicPartition, directory: &Arc<LogDirectory>) {
+        self.preferred.lock().insert(id, Arc::clone(directory));
     }
 
     /// Watches the end offset of the last applied image.
@@ -556,7 +564,12 @@ impl Partitions {
     ) -> Slot {
         let options = LogOptions::new(settings, config.producer_id_expiration_ms);
         let assigned = registration.directory_of(self.node.0);
-        let directory = self.directories.log_dirs().find(|known| known.id() == Some(assigned));
+        let is_usable =
+            |it: &Arc<LogDirectory>| it.health().failure().is_none() && !self.directories.is_cordoned(it);
+        let preferred = self.preferred.lock().remove(id).filter(is_usable);
+        let directory = preferred
+            .as_ref()
+            .or_else(|| self.directories.log_dirs().find(|known| known.id() == Some(assigned)));
         let now_ms = self.clock.now_ms();
         let log = match directory {
             Some(directory) => directory.create_log(id.clone(), Some(topic.id), options, now_ms),

@@ -104,7 +104,9 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     decided::<CreateDelegationTokenRequest, _>(),
     decided::<RenewDelegationTokenRequest, _>(),
     decided::<ExpireDelegationTokenRequest, _>(),
-    named(ApiKey::DescribeDelegationToken, |broker, _, call| tokens::describe(&broker.core, &call)),
+    named(ApiKey::DescribeDelegationToken, |broker, _, call| {
+        tokens::describe(&broker.core.controller, &call)
+    }),
     named(ApiKey::DeleteGroups, |broker, _, call| groups::delete_groups(&broker.groups, call)),
     decided::<ElectLeadersRequest, _>(),
     named(ApiKey::IncrementalAlterConfigs, |broker, _, call| {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-/// The longest single delay, and so the longest time until a changed rate takes effect.
 const DELAY_MAX: Duration = Duration::from_secs(3_600);
 
 /// Shared by all tasks that the rate applies to. Idle time is not saved up.
@@ -10,11 +9,15 @@ const DELAY_MAX: Duration = Duration::from_secs(3_600);
 pub struct Throttle {
     /// When the bytes recorded so far are within the rate.
     paid_at: Duration,
+    bytes_per_second: f64,
 }
 
 impl Throttle {
-    /// Records that `bytes` were read or written, and returns how long to sleep from `now`.
+    /// Records that `bytes` were read or written, and returns how long to sleep from `now`. What was owed at another rate is forgiven.
     pub fn delay_for(&mut self, bytes: u64, bytes_per_second: f64, now: Duration) -> Duration {
+        if std::mem::replace(&mut self.bytes_per_second, bytes_per_second) != bytes_per_second {
+            self.paid_at = now;
+        }
         let seconds = bytes as f64 / bytes_per_second.max(f64::MIN_POSITIVE);
         let cost = Duration::try_from_secs_f64(seconds).unwrap_or(DELAY_MAX).min(DELAY_MAX);
         self.paid_at = self.paid_at.max(now).saturating_add(cost);

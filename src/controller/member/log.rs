@@ -30,6 +30,8 @@ use super::super::replay::io;
 
 /// Exists while this node must not vote.
 const VOTELESS_FILE: &str = "voteless";
+/// Exists while the log of a directory that klamm has formatted is empty. Without it, a new cluster has static voters.
+const DYNAMIC_VOTERS_FILE: &str = "dynamic-voters";
 
 const READ_BYTES: usize = 1 << 20;
 
@@ -54,6 +56,7 @@ pub(super) struct Opened {
     pub membership: Membership,
     pub local: ReplicaKey,
     pub may_vote: bool,
+    pub(super) wants_dynamic_voters: bool,
     /// The metadata that is known to be committed.
     pub image: Image,
 }
@@ -81,11 +84,17 @@ impl ReplicaLog {
         if found.is_new() || is_bare {
             replace_file(&*disk, &marker, b"").map_err(io(&marker))?;
         }
+        let dynamic_marker = dir.join(DYNAMIC_VOTERS_FILE);
         if found.is_new() {
+            replace_file(&*disk, &dynamic_marker, b"").map_err(io(&dynamic_marker))?;
             home.format(None)?;
         }
+        let wants_dynamic_voters = disk.stat(&dynamic_marker).map_err(io(&dynamic_marker))?.is_some();
         let may_vote = disk.stat(&marker).map_err(io(&marker))?.is_none();
         let mut log = Self { inner: home.open(replayed)?, dir, clock, part: None };
+        if wants_dynamic_voters && log.end_offset() > Offset::ZERO {
+            disk.remove_file(&dynamic_marker).map_err(io(&dynamic_marker))?;
+        }
         let mut membership = Membership::new(configured);
         let mut image = Image::default();
         if let Some(id) = replayed.snapshot {
@@ -99,7 +108,7 @@ impl ReplicaLog {
             Ok(())
         })?;
         let local = ReplicaKey::new(home.identity.node_id, home.identity.metadata_dir_id);
-        Ok(Opened { log, local, membership, may_vote, image })
+        Ok(Opened { log, local, membership, may_vote, wants_dynamic_voters, image })
     }
 
     /// Opens the log of a standalone node; a new directory is formatted with the node as its only voter, at `endpoint`.
@@ -138,7 +147,14 @@ impl ReplicaLog {
             membership.add_kraft_version(voters_offset, 1);
         }
         let log = Self { inner: home.open(replayed)?, dir, clock, part: None };
-        Ok(Opened { log, local, membership, may_vote: true, image: replayed.image.clone() })
+        Ok(Opened {
+            log,
+            local,
+            membership,
+            may_vote: true,
+            wants_dynamic_voters: false,
+            image: replayed.image.clone(),
+        })
     }
 
     /// A crash while installing a fetched snapshot can leave a log that diverges from it.

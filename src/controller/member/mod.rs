@@ -329,7 +329,10 @@ impl Member {
     fn publish(&mut self, image: Arc<Image>) {
         let kraft_version = self.quorum.membership().kraft_version_before(image.end_offset());
         self.shared.kraft_version.store(kraft_version, Ordering::Relaxed);
-        *self.shared.voter_ids.lock() = self.quorum.membership().voter_ids();
+        let voter_ids = self.quorum.membership().voter_ids();
+        if std::mem::replace(&mut *self.shared.voter_ids.lock(), voter_ids.clone()) != voter_ids {
+            tracing::info!(voters = ?voter_ids, "the voters of the quorum have changed");
+        }
         self.shared.publish(&image);
         let before = std::mem::replace(&mut self.image, image);
         if self.image.changes_broker_config(&before, self.node_id) {

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, mpsc};
+use std::thread::JoinHandle;
 
 use klamm_metadata::BrokerEndpoint;
 use klamm_net::outgoing::ConnectionOptions;
@@ -88,6 +89,22 @@ fn open_log(
     ReplicaLog::open(&home, found, configured.collect(), clock)
 }
 
+fn spawn_peers(
+    options: &ControllerOptions,
+    cluster: &MemberOptions,
+    shared: &Shared,
+    commands: &Commands,
+) -> Result<(peers::Peers, JoinHandle<()>), ControllerError> {
+    peers::spawn(
+        options.cluster_id.as_str().into(),
+        options.node_id,
+        duration_of_ms(cluster.settings.request_timeout_ms),
+        Arc::clone(&options.clock),
+        ConnectionOptions { traffic: Some(Arc::clone(&shared.tally.channel)), ..cluster.calls.clone() },
+        Arc::downgrade(commands),
+    )
+}
+
 impl Member {
     fn open(
         found: &FoundMetadata,
@@ -95,7 +112,8 @@ impl Member {
         cluster: Option<&MemberOptions>,
         commands: &Commands,
     ) -> Result<Self, ControllerError> {
-        let Opened { log, local, membership, may_vote, image } = open_log(found, options, cluster)?;
+        let Opened { log, local, membership, may_vote, wants_dynamic_voters, image } =
+            open_log(found, options, cluster)?;
         let shared = Shared::new(image, log.newest(), membership.kraft_version());
         *shared.voter_ids.lock() = membership.voter_ids();
         let is_member = cluster.is_some_and(|cluster| !cluster.is_alone);
@@ -115,23 +133,13 @@ impl Member {
         let epoch_ms = now_ms.saturating_sub(options.clock.elapsed_ms());
         let mut quorum =
             Quorum::open(log, quorum, now_ms).map_err(|failure| ControllerError::System(failure.0))?;
+        if !wants_dynamic_voters {
+            quorum.keep_static_voters();
+        }
         if cluster.is_some_and(|cluster| cluster.has_records) {
             quorum.forbid_new_cluster();
         }
-        let cluster_id: Arc<str> = options.cluster_id.as_str().into();
-        let peers = cluster.map(|cluster| {
-            peers::spawn(
-                Arc::clone(&cluster_id),
-                options.node_id,
-                duration_of_ms(cluster.settings.request_timeout_ms),
-                Arc::clone(&options.clock),
-                ConnectionOptions {
-                    traffic: Some(Arc::clone(&shared.tally.channel)),
-                    ..cluster.calls.clone()
-                },
-                Arc::downgrade(commands),
-            )
-        });
+        let peers = cluster.map(|cluster| spawn_peers(options, cluster, &shared, commands));
         let image = shared.image.load_full();
         Ok(Self {
             quorum,
@@ -143,7 +151,7 @@ impl Member {
             bootstrap: found.bootstrap.clone().unwrap_or_else(|| feature_records().collect()),
             static_config: Arc::clone(&options.config),
             node_id: options.node_id,
-            cluster_id,
+            cluster_id: options.cluster_id.as_str().into(),
             clock: Arc::clone(&options.clock),
             epoch_ms,
             own_voter: own_voter(options, cluster),

@@ -346,6 +346,10 @@ impl<L: QuorumLog> Quorum<L> {
         {
             self.send(now_ms, key.id, endpoint, Request::EndEpoch(end.clone()));
         }
+        // The next leader announces itself only to voters.
+        if !self.may_stand() {
+            self.discover_leader(now_ms);
+        }
         Ok(())
     }
 

@@ -154,7 +154,8 @@ impl<L: QuorumLog> Quorum<L> {
                     };
                     key.filter(|key| !key.directory_id.is_zero()).map(|key| Voter { key, ..voter.clone() })
                 };
-                (self.log.end_offset() == Offset::ZERO).then(|| voters.iter().map(meet).collect())?
+                let is_new = self.forms_dynamic_quorum && self.log.end_offset() == Offset::ZERO;
+                is_new.then(|| voters.iter().map(meet).collect())?
             }
         }
     }

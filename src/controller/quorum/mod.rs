@@ -155,6 +155,8 @@ pub struct Quorum<L> {
     may_vote: bool,
     /// Whether it takes part in forming a new cluster while its log is empty.
     may_form_cluster: bool,
+    /// Whether a cluster that it forms stores its voters in the log.
+    forms_dynamic_quorum: bool,
     /// This node is configured as a voter, but another of its directories holds that place or was just removed from it.
     reclaims_voter_id: bool,
     /// The voters seen with an empty log while this node could not vote.
@@ -181,6 +183,7 @@ impl<L: QuorumLog> Quorum<L> {
             settings: options.settings,
             may_vote: options.may_vote,
             may_form_cluster: true,
+            forms_dynamic_quorum: true,
             reclaims_voter_id: false,
             met: std::collections::BTreeMap::new(),
             role: Role::Unattached { election_deadline_ms: 0 },
@@ -245,6 +248,11 @@ impl<L: QuorumLog> Quorum<L> {
     /// must not form an empty cluster, in which no partition would belong to a topic.
     pub fn forbid_new_cluster(&mut self) {
         self.may_form_cluster = false;
+    }
+
+    /// Has a cluster that this node forms start at `kraft.version` 0, as Kafka's tool has formatted it.
+    pub fn keep_static_voters(&mut self) {
+        self.forms_dynamic_quorum = false;
     }
 
     /// Handles the response to, or the failure of, a request of this node.

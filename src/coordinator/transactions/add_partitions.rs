@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use klamm_metadata::Image;
 use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
 use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
 use klamm_protocol::messages::add_partitions_to_txn_request::{
@@ -73,6 +74,29 @@ pub(super) fn result_of(
     }
 }
 
+/// The result if a partition is unknown or not authorized. None is added then, because a transaction that lacks a
+/// partition would not be atomic.
+pub fn reject_partitions(
+    image: &Image,
+    request: &AddPartitionsToTxnTransaction,
+    unauthorized: &[Str],
+) -> Option<AddPartitionsToTxnResult> {
+    let rejected = |topic: &Str, partition: i32| {
+        if unauthorized.contains(topic) {
+            Some(ErrorCode::TopicAuthorizationFailed)
+        } else if image.partition(topic, partition).is_none() {
+            Some(ErrorCode::UnknownTopicOrPartition)
+        } else {
+            None
+        }
+    };
+    let mut topics = request.topics.iter();
+    let has_any =
+        topics.any(|topic| topic.partitions.iter().any(|index| rejected(&topic.name, *index).is_some()));
+    let code_of = |topic: &Str, index| rejected(topic, index).unwrap_or(ErrorCode::OperationNotAttempted);
+    has_any.then(|| result_of(request, code_of))
+}
+
 impl State {
     pub(super) fn add_partitions(
         &mut self,
@@ -81,25 +105,12 @@ impl State {
         request: &AddPartitionsToTxnTransaction,
         unauthorized: &[Str],
     ) -> Result<AddPartitionsToTxnResult, ErrorCode> {
-        let image = step.context.image;
-        let rejected = |topic: &Str, partition: i32| {
-            if unauthorized.contains(topic) {
-                Some(ErrorCode::TopicAuthorizationFailed)
-            } else if image.partition(topic, partition).is_none() {
-                Some(ErrorCode::UnknownTopicOrPartition)
-            } else {
-                None
-            }
-        };
+        if let Some(rejection) = reject_partitions(step.context.image, request, unauthorized) {
+            return Ok(rejection);
+        }
         let mut requested = request.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| (topic.name.clone(), *partition)).collect::<Vec<_>>()
         });
-        // All or none: a transaction that lacks a partition would not be atomic.
-        if requested.clone().any(|(topic, partition)| rejected(&topic, partition).is_some()) {
-            return Ok(result_of(request, |topic, partition| {
-                rejected(topic, partition).unwrap_or(ErrorCode::OperationNotAttempted)
-            }));
-        }
         if request.verify_only {
             let known =
                 self.verified(&request.transactional_id, request.producer_id, request.producer_epoch)?;

@@ -45,7 +45,7 @@ mod transaction;
 #[cfg(test)]
 mod tests;
 
-pub use add_partitions::{join_results, split_request};
+pub use add_partitions::{join_results, reject_partitions, split_request};
 pub use api::{
     ClientRequest, Effects, Marker, MarkerId, MarkerResponse, MarkerResult, Partition, Request, Response,
     StepContext,

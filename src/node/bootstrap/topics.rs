@@ -68,7 +68,7 @@ async fn create(
     if requested.is_empty() {
         return (waiting, rejected);
     }
-    let topics = requested.iter().map(creatable).collect();
+    let topics = requested.iter().map(|topic| creatable(core, topic)).collect();
     let request = CreateTopicsRequest { topics, ..CreateTopicsRequest::default() };
     let response = core.controller.create_topics(request).await;
     core.metadata_applied().await;
@@ -147,7 +147,8 @@ fn exists(
     Ok(true)
 }
 
-fn creatable(topic: &BootstrapTopic) -> CreatableTopic {
+fn creatable(core: &Core, topic: &BootstrapTopic) -> CreatableTopic {
+    let (partitions, replicas) = core.config().new_topic_size();
     let setting = |(name, value): (&String, &String)| CreatableTopicConfig {
         name: name.as_str().into(),
         value: Some(Str::from(value.as_str())),
@@ -155,8 +156,8 @@ fn creatable(topic: &BootstrapTopic) -> CreatableTopic {
     };
     CreatableTopic {
         name: topic.name.as_str().into(),
-        num_partitions: topic.partitions.unwrap_or(-1),
-        replication_factor: topic.replicas.unwrap_or(-1),
+        num_partitions: topic.partitions.unwrap_or(partitions),
+        replication_factor: topic.replicas.unwrap_or(replicas),
         configs: topic.settings.iter().map(setting).collect(),
         ..CreatableTopic::default()
     }

@@ -201,9 +201,10 @@ async fn run_controller(
         metrics_listener.show(MetricsSource::of_controller(node_id, controller, directories, certificates));
     }
     let waiting = leaderless::watch(controller.clone(), config, calls.controllers);
+    let settings = Arc::clone(&certificates).follow_metadata(controller.clone());
     let certificates = certificates.watch(Arc::clone(&clock));
     let background = async move {
-        tokio::join!(waiting, authenticator.refresh_keys(), certificates);
+        tokio::join!(waiting, authenticator.refresh_keys(), certificates, settings);
     };
     Ok(RunningController::start(registration, controller, background, listener, &clock, metrics_listener))
 }

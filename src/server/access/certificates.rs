@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::{BrokerConfig, ListenerTls};
+use klamm_controller::Controller;
 use klamm_net::outgoing::ConnectionOptions;
 use klamm_net::tls::{TlsClient, TlsError, TlsServer};
 use klamm_types::{Clock, SystemClock};
@@ -160,6 +161,18 @@ impl Certificates {
             let files = stamps(tls);
             *made = Loaded { tls: tls.clone(), seen: files.clone(), files };
             self.reload(name, tls);
+        }
+    }
+
+    /// Applies the dynamic TLS settings of a node that has no broker to do that.
+    pub async fn follow_metadata(self: Arc<Self>, controller: Controller) {
+        let mut changes = controller.changes();
+        while !self.is_empty() {
+            let image = Arc::clone(&changes.borrow_and_update());
+            self.follow(&controller.broker_config());
+            if changes.wait_for(|next| !next.shares_configs_with(&image)).await.is_err() {
+                return;
+            }
         }
     }
 

@@ -7,6 +7,7 @@ pub(crate) mod validation;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use klamm_config::BrokerConfig;
@@ -38,6 +39,8 @@ pub struct Core {
     /// In the broker of a command, each log as it was at the start, by topic id and partition.
     pub(crate) command_start: Option<BTreeMap<(Uuid, i32), LogAtStart>>,
     pub(crate) config: ArcSwap<BrokerConfig>,
+    /// Notified after `config` has changed.
+    pub(crate) reconfigured: watch::Sender<()>,
     pub(crate) stopping: watch::Sender<bool>,
 }
 
@@ -122,6 +125,16 @@ impl Core {
         let mut stopping = self.stopping.subscribe();
         // The sender lives in `self`.
         let _ = stopping.wait_for(|stopping| *stopping).await;
+    }
+
+    /// Waits for a time that was derived from `config`, unless the configuration changes or the broker begins to stop.
+    pub(crate) async fn pause(&self, time: Duration, config: &Arc<BrokerConfig>) {
+        let mut reconfigured = self.reconfigured.subscribe();
+        tokio::select! {
+            () = self.clock.wait(time) => {}
+            _ = reconfigured.wait_for(|()| !Arc::ptr_eq(config, &self.config.load())) => {}
+            () = self.stopping() => {}
+        }
     }
 
     pub(crate) fn is_stopping(&self) -> bool {

@@ -173,16 +173,22 @@ fn begin_move(
     if core.directories.is_cordoned(directory) {
         return Err(failure(ErrorCode::InvalidReplicaAssignment, format!("{path} is cordoned")));
     }
-    let partition = core.partition(topic, index).map_err(|code| match code {
-        ErrorCode::NotLeaderOrFollower => {
-            failure(ErrorCode::ReplicaNotAvailable, "this broker has no replica of the partition".to_owned())
+    let partition = core.partition(topic, index).map_err(|code| {
+        // `kafka-reassign-partitions` names the directory before it adds the replica.
+        core.partitions.prefer_directory(id, directory);
+        match code {
+            ErrorCode::NotLeaderOrFollower => failure(
+                ErrorCode::ReplicaNotAvailable,
+                "this broker has no replica of the partition".to_owned(),
+            ),
+            code => code.into(),
         }
-        code => code.into(),
     })?;
     let under_way = partition.future_directory();
     let is_there = **partition.directory() == *directory.path();
     if is_there || under_way.as_deref().is_some_and(|to| to != directory.path()) {
         if let Some(mut other) = partition.cancel_move() {
+            mover.enqueue(&partition);
             core.partitions.remove_log(&mut other).map_err(PartitionError::from)?;
         }
     } else if under_way.is_some() {

@@ -113,8 +113,13 @@ fn respond(core: &Core, call: &Call, request: &MetadataRequest, rejected: &[Topi
             topic.error_code = ErrorCode::TopicAuthorizationFailed.code();
         }
     }
+    let brokers = brokers(&image, call);
+    if call.version == 0 {
+        let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        partitions.for_each(|partition| omit_unavailable(partition, &brokers));
+    }
     let mut response = MetadataResponse {
-        brokers: brokers(&image, call),
+        brokers,
         cluster_id: text(core.cluster_id.clone()),
         controller_id: controller_id(core, &image),
         topics,
@@ -124,6 +129,16 @@ fn respond(core: &Core, call: &Call, request: &MetadataRequest, rejected: &[Topi
         response.cluster_authorized_operations = cluster_operations(authorization);
     }
     response
+}
+
+/// Clients of version 0 expect an address for every replica.
+fn omit_unavailable(partition: &mut MetadataResponsePartition, brokers: &[MetadataResponseBroker]) {
+    let is_listed = |id: &i32| brokers.iter().any(|broker| broker.node_id == *id);
+    if partition.error_code == 0 && !partition.replica_nodes.iter().all(is_listed) {
+        partition.error_code = ErrorCode::ReplicaNotAvailable.code();
+    }
+    partition.replica_nodes.retain(is_listed);
+    partition.isr_nodes.retain(is_listed);
 }
 
 /// The broker that clients should treat as the controller. Any unfenced broker will do, because it forwards.

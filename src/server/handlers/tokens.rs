@@ -17,7 +17,6 @@ use klamm_security::TokenKey;
 use klamm_security::authorization::{Operation, ResourceType};
 
 use super::decided::ControllerRequest;
-use crate::core::Core;
 use crate::request::call::{Call, code};
 
 /// The first version of both responses that names the token's requester.
@@ -34,7 +33,7 @@ impl ControllerRequest for CreateDelegationTokenRequest {
     }
 }
 
-pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
+pub fn describe(controller: &Controller, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeDelegationTokenRequest = call.decode()?;
     let rejected = |error| {
         let error_code = code(error);
@@ -43,7 +42,7 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     if !call.peer.principal.allows_token_requests() {
         return rejected(ErrorCode::DelegationTokenRequestNotAllowed);
     }
-    let Some(key) = core.controller.token_key() else {
+    let Some(key) = controller.token_key() else {
         return rejected(ErrorCode::DelegationTokenAuthDisabled);
     };
     let owners = request.owners.map(|owners| {
@@ -60,7 +59,7 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
                     .allows(Operation::Describe, (ResourceType::DelegationToken, &token.token_id))
                 || call.authorization.allows(Operation::DescribeTokens, (ResourceType::User, &token.owner)))
     };
-    let image = core.image();
+    let image = controller.image();
     let tokens = image.delegation_tokens().values().filter(is_seen);
     let tokens = tokens.map(|token| described(token, &key, call.version)).collect();
     Ok(call.reply(&DescribeDelegationTokenResponse { tokens, ..Default::default() }))

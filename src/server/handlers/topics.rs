@@ -10,16 +10,14 @@ use tracing::{info, warn};
 use crate::core::Core;
 use crate::request::call::Call;
 
-/// Stands for the broker's default.
-const BROKER_DEFAULT: i32 = -1;
-
 /// Creates topics with the broker's defaults. A topic that could not be created is still missing from the image, which
 /// the response then reports.
 pub async fn create_automatically(core: &Arc<Core>, call: &Call, names: Vec<TopicName>) {
+    let (num_partitions, replication_factor) = core.config().new_topic_size();
     let topic = |name: TopicName| CreatableTopic {
         name: Str::from(name.as_str()),
-        num_partitions: BROKER_DEFAULT,
-        replication_factor: -1,
+        num_partitions,
+        replication_factor,
         ..CreatableTopic::default()
     };
     let topics = names.into_iter().map(topic).collect();

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_coordinator::transactions::{Request, Response, join_results, split_request};
+use klamm_coordinator::transactions::{Request, Response, join_results, reject_partitions, split_request};
 use klamm_net::Reply;
 use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
 use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
@@ -110,9 +110,14 @@ pub fn add_partitions_to_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, 
         let names = transaction.topics.iter().map(|topic| &topic.name);
         let denied =
             names.filter(|name| allowed.is_ok() && authorization.topic(Operation::Write, name).is_err());
-        let unauthorized = denied.map(Str::detached).collect();
+        let unauthorized: Vec<Str> = denied.map(Str::detached).collect();
+        // As in Kafka, also a broker that is not the coordinator reports these.
+        let rejection = reject_partitions(&broker.core.image(), &transaction, &unauthorized);
         let request = Request::AddPartitions { transaction, unauthorized };
-        let pending = broker.transactions.submit(allowed, client.clone(), version, request.clone());
+        let pending = match rejection.filter(|_| allowed.is_ok()) {
+            Some(rejection) => PendingOutcome::Now(Ok(Response::AddPartitions(rejection))),
+            None => broker.transactions.submit(allowed, client.clone(), version, request.clone()),
+        };
         (request, pending)
     };
     let submitted = split_request(request, version).into_iter().map(submit).collect();

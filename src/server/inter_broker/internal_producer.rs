@@ -56,13 +56,14 @@ async fn write_here(core: &Core, topic: &str, index: i32, mut records: Bytes) ->
     until_safe(core, &partition, &accepted.durability, deadline).await
 }
 
-/// Creates a topic with these settings and the cluster's defaults. An existing topic is not an error.
+/// Creates a topic with these settings and the broker's defaults. An existing topic is not an error.
 pub async fn ensure_topic(core: &Core, topic: &str, settings: &[(&str, &str)]) -> Result<(), ErrorCode> {
+    let (num_partitions, replication_factor) = core.config().new_topic_size();
     let topic = CreatableTopic {
         name: topic.into(),
         configs: settings.iter().map(|(name, value)| setting(name, value)).collect(),
-        num_partitions: -1,
-        replication_factor: -1,
+        num_partitions,
+        replication_factor,
         ..CreatableTopic::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };

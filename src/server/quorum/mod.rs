@@ -60,7 +60,7 @@ pub(super) use voters::{add, describe, remove};
 use crate::access::authentication::Authenticator;
 use crate::api_table::{ApiTable, anyone, decided, named, needs};
 use crate::handlers::decided::ControllerAccess;
-use crate::handlers::{acls, api_versions, sasl, users};
+use crate::handlers::{acls, api_versions, sasl, tokens, users};
 use crate::request::session::Session;
 
 /// The state behind the controller listener.
@@ -96,6 +96,7 @@ static APIS: ApiTable<ControllerService> = ApiTable::new(&[
     decided::<CreateDelegationTokenRequest, _>(),
     decided::<RenewDelegationTokenRequest, _>(),
     decided::<ExpireDelegationTokenRequest, _>(),
+    named(ApiKey::DescribeDelegationToken, |service, _, call| tokens::describe(&service.controller, &call)),
     decided::<ElectLeadersRequest, _>(),
     decided::<IncrementalAlterConfigsRequest, _>(),
     decided::<AlterPartitionReassignmentsRequest, _>(),

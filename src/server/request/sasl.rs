@@ -15,6 +15,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_net::frames::REQUEST_BYTES_MIN;
 use klamm_net::{Peer, Piece, Reply, RequestOutcome, Unauthenticated};
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
 use klamm_protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
@@ -171,6 +173,11 @@ impl SaslSession {
         let Authenticating { mechanism, exchange, is_bare, before } = proving;
         let (call, token) = if is_bare {
             (None, frame.clone())
+        } else if let Ok((call, _)) = read::<ApiVersionsRequest>(peer, frame) {
+            let error_code = ErrorCode::IllegalSaslState.code();
+            let response = call.respond(&ApiVersionsResponse { error_code, ..Default::default() });
+            return self
+                .reject(response, "unexpected ApiVersions request during SASL authentication".to_owned());
         } else {
             match read::<SaslAuthenticateRequest>(peer, frame) {
                 Ok((call, request)) => (Some(call), request.auth_bytes),

@@ -61,6 +61,7 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
         directories: Arc::clone(directories),
         inter_broker_options: options.calls.brokers.clone(),
         config: ArcSwap::new(config),
+        reconfigured: watch::Sender::new(()),
         stopping: watch::Sender::new(false),
     }))
 }

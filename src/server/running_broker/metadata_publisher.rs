@@ -1,9 +1,10 @@
 //! The task that applies each new metadata image to the broker, like Kafka's `BrokerMetadataPublisher`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_config::{BrokerConfig, consequence_for_topics};
-use klamm_metadata::Image;
+use klamm_config::{BrokerConfig, Scope, consequence_for_topics, without_effect};
+use klamm_metadata::{ConfigResourceType, Image};
 use klamm_net::quotas::ConnectionQuotas;
 use klamm_replication::Fetchers;
 use klamm_security::quotas::AddressRates;
@@ -20,11 +21,15 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
     let mut changes = broker.core.controller.changes();
     let fetchers = Fetchers::new(Arc::new(BrokerFetcherContext(Arc::clone(&broker.core))));
     let mut previous: Option<Arc<Image>> = None;
+    let mut reported = BTreeSet::new();
     loop {
         let image = Arc::clone(&changes.borrow_and_update());
         // An idle cluster has a new image for every no-op record.
         let same_configs =
             previous.replace(Arc::clone(&image)).is_some_and(|it| it.shares_configs_with(&image));
+        if !same_configs {
+            warn_of_settings_without_effect(&image, &mut reported);
+        }
         let worker = Arc::clone(&broker);
         let quotas = quotas.clone();
         let applied = spawn_blocking(move || {
@@ -44,7 +49,9 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
                 worker.core.directories.cordon(config.cordoned_log_dirs());
                 config
             };
-            worker.core.config.store(Arc::clone(&config));
+            if !Arc::ptr_eq(&worker.core.config.swap(Arc::clone(&config)), &config) {
+                worker.core.reconfigured.send_replace(());
+            }
             worker.core.controller.note_cordoned_directories(worker.core.directories.cordoned_ids());
             if worker.quotas.follow(image.client_quotas()) {
                 quotas.set_address_rates(AddressRates::of(image.client_quotas()));
@@ -71,6 +78,25 @@ pub(super) fn limit_connections(quotas: &ConnectionQuotas, config: &BrokerConfig
     match connection_limits::of(config) {
         Ok(limits) => quotas.set_limits(limits),
         Err(error) => warn!("{error}"),
+    }
+}
+
+/// Warns once about each key, however many topics or groups set it.
+fn warn_of_settings_without_effect(image: &Image, reported: &mut BTreeSet<String>) {
+    for resource in image.config_resources() {
+        let scope = match ConfigResourceType::from_id(resource.type_id) {
+            Some(ConfigResourceType::Broker) => Scope::Broker,
+            Some(ConfigResourceType::Topic) => Scope::Topic,
+            Some(ConfigResourceType::Group) => Scope::Group,
+            _ => continue,
+        };
+        for (name, value) in image.configs(resource).iter() {
+            if let Some(warning) = without_effect(scope, name, value)
+                && reported.insert(name.clone())
+            {
+                warn!("{warning}");
+            }
+        }
     }
 }
 

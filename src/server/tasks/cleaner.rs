@@ -64,9 +64,10 @@ pub async fn run(core: Arc<Core>) {
         }
         let backoff = duration_of_ms(config.cleaner.backoff_ms);
         tokio::select! {
+            biased;
             () = core.stopping() => break,
             Some(_) = running.join_next(), if !running.is_empty() => {}
-            () = core.clock.wait(backoff.max(Duration::from_millis(1))) => {}
+            () = core.pause(backoff.max(Duration::from_millis(1)), &config) => {}
         }
     }
     while running.join_next().await.is_some() {}
@@ -106,6 +107,7 @@ fn threads(config: &CleanerConfig) -> usize {
 async fn clean(cleaner: Arc<Cleaner>, job: Job) {
     let mut job = job;
     loop {
+        let config = cleaner.core.config();
         let worker = Arc::clone(&cleaner);
         let worked = spawn_blocking(move || {
             let pause = worker.work(&mut job);
@@ -119,10 +121,7 @@ async fn clean(cleaner: Arc<Cleaner>, job: Job) {
             Err(error) => return error!("the log cleaner panicked: {error}"),
         };
         if let Pause::Rest(rest) = pause {
-            tokio::select! {
-                () = cleaner.core.stopping() => {}
-                () = cleaner.core.clock.wait(rest) => {}
-            }
+            cleaner.core.pause(rest, &config).await;
             continue;
         }
         let finisher = Arc::clone(&cleaner);

@@ -21,7 +21,7 @@ use crate::core::Core;
 /// The bytes copied per step.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// The partitions whose moves have begun, in order.
+/// The partitions whose moves have begun or were cancelled, in order.
 pub type Mover = PartitionQueue;
 
 enum Step {
@@ -39,7 +39,7 @@ pub async fn run(core: Arc<Core>, mover: Arc<Mover>) {
     resumed.for_each(|partition| mover.enqueue(&partition));
     loop {
         while let Some(partition) = mover.next() {
-            carry_out(&core, &partition).await;
+            carry_out(&core, &mover, &partition).await;
             if core.is_stopping() {
                 return;
             }
@@ -57,9 +57,9 @@ fn assignment(core: &Core, partition: &Partition) -> Option<ReplicaDirectory> {
 }
 
 /// Moves one replica, or logs why it cannot.
-async fn carry_out(core: &Arc<Core>, partition: &Arc<Partition>) {
+async fn carry_out(core: &Arc<Core>, mover: &Mover, partition: &Arc<Partition>) {
     let begun = core.clock.elapsed();
-    match copy_and_swap(core, partition).await {
+    match copy_and_swap(core, mover, partition).await {
         Ok(true) => {
             let took_ms = (core.clock.elapsed() - begun).as_millis();
             let directory = partition.directory();
@@ -79,14 +79,20 @@ async fn carry_out(core: &Arc<Core>, partition: &Arc<Partition>) {
 }
 
 /// Returns `false` if the move was cancelled meanwhile.
-async fn copy_and_swap(core: &Arc<Core>, partition: &Arc<Partition>) -> Result<bool, StorageError> {
+async fn copy_and_swap(
+    core: &Arc<Core>,
+    mover: &Mover,
+    partition: &Arc<Partition>,
+) -> Result<bool, StorageError> {
     loop {
         let worker = Arc::clone(core);
         let moved = Arc::clone(partition);
+        let config = core.config();
         match blocking(move || copy(&worker, &moved)).await? {
+            Step::Rest(_) if core.is_stopping() => return Ok(false),
             Step::Rest(rest) => tokio::select! {
-                () = core.clock.wait(rest) => {}
-                () = core.stopping() => return Ok(false),
+                () = core.pause(rest, &config) => {}
+                () = cancelled(mover, partition) => return Ok(false),
             },
             Step::Near => break,
             Step::Gone => return Ok(false),
@@ -107,6 +113,12 @@ async fn copy_and_swap(core: &Arc<Core>, partition: &Arc<Partition>) -> Result<b
         let _ = core.controller.assign_directories(vec![here]).await;
     }
     swapped
+}
+
+async fn cancelled(mover: &Mover, partition: &Partition) {
+    while partition.is_moving() {
+        mover.filled().await;
+    }
 }
 
 fn copy(core: &Core, partition: &Partition) -> Result<Step, StorageError> {

@@ -2,7 +2,7 @@
 
 mod discovery;
 mod group_memory;
-mod groups;
+pub mod groups;
 mod kafka_groups;
 pub mod share_groups;
 mod share_records;

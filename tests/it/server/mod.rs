@@ -3,6 +3,7 @@
 mod config_describe;
 mod config_table;
 mod crashes;
+mod effects;
 mod kill;
 mod local_settings;
 pub mod metrics;

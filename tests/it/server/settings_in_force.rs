@@ -7,18 +7,13 @@ use std::fs;
 use klamm_config::Layers;
 use klamm_metadata::MetadataRecord;
 use klamm_protocol::messages::config_record::ConfigRecord;
-use klamm_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
+use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 
 use crate::cluster::kafka_metadata::{append_batch, remove_guards};
 use crate::storage::adoption::{LOG, copy_of, deleted_besides, hasty, records};
-use crate::support::in_process::{TestBroker, name_of};
+use crate::support::in_process::{BROKER, TOPIC, TestBroker, name_of, setting};
 use crate::support::ports::free_port;
 use crate::support::{Server, klamm, run};
-
-const TOPIC: i8 = 2;
-const BROKERS: i8 = 4;
 
 /// A directory that Kafka has left, with records of 2023, and with these settings besides.
 fn kafka_directory(settings: &[(i8, &str, &str, &str)]) -> tempfile::TempDir {
@@ -75,12 +70,12 @@ async fn what_kafka_kept_by_the_settings_of_all_brokers_is_kept() {
     for beside in [("log.cleaner.min.cleanable.ratio", "0.5f"), ("message.max.bytes", "1MiB")] {
         let copy = kafka_directory(&[
             sentinel,
-            (BROKERS, "", "log.retention.ms", "-1"),
-            (BROKERS, "", beside.0, beside.1),
+            (BROKER, "", "log.retention.ms", "-1"),
+            (BROKER, "", beside.0, beside.1),
         ]);
         assert_eq!(deleted_besides(copy.path(), kafkas_file()).await, none, "{beside:?}");
     }
-    let copy = kafka_directory(&[sentinel, (BROKERS, "", "log.retention.ms", "for ever")]);
+    let copy = kafka_directory(&[sentinel, (BROKER, "", "log.retention.ms", "for ever")]);
     assert_eq!(deleted_besides(copy.path(), kafkas_file()).await, none);
 }
 
@@ -96,7 +91,7 @@ fn a_setting_that_cannot_be_read_is_named_once_and_can_be_set_anew() {
     let copy = kafka_directory(&[
         (TOPIC, "codec-zstd", "retention.ms", "P1000D"),
         (TOPIC, "codec-zstd", "compression.type", "brotli"),
-        (BROKERS, "", "log.cleaner.backoff.ms", "soon"),
+        (BROKER, "", "log.cleaner.backoff.ms", "soon"),
     ]);
     let log = log_while(&["-d", copy.path().to_str().unwrap()], |address| {
         let configs = |action: &str, rest: &[&str]| {
@@ -159,36 +154,26 @@ fn a_node_names_the_voter_that_it_waits_for() {
     assert!(line.contains(&silent) && line.contains(" 1@"), "a broker alone waits for both: {line}");
 }
 
-fn set(resource_type: i8, resource: &str, name: &str, value: &str) -> AlterConfigsResource {
-    let config = AlterableConfig { name: name.into(), value: Some(value.into()), ..Default::default() };
-    AlterConfigsResource {
-        resource_type,
-        resource_name: resource.into(),
-        configs: vec![config],
-        ..Default::default()
-    }
-}
-
 #[tokio::test]
 async fn changes_of_brokers_are_judged_as_kafka_judges_them() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
-    let mut codes = async |resources: Vec<AlterConfigsResource>| -> Vec<&'static str> {
+    let mut codes = async |resources| -> Vec<&'static str> {
         let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
         let reply = client.call_latest(&request).await;
         reply.responses.iter().map(|response| name_of(response.error_code)).collect()
     };
     for rate in ["leader.replication.throttled.rate", "follower.replication.throttled.rate"] {
-        assert_eq!(codes(vec![set(BROKERS, "", rate, "1000")]).await, ["NONE"], "{rate}, for all brokers");
+        assert_eq!(codes(vec![setting(BROKER, "", rate, "1000")]).await, ["NONE"], "{rate}, for all brokers");
     }
     for limit in ["max.connections", "max.connections.per.ip"] {
-        assert_eq!(codes(vec![set(BROKERS, "", limit, "0")]).await, ["INVALID_REQUEST"], "{limit}");
+        assert_eq!(codes(vec![setting(BROKER, "", limit, "0")]).await, ["INVALID_REQUEST"], "{limit}");
     }
     let twice = vec![
-        set(TOPIC, "t", "retention.ms", "5"),
-        set(BROKERS, "", "message.max.bytes", "5000"),
-        set(TOPIC, "t", "max.message.bytes", "6"),
+        setting(TOPIC, "t", "retention.ms", "5"),
+        setting(BROKER, "", "message.max.bytes", "5000"),
+        setting(TOPIC, "t", "max.message.bytes", "6"),
     ];
     assert_eq!(codes(twice).await, ["INVALID_REQUEST", "NONE", "INVALID_REQUEST"]);
     let configs = run(klamm().args(["configs", "get", "topic:t", "-d"]).arg(broker.dir())).succeeded();

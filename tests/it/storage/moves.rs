@@ -17,7 +17,7 @@ use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use klamm_protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 
-use crate::support::in_process::{Client, TestBroker, batch, idempotent, name_of};
+use crate::support::in_process::{BROKER, Client, TestBroker, batch, idempotent, name_of};
 use crate::support::{Deadline, Server, eventually};
 
 const RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
@@ -180,6 +180,33 @@ async fn a_move_that_a_stop_interrupts_goes_on_at_the_next_start() {
     let mut client = broker.connect();
     arrived(&mut client, &there).await;
     assert_eq!(client.read_all("t", 0).await, before);
+}
+
+#[tokio::test]
+async fn a_move_speeds_up_when_its_throttle_is_lifted() {
+    let broker = TestBroker::with(2, &[(RATE, "1")]).await;
+    let mut client = broker.connect();
+    client.create_topic("t", 1, &[]).await;
+    let (_, there) = here_and_there(&broker);
+    for _ in 0..8 {
+        assert_eq!(client.produce("t", 0, batch([&vec![7_u8; 700_000][..]])).await.error_code, 0);
+    }
+    assert_eq!(move_to(&mut client, "t", 0, &there).await, "NONE");
+    eventually("the move has begun", async || replicas(&mut client).await.iter().any(|it| it.2 && it.1 < 8))
+        .await;
+    assert_eq!(client.set(BROKER, "1", RATE, "1000000000").await, "NONE");
+    arrived(&mut client, &there).await;
+}
+
+#[tokio::test]
+async fn a_replica_is_created_in_the_directory_that_was_named_before() {
+    let broker = TestBroker::with(2, &[]).await;
+    let mut client = broker.connect();
+    for partition in 0..4 {
+        assert_ne!(move_to(&mut client, "t", partition, broker.dir_at(1)).await, "NONE");
+    }
+    client.create_topic("t", 4, &[]).await;
+    assert!((0..4).all(|partition| broker.dir_at(1).join(format!("t-{partition}")).exists()));
 }
 
 async fn produce_small(client: &mut Client, count: usize) {

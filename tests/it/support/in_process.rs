@@ -12,6 +12,9 @@ use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klamm_protocol::messages::produce_response::PartitionProduceResponse;
 use klamm_protocol::{Decoder, ErrorCode, Records, Request, Str};
@@ -23,6 +26,11 @@ use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
+
+/// The resource types of settings.
+pub const TOPIC: i8 = 2;
+pub const BROKER: i8 = 4;
+pub const GROUP: i8 = 32;
 
 /// Puts a disk over another.
 type Wrap = dyn Fn(Arc<dyn Disk>) -> Arc<dyn Disk>;
@@ -275,10 +283,27 @@ impl Client {
         response.topics[0].topic_id
     }
 
+    /// Sets a key at run time, and returns the error's name.
+    pub async fn set(&mut self, resource_type: i8, resource: &str, name: &str, value: &str) -> &'static str {
+        let resources = vec![setting(resource_type, resource, name, value)];
+        let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
+        name_of(self.call_latest(&request).await.responses[0].error_code)
+    }
+
     /// Produces one batch and returns what its partition answered.
     pub async fn produce(&mut self, topic: &str, partition: i32, batch: Bytes) -> PartitionProduceResponse {
         let response = self.call(12, &produce_request(topic, partition, -1, batch)).await;
         response.responses[0].partition_responses[0].clone()
+    }
+}
+
+pub fn setting(resource_type: i8, resource: &str, name: &str, value: &str) -> AlterConfigsResource {
+    let config = AlterableConfig { name: name.into(), value: Some(value.into()), ..Default::default() };
+    AlterConfigsResource {
+        resource_type,
+        resource_name: resource.into(),
+        configs: vec![config],
+        ..Default::default()
     }
 }
 

@@ -6,8 +6,8 @@ use klamm_protocol::messages::consumer_group_describe_response::{
 };
 use klamm_protocol::{ErrorCode, Str};
 
+use super::ConsumerGroup;
 use super::member::Member;
-use super::{ConsumerGroup, DEFAULT_ASSIGNOR};
 use crate::assignor::Partitions;
 use crate::group::Group;
 use crate::group::state::State;
@@ -37,13 +37,12 @@ impl State {
 
 impl ConsumerGroup {
     fn describe(&self, step: &Step<'_>) -> DescribedGroup {
-        let default = step.settings.consumer_assignors.first().map_or(DEFAULT_ASSIGNOR, String::as_str);
         DescribedGroup {
             group_id: self.id.clone(),
             group_state: Str::from_static(self.state_name()),
             group_epoch: self.group_epoch,
             assignment_epoch: self.assignment_epoch,
-            assignor_name: self.preferred_assignor().cloned().unwrap_or_else(|| default.into()),
+            assignor_name: Str::from_static(self.assignor(step).name()),
             members: self.members.values().map(|member| self.describe_member(member, step.image)).collect(),
             ..DescribedGroup::default()
         }

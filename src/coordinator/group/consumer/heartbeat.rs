@@ -192,6 +192,7 @@ impl State {
     ) -> bool {
         let is_member =
             self.consumer_group(group_id).is_some_and(|group| group.members.contains_key(&after.id));
+        let assignor_before = self.consumer_group(group_id).map(|group| group.assignor(step));
         if before != after || !is_member {
             let record = records::member(group_id, after);
             self.write(step, record);
@@ -205,6 +206,7 @@ impl State {
             PatternChange::Resolved => true,
         };
         let Some(group) = self.consumer_group(group_id) else { return false };
+        let bump = bump || assignor_before.is_some_and(|before| before != group.assignor(step));
         let has_old_record = group.has_partition_metadata;
         if bump || group.metadata_is_stale {
             self.bump_epoch_if(step, group_id, bump);

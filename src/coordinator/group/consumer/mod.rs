@@ -60,9 +60,6 @@ use crate::assignor::Partitions;
 use crate::records::GroupRecord;
 use crate::step::Step;
 
-/// The assignor where no member prefers one and none is configured.
-const DEFAULT_ASSIGNOR: &str = "uniform";
-
 /// Only [`ConsumerGroup::apply`] changes the fields that are stored in records.
 #[derive(Debug)]
 pub struct ConsumerGroup {

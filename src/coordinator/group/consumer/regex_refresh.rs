@@ -84,9 +84,11 @@ impl State {
                 version: step.image.end_offset().0 - 1,
                 timestamp_ms: step.now.wall_ms,
             };
-            // A new pattern that matches nothing is a change too: its member may own topics of its previous pattern.
-            let before = group.resolved.get(pattern);
-            bump |= before.is_none_or(|before| before.topics != resolved.topics);
+            bump |= match group.resolved.get(pattern) {
+                Some(before) => before.topics != resolved.topics,
+                // A member may still have topics of its previous pattern.
+                None => !resolved.topics.is_empty() || group.assigns_to_subscribers_of(pattern),
+            };
             lookup.push(records::regex(group_id, pattern, &resolved));
         }
         for record in lookup {
@@ -108,6 +110,11 @@ impl State {
 }
 
 impl ConsumerGroup {
+    fn assigns_to_subscribers_of(&self, pattern: &Str) -> bool {
+        let mut subscribers = self.members.values().filter(|member| member.pattern() == Some(pattern));
+        subscribers.any(|member| self.target(&member.id).is_some_and(|target| !target.is_empty()))
+    }
+
     fn refresh_is_due(&self, step: &Step<'_>, has_new: bool) -> bool {
         if self.patterns.is_empty() || step.timers.deadline_ms(&self.id, Timer::RegexRefresh).is_some() {
             return false;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use klamm_protocol::Str;
 use klamm_types::Uuid;
 
-use super::{ConsumerGroup, DEFAULT_ASSIGNOR, records};
+use super::{ConsumerGroup, records};
 use crate::assignor::{Assignor, AssignorError, GroupSpec, Partitions, Subscriber};
 use crate::group::heartbeats::until_next_target_ms;
 use crate::records::GroupRecord;
@@ -37,11 +37,12 @@ impl ConsumerGroup {
         Ok(next)
     }
 
-    /// The assignor that most members prefer, else the configured one.
-    fn assignor(&self, step: &Step<'_>) -> Assignor {
-        let configured = step.settings.consumer_assignors.first().map_or(DEFAULT_ASSIGNOR, String::as_str);
+    /// The assignor that most members prefer, else the first configured one that is no Java class.
+    pub(super) fn assignor(&self, step: &Step<'_>) -> Assignor {
+        let configured =
+            || step.settings.consumer_assignors.iter().find_map(|name| Assignor::from_name(name));
         let preferred = self.preferred_assignor().and_then(|name| Assignor::from_name(name));
-        preferred.or_else(|| Assignor::from_name(configured)).unwrap_or(Assignor::Uniform)
+        preferred.or_else(configured).unwrap_or(Assignor::Uniform)
     }
 
     fn spec<'a>(&'a self, step: &Step<'_>) -> GroupSpec<'a> {

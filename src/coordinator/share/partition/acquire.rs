@@ -288,7 +288,7 @@ pub(super) struct ReadAhead {
 }
 
 /// Isolates poison records: records past half of the delivery limit are delivered apart from others, and alone on the
-/// last attempt, so that they do not get their neighbors archived. An already split batch is halved on each attempt.
+/// last attempt, so that they do not get their neighbors archived. Their number is halved on each attempt.
 /// `None` for all other records.
 fn redelivery_limit(run: &Run, batch: LogBatch, limit: i16) -> Option<i64> {
     let beyond_half = run.delivery_count - ((limit + 1) / 2).max(2);
@@ -296,8 +296,6 @@ fn redelivery_limit(run: &Run, batch: LogBatch, limit: i16) -> Option<i64> {
         None
     } else if run.delivery_count >= limit - 1 {
         Some(1)
-    } else if run.first <= batch.first && run.last >= batch.last {
-        Some(run.count())
     } else {
         Some(((batch.last - batch.first + 1) >> (beyond_half + 1)).max(1))
     }

@@ -211,6 +211,8 @@ pub fn offset_fetch(coordinator: &GroupCoordinator, call: Call) -> Result<Reply,
                 }
                 if group.error_code == 0 {
                     group.topics.extend(unknown);
+                } else if version >= TOP_LEVEL_ERROR_FROM {
+                    group.topics.clear();
                 }
                 group
             });

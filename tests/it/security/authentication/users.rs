@@ -49,7 +49,7 @@ async fn scram_iterations_and_everything_else_of_a_credential_are_checked_as_by_
     let responses: Vec<(String, &str)> = responses.await;
     let expected = [
         ("", "UNACCEPTABLE_CREDENTIAL"),
-        ("both", "DUPLICATE_RESOURCE"),
+        ("both", "RESOURCE_NOT_FOUND"),
         ("few", "UNACCEPTABLE_CREDENTIAL"),
         ("gone", "RESOURCE_NOT_FOUND"),
         ("least", "NONE"),

@@ -266,6 +266,31 @@ fn a_new_pattern_that_matches_nothing_makes_the_group_rebalance() {
 }
 
 #[test]
+fn another_preferred_assignor_makes_the_group_rebalance_but_a_first_pattern_without_topics_does_not() {
+    let mut fixture = Fixture::new();
+    fixture.create_topic("a", 2);
+    let epoch_of = |fixture: &Fixture| fixture.consumer_group().map_or(0, |group| group.group_epoch);
+    let preferring = |assignor: &str, epoch| ConsumerGroupHeartbeatRequest {
+        server_assignor: Some(assignor.into()),
+        ..request("m1", epoch)
+    };
+    fixture.heartbeat(join("m1", &["a"]));
+    fixture.heartbeat(preferring("uniform", 2));
+    assert_eq!(epoch_of(&fixture), 2);
+    fixture.heartbeat(preferring("range", 2));
+    assert_eq!(epoch_of(&fixture), 3);
+
+    fixture.heartbeat(ConsumerGroupHeartbeatRequest {
+        subscribed_topic_names: None,
+        subscribed_topic_regex: Some("none.*".into()),
+        ..join("m2", &[])
+    });
+    let before = epoch_of(&fixture);
+    fixture.pass(0);
+    assert_eq!(epoch_of(&fixture), before);
+}
+
+#[test]
 fn bad_requests_get_kafkas_codes() {
     let mut fixture = Fixture::new();
     let mut check = |request: ConsumerGroupHeartbeatRequest, expected: ErrorCode| {

@@ -1,0 +1,94 @@
+//! Settings that act between nodes: on the kind of node where Kafka reads them, and after a change at run time.
+
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+
+use crate::support::nodes::Nodes;
+use crate::support::{eventually, eventually_blocking};
+
+fn output(nodes: &Nodes, line: &str) -> String {
+    nodes.output_of(&line.split(' ').collect::<Vec<_>>(), "")
+}
+
+/// The bytes of a node's replica.
+fn size(nodes: &Nodes, index: usize, partition: &str) -> u64 {
+    let segment = nodes.dir(index).join(partition).join("00000000000000000000.log");
+    segment.metadata().map_or(0, |it| it.len())
+}
+
+#[tokio::test]
+async fn a_topic_that_a_producer_creates_has_the_size_that_its_broker_says() {
+    let mut nodes = Nodes::none();
+    nodes.controllers.truncate(1);
+    let controller = nodes.add_by_file(1, "controller");
+    nodes.set(controller, "num.partitions", "2");
+    let [plain, configured] = [2, 3].map(|id| nodes.add_by_file(id, "broker"));
+    nodes.set(configured, "num.partitions", "6");
+    nodes.set(configured, "default.replication.factor", "2");
+    nodes.start_all();
+    for (index, name, expected) in [(configured, "of-broker", (6, 2)), (plain, "of-controller", (2, 1))] {
+        let topic = MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
+        let request = MetadataRequest {
+            topics: Some(vec![topic]),
+            allow_auto_topic_creation: true,
+            ..Default::default()
+        };
+        nodes.client(index).await.call(&request).await.unwrap();
+        let partitions = nodes.partitions(index, name, "it exists", |_| true).await;
+        assert_eq!((partitions.len(), partitions[0].replica_nodes.len()), expected, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_broker_that_has_stopped_cleanly_counts_for_placement() {
+    let mut nodes = Nodes::start();
+    output(&nodes, "topics create t -p 3 -r 3");
+    nodes.all_in_sync("t", 3).await;
+    nodes.stop(2).succeeded();
+    eventually("a topic gets three replicas", || async {
+        (nodes.create(0, "u", 1, 3).await == 0).then_some(())
+    })
+    .await;
+    let partitions = nodes.partitions(0, "u", "it has a leader", |it| it.leader_id > 0).await;
+    assert!(partitions[0].replica_nodes.contains(&3) && !partitions[0].isr_nodes.contains(&3));
+}
+
+#[tokio::test]
+async fn a_follower_throttle_holds_until_it_is_lifted() {
+    let mut nodes =
+        Nodes::start_with(&["--set", "replica.fetch.backoff.ms=10", "--set", "replica.fetch.max.bytes=1000"]);
+    output(
+        &nodes,
+        "topics create t --replica-assignment 1:2 --config follower.replication.throttled.replicas=*",
+    );
+    output(&nodes, "topics create other --replica-assignment 1:2");
+    output(&nodes, "configs set broker:2 follower.replication.throttled.rate=1000");
+    nodes.all_in_sync("t", 2).await;
+    nodes.stop(1).succeeded();
+    let record = format!("{}\n", "x".repeat(500_000));
+    nodes.output_of(&["produce", "t"], &record.repeat(8));
+    nodes.start_one(1);
+
+    // Each of these takes the same fetcher through another round.
+    for _ in 0..10 {
+        nodes.output_of(&["produce", "other"], "a\n");
+        eventually_blocking("the other topic is copied", || {
+            size(&nodes, 1, "other-0") == size(&nodes, 0, "other-0")
+        });
+    }
+    assert!(size(&nodes, 1, "t-0") < size(&nodes, 0, "t-0") / 2);
+    output(&nodes, "configs unset broker:2 follower.replication.throttled.rate");
+    eventually_blocking("it catches up", || size(&nodes, 1, "t-0") == size(&nodes, 0, "t-0"));
+}
+
+#[tokio::test]
+async fn replication_goes_on_when_the_number_of_fetchers_changes() {
+    let nodes = Nodes::start();
+    output(&nodes, "topics create t -p 6 -r 3 --config min.insync.replicas=3");
+    for fetchers in [2, 1] {
+        output(&nodes, &format!("configs set broker num.replica.fetchers={fetchers}"));
+        for partition in 0..6 {
+            nodes.output_of(&["produce", "t", "-p", &partition.to_string()], "a\n");
+        }
+    }
+    assert_eq!(output(&nodes, "consume t -e").lines().count(), 12);
+}

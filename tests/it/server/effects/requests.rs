@@ -1,0 +1,51 @@
+//! The limits of responses, and what the requests for settings accept and describe.
+
+use klamm_protocol::Records;
+use klamm_protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
+use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+
+use crate::support::Server;
+use crate::support::in_process::{TestBroker, batch};
+
+#[tokio::test]
+async fn responses_stay_within_the_limits_of_the_broker() {
+    let limits = [
+        ("fetch.max.bytes", "1024"),
+        ("max.incremental.fetch.session.cache.slots", "0"),
+        ("max.request.partition.size.limit", "2"),
+    ];
+    for (settings, expected) in [(&[][..], (3, true, 3)), (&limits[..], (1, false, 2))] {
+        let broker = TestBroker::with(1, settings).await;
+        let mut client = broker.connect();
+        client.create_topic("t", 3, &[]).await;
+        for _ in 0..3 {
+            assert_eq!(client.produce("t", 0, batch([&[0; 2_000][..]])).await.error_code, 0);
+        }
+        let partitions = vec![FetchPartition { partition_max_bytes: 1 << 20, ..Default::default() }];
+        let topics = vec![FetchTopic { topic: "t".into(), partitions, ..Default::default() }];
+        let fetched = client.call(12, &FetchRequest { topics, session_epoch: 0, ..Default::default() }).await;
+        let Some(Records::Inline(bytes)) = &fetched.responses[0].partitions[0].records else {
+            panic!("no records")
+        };
+        let described = client.call_latest(&DescribeTopicPartitionsRequest::default()).await;
+        assert_eq!(
+            (bytes.len() / 2_000, fetched.session_id != 0, described.topics[0].partitions.len()),
+            expected
+        );
+    }
+}
+
+#[test]
+fn internal_keys_are_described_once_they_are_set_and_anything_can_be_subtracted() {
+    let broker = Server::start(&["--topic", "t:1"]);
+    for (entity, key, value) in
+        [("topic:t", "internal.segment.bytes", "5000"), ("group:g", "streams.num.warmup.replicas", "3")]
+    {
+        let described = || broker.run(&["configs", "get", entity, "--all", "--json"]).succeeded();
+        assert!(!described().contains(key));
+        broker.run(&["configs", "set", entity, &format!("{key}={value}")]).succeeded();
+        assert!(described().contains(key));
+    }
+    broker.run(&["configs", "set", "topic:t", "cleanup.policy-=nosuch"]).succeeded();
+    broker.run(&["configs", "set", "topic:t", "cleanup.policy+=nosuch"]).failed(1);
+}
