@@ -98,6 +98,9 @@ struct Checker<'a> {
 
 impl Checker<'_> {
     async fn run_steps(&mut self) -> Result<ReachedBroker, FailedStep> {
+        if let Some(login) = &self.options.login {
+            login.prepare(&self.options.clock).await;
+        }
         let tcp = self.connect().await?;
         if let (Some(tls), Some(tcp), Address::Tcp { host, .. }) = (&self.options.tls, tcp, self.address) {
             self.encrypt(tls, host, tcp).await?;

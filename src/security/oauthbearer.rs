@@ -6,6 +6,8 @@
 //! C: ^A                                        acknowledgement
 //! ```
 
+use serde_json::Value;
+
 use crate::{AuthenticationError, Secret};
 
 const SEPARATOR: char = '\u{1}';
@@ -57,6 +59,51 @@ impl Bearer {
         message.push(SEPARATOR);
         message.into_bytes()
     }
+}
+
+/// What an identity provider or a command has issued.
+#[derive(Debug, PartialEq, Eq)]
+pub struct IssuedToken {
+    pub token: Secret,
+    pub lifetime_ms: Option<i64>,
+}
+
+impl IssuedToken {
+    /// From the response of a token endpoint, or the JSON that a cloud's tool prints.
+    pub fn of_json(json: &[u8]) -> Option<Self> {
+        let response: Value = serde_json::from_slice(json).ok()?;
+        let token = response.get("access_token").or_else(|| response.get("accessToken"))?.as_str()?;
+        // Some providers send the number as a string.
+        let seconds = &response["expires_in"];
+        let seconds = seconds.as_f64().or_else(|| seconds.as_str()?.parse().ok());
+        Some(Self {
+            token: word(token)?,
+            lifetime_ms: seconds.map(|seconds| (seconds.min(1e9) * 1e3) as i64),
+        })
+    }
+
+    /// From JSON, or the token alone.
+    pub fn of_text(text: &[u8]) -> Option<Self> {
+        if text.trim_ascii_start().starts_with(b"{") {
+            return Self::of_json(text);
+        }
+        Some(Self { token: word(std::str::from_utf8(text).ok()?.trim())?, lifetime_ms: None })
+    }
+}
+
+fn word(token: &str) -> Option<Secret> {
+    (!token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic())).then(|| Secret::new(token))
+}
+
+/// The reason in the error response of a token endpoint, without `secret`, which it may quote.
+pub fn refusal(json: &[u8], secret: &Secret) -> Option<String> {
+    const CHARACTERS_MAX: usize = 300;
+    let response: Value = serde_json::from_slice(json).ok()?;
+    let parts: Vec<&str> =
+        ["error", "error_description"].iter().filter_map(|key| response[key].as_str()).collect();
+    let reason = parts.join(", ").replace(secret.reveal(), "[hidden]");
+    let reason: String = reason.chars().filter(|it| !it.is_control()).take(CHARACTERS_MAX).collect();
+    (!reason.is_empty()).then_some(reason)
 }
 
 #[cfg(test)]

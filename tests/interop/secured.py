@@ -48,9 +48,9 @@ class Issuer:
         key = {"kty": "RSA", "alg": "RS256", "use": "sig", "kid": "one", "n": url_base64(modulus), "e": "AQAB"}
         self.keys.write_text(json.dumps({"keys": [key]}))
 
-    def token(self, user: str) -> str:
+    def token(self, user: str, seconds: int = 3600) -> str:
         now = int(time.time())
-        claims = {"sub": user, "iss": ISSUER, "aud": AUDIENCE, "iat": now, "exp": now + 3600}
+        claims = {"sub": user, "iss": ISSUER, "aud": AUDIENCE, "iat": now, "exp": now + seconds}
         parts = ({"alg": "RS256", "kid": "one"}, claims)
         said = ".".join(url_base64(json.dumps(part).encode()) for part in parts)
         return f"{said}.{url_base64(openssl('dgst', '-sha256', '-sign', self.key, given=said.encode()))}"

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, bail};
 use bytes::Bytes;
+use klamm_cli_base::runtime::Runtime;
 use klamm_client::{Address, BlockingTlsStream, BrokerError, Entered, Entry, Login, TlsClient};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::{Decoder, EncodedPiece, Request, Str, decode_whole, frame};
@@ -108,7 +109,13 @@ impl Wire {
     }
 
     fn authenticate(&mut self, login: &Login) -> anyhow::Result<()> {
-        let (mut entry, handshake) = Entry::begin(login, SystemClock::new().now_ms()).map_err(Error::msg)?;
+        let clock: Arc<dyn Clock> = SystemClock::new();
+        // This thread may be one of a runtime, which cannot start another.
+        let fetch = || anyhow::Ok(Runtime::new(0)?.block_on(login.credentials(&clock))?);
+        let credentials = std::thread::scope(|scope| scope.spawn(fetch).join())
+            .ok()
+            .context("the login has panicked")??;
+        let (mut entry, handshake) = Entry::begin(&credentials);
         let handshake_response = self.call_version(&handshake, Entry::HANDSHAKE_VERSION)?;
         let mut request = entry.first(&handshake_response).map_err(Error::msg)?;
         while let Entered::Not(next) = entry.next(self.call(&request)?).map_err(Error::msg)? {

@@ -66,6 +66,9 @@ impl Cluster {
     /// Connects to a bootstrap broker and discovers the others. Fails with [`ClientError::NoBroker`] if none responds
     /// within [`ClientOptions::bootstrap_timeout`].
     pub async fn connect(bootstrap: Bootstrap, options: ClientOptions) -> Result<Self, ClientError> {
+        if let Some(login) = &options.login {
+            login.prepare(&options.clock).await;
+        }
         let inner = Inner {
             bootstrap,
             options,

@@ -3,6 +3,7 @@
 //! Each known property is applied, ignored with a warning, or rejected because ignoring it would change a guarantee. An
 //! unknown name is an error that suggests the closest match.
 
+mod bearer;
 mod properties;
 mod sasl;
 mod security;
@@ -341,7 +342,7 @@ fn suggestion(nearest: Option<&str>) -> String {
 }
 
 fn all_properties() -> impl Iterator<Item = &'static (&'static [&'static str], Property)> {
-    PROPERTIES.iter().chain(SECURITY_PROPERTIES).chain(SASL_PROPERTIES)
+    PROPERTIES.iter().chain(SECURITY_PROPERTIES).chain(SASL_PROPERTIES).chain(bearer::BEARER_PROPERTIES)
 }
 
 /// Whether a property's value must not appear in messages.

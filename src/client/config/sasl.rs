@@ -1,6 +1,5 @@
 //! The SASL client properties: mechanism, user name, and password or token.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,11 +9,12 @@ use klamm_security::client::ClientCredentials;
 use klamm_security::jaas::{self, Entry, Module};
 use klamm_security::{Mechanism, Secret, plain};
 
+use super::bearer::BearerOptions;
 use super::properties::{Property, boolean};
 use super::{ClientConfig, ConfigError};
 
 const KERBEROS: &str = "klamm does not support Kerberos (GSSAPI)";
-const NO_TOKEN_REFRESH: &str = "klamm reads tokens from a file and does not refresh them";
+const OWN_RENEWAL: &str = "klamm fetches and renews tokens itself";
 const MECHANISMS: &str = "expected SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER";
 
 /// Kafka's default lifetime of an unsecured token.
@@ -26,7 +26,7 @@ pub(crate) struct SaslOptions {
     jaas: Vec<Entry>,
     username: Option<String>,
     password: Option<Secret>,
-    token_file: Option<PathBuf>,
+    pub(super) bearer: BearerOptions,
     is_unsecured: bool,
     /// `sasl.oauthbearer.config`, librdkafka's description of an unsecured token.
     unsecured: String,
@@ -42,7 +42,6 @@ pub(crate) const SASL_PROPERTIES: &[(&[&str], Property)] = &[
     ),
     (&["sasl.username"], Sets(|c, v| text(v).map(|name| c.login.username = name))),
     (&["sasl.password"], Sets(|c, v| text(v).map(|word| c.login.password = word.map(Secret::new)))),
-    (&["sasl.oauthbearer.token.endpoint.url"], Sets(|c, v| token_file(v).map(|f| c.login.token_file = f))),
     (&["sasl.oauthbearer.extensions"], Sets(|c, v| pairs(v, ',').map(|all| c.login.extensions = all))),
     (&["enable.sasl.oauthbearer.unsecure.jwt"], Sets(|c, v| boolean(v).map(|b| c.login.is_unsecured = b))),
     (
@@ -52,6 +51,8 @@ pub(crate) const SASL_PROPERTIES: &[(&[&str], Property)] = &[
             Ok(())
         }),
     ),
+    // Java needs it to use a token endpoint, so every such file has it.
+    (&["sasl.login.callback.handler.class"], Sets(|_, _| Ok(()))),
     (
         &[
             "sasl.kerberos.service.name",
@@ -67,7 +68,6 @@ pub(crate) const SASL_PROPERTIES: &[(&[&str], Property)] = &[
     (
         &[
             "sasl.client.callback.handler.class",
-            "sasl.login.callback.handler.class",
             "sasl.login.class",
             "sasl.login.connect.timeout.ms",
             "sasl.login.read.timeout.ms",
@@ -77,14 +77,12 @@ pub(crate) const SASL_PROPERTIES: &[(&[&str], Property)] = &[
             "sasl.login.refresh.window.jitter",
             "sasl.login.retry.backoff.max.ms",
             "sasl.login.retry.backoff.ms",
-            "sasl.oauthbearer.method",
-            "sasl.oauthbearer.header.urlencode",
             "sasl.oauthbearer.jwt.retriever.class",
             "sasl.oauthbearer.jwt.validator.class",
             "sasl.oauthbearer.scope.claim.name",
             "sasl.oauthbearer.sub.claim.name",
         ],
-        Ignored(NO_TOKEN_REFRESH),
+        Ignored(OWN_RENEWAL),
     ),
 ];
 
@@ -92,6 +90,8 @@ fn mechanism(text: &str) -> Result<Mechanism, String> {
     Mechanism::from_name(text).ok_or_else(|| {
         if text.eq_ignore_ascii_case("GSSAPI") {
             format!("{KERBEROS}; {MECHANISMS}")
+        } else if text.eq_ignore_ascii_case("AWS_MSK_IAM") {
+            "for Amazon MSK, use OAUTHBEARER with sasl.oauthbearer.token.command".to_owned()
         } else {
             MECHANISMS.to_owned()
         }
@@ -102,13 +102,6 @@ fn mechanism(text: &str) -> Result<Mechanism, String> {
 #[allow(clippy::unnecessary_wraps, reason = "all parsers in the table have the same signature")]
 fn text(text: &str) -> Result<Option<String>, String> {
     Ok((!text.is_empty()).then(|| text.to_owned()))
-}
-
-fn token_file(url: &str) -> Result<Option<PathBuf>, String> {
-    match url.strip_prefix("file://") {
-        Some(path) if path.starts_with('/') => Ok(Some(path.into())),
-        _ => Err("klamm reads tokens only from files: expected file:///PATH".to_owned()),
-    }
 }
 
 /// Parses a list of `KEY=VALUE`.
@@ -131,19 +124,35 @@ impl ClientConfig {
         self.login.jaas.clear();
         self.login.username = text(name).unwrap_or_default();
         self.login.password = text(password).unwrap_or_default().map(Secret::new);
-        self.client.login = Some(Arc::new(self.login.login()?));
+        self.client.login = Some(Arc::new(self.login()?));
         Ok(())
+    }
+
+    /// Builds the credentials. Fails if a required property is missing.
+    pub(super) fn login(&self) -> Result<Login, ConfigError> {
+        let options = &self.login;
+        if options.mechanism == Some(Mechanism::OAuthBearer) {
+            let login =
+                options.bearer.login(options.bearer_line(), &options.extensions, self.security.trust_store());
+            if let Some(login) = login.map_err(ConfigError::Conflict)? {
+                return Ok(login);
+            }
+        }
+        options.resolve().map_err(|why| ConfigError::Conflict(why.to_owned()))
     }
 }
 
 impl SaslOptions {
     pub(crate) fn has_credentials(&self) -> bool {
+        self.has_password_or_jaas() || self.bearer.is_set()
+    }
+
+    pub(super) fn has_password_or_jaas(&self) -> bool {
         self.username.is_some() || !self.jaas.is_empty()
     }
 
-    /// Builds the credentials. Fails if a required property is missing.
-    pub(crate) fn login(&self) -> Result<Login, ConfigError> {
-        self.resolve().map_err(|why| ConfigError::Conflict(why.to_owned()))
+    pub(super) fn bearer_line(&self) -> Option<&Entry> {
+        self.jaas.iter().find(|entry| entry.module == Module::OAuthBearer)
     }
 
     fn resolve(&self) -> Result<Login, &'static str> {
@@ -158,7 +167,7 @@ impl SaslOptions {
         let line = match mechanism {
             Mechanism::Plain => jaas_entry(Module::Plain),
             Mechanism::Scram(_) => jaas_entry(Module::Scram),
-            Mechanism::OAuthBearer => return self.bearer(jaas_entry(Module::OAuthBearer)),
+            Mechanism::OAuthBearer => return self.unsecured(self.bearer_line()),
         };
         let from_jaas = |name: &str| line.and_then(|line| line.option(name));
         let user =
@@ -176,10 +185,7 @@ impl SaslOptions {
         }))
     }
 
-    fn bearer(&self, line: Option<&Entry>) -> Result<Login, &'static str> {
-        if let Some(path) = &self.token_file {
-            return Ok(Login::TokenFile { path: path.clone(), extensions: self.extensions.clone() });
-        }
+    fn unsecured(&self, line: Option<&Entry>) -> Result<Login, &'static str> {
         // An unsecured token is described by Java's JAAS options or by librdkafka's property.
         let from_jaas = line.map(|line| {
             let claims = line.prefixed("unsecuredLoginStringClaim_").collect();
@@ -191,7 +197,9 @@ impl SaslOptions {
             _ => self.librdkafka_unsecured_token()?,
         };
         if claims.is_empty() {
-            return Err("the token is missing: set sasl.oauthbearer.token.endpoint.url=file:///PATH");
+            return Err(
+                "the token is missing: set sasl.oauthbearer.token.endpoint.url or sasl.oauthbearer.token.command",
+            );
         }
         let lifetime = match seconds {
             None => UNSECURED_LIFETIME,
@@ -283,12 +291,14 @@ mod tests {
     }
 
     #[test]
-    fn cve_2025_27817_no_token_is_requested_from_an_address_in_a_property() {
-        for url in ["https://evil/token", "http://169.254.169.254/", "file://host/etc/passwd", "/etc/passwd"]
-        {
-            let message = with(&[SASL, ("sasl.oauthbearer.token.endpoint.url", url)]).unwrap_err();
-            assert!(message.contains("file:///PATH"), "{message}");
+    fn a_token_endpoint_needs_a_url_and_client_credentials() {
+        let with_url = |url| {
+            with(&[SASL, ("sasl.mechanism", "OAUTHBEARER"), ("sasl.oauthbearer.token.endpoint.url", url)])
+        };
+        for url in ["file://host/etc/passwd", "/etc/passwd"] {
+            assert!(with_url(url).unwrap_err().contains("file:///PATH"));
         }
+        assert!(with_url("http://127.0.0.1/token").unwrap_err().contains("client.id is missing"));
     }
 
     #[test]

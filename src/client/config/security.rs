@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use klamm_config::{KeyStore, Password, SecurityProtocol, ServerVerification, Source, TlsSettings};
+use klamm_config::{
+    KeyStore, Password, SecurityProtocol, ServerVerification, Source, TlsSettings, TrustStore,
+};
 use klamm_net::tls::{TlsClient, trusted_as_pem};
 
 use super::properties::Property::{self, Ignored, Sets, Unsupported};
@@ -110,7 +112,8 @@ impl ClientConfig {
             notes.extend(self.security.texts.keys().next().map(|name| idle(name)));
         }
         if protocol.has_sasl() {
-            self.client.login = Some(Arc::new(self.login.login()?));
+            self.client.login = Some(Arc::new(self.login()?));
+            notes.extend(self.login.bearer.exposure(self.login.bearer_line()));
         } else if self.login.has_credentials() {
             notes.push(idle("the SASL configuration"));
         }
@@ -122,7 +125,7 @@ impl ClientConfig {
     /// Whether `security.protocol` needs SASL credentials that the properties do not have.
     pub fn lacks_credentials(&self) -> bool {
         let has_sasl = self.security.protocol.is_some_and(SecurityProtocol::has_sasl);
-        has_sasl && !self.login.has_credentials() && self.login.login().is_err()
+        has_sasl && !self.login.has_password_or_jaas() && self.login().is_err()
     }
 
     /// Whether the properties name a client certificate.
@@ -145,6 +148,10 @@ impl ClientConfig {
 }
 
 impl SecurityOptions {
+    pub(super) fn trust_store(&self) -> Option<TrustStore> {
+        self.tls().ok()?.trust_store
+    }
+
     fn tls(&self) -> Result<TlsSettings, ConfigError> {
         let settings = TlsSettings::read(|key| self.texts.get(key).cloned());
         let mut settings =

@@ -1,5 +1,6 @@
 //! SASL authentication of an outgoing connection: after ApiVersions, and again before the session expires (KIP-368).
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +13,11 @@ use klamm_protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
 use klamm_protocol::{ErrorCode, Request};
 use klamm_security::client::{ClientCredentials, Exchange};
 use klamm_security::{Mechanism, Secret, jwt};
-use klamm_types::random;
+use klamm_types::{Clock, random};
 
 use super::connection::Connection;
 use super::error::ConnectionError;
+use super::token::{TokenError, TokenSource};
 
 /// The credentials of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +26,8 @@ pub enum Login {
     By(ClientCredentials),
     /// A token that is read from a file each time; another process renews it.
     TokenFile { path: PathBuf, extensions: Vec<(String, String)> },
+    /// A token from an identity provider or a command.
+    Token(Arc<TokenSource>),
     /// An unsigned token with these claims, for brokers that accept one.
     Unsecured { claims: Vec<(String, String)>, lifetime: Duration, extensions: Vec<(String, String)> },
 }
@@ -32,7 +36,7 @@ impl Login {
     pub fn mechanism(&self) -> Mechanism {
         match self {
             Self::By(proof) => proof.mechanism(),
-            Self::TokenFile { .. } | Self::Unsecured { .. } => Mechanism::OAuthBearer,
+            Self::TokenFile { .. } | Self::Token(_) | Self::Unsecured { .. } => Mechanism::OAuthBearer,
         }
     }
 
@@ -43,6 +47,7 @@ impl Login {
             Self::By(ClientCredentials::Plain(login)) => format!("as {} by {mechanism}", login.user),
             Self::By(ClientCredentials::Scram { user, .. }) => format!("as {user} by {mechanism}"),
             Self::TokenFile { path, .. } => format!("by {mechanism} with {}", path.display()),
+            Self::Token(source) => format!("by {mechanism} with {source}"),
             Self::By(ClientCredentials::Bearer { .. }) | Self::Unsecured { .. } => format!("by {mechanism}"),
         }
     }
@@ -56,14 +61,26 @@ impl Login {
         }
     }
 
+    /// Does what is slow about the first login, so that it does not count toward the timeout of a connection.
+    pub async fn prepare(&self, clock: &Arc<dyn Clock>) {
+        if let Self::Token(source) = self {
+            source.prepare(clock).await;
+        }
+    }
+
     /// The current credentials.
-    fn proof(&self, now_ms: i64) -> Result<ClientCredentials, String> {
+    pub async fn credentials(&self, clock: &Arc<dyn Clock>) -> Result<ClientCredentials, TokenError> {
         match self {
             Self::By(proof) => Ok(proof.clone()),
+            Self::Token(source) => Ok(ClientCredentials::Bearer {
+                token: source.token(clock).await?,
+                extensions: source.extensions.clone(),
+            }),
             Self::TokenFile { path, extensions } => {
-                let token = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
+                let token =
+                    std::fs::read_to_string(path).map_err(|error| TokenError::lasting(error.to_string()))?;
                 match token.trim() {
-                    "" => Err("the file is empty".to_owned()),
+                    "" => Err(TokenError::lasting("the file is empty")),
                     token => Ok(ClientCredentials::Bearer {
                         token: Secret::new(token),
                         extensions: extensions.clone(),
@@ -72,7 +89,7 @@ impl Login {
             }
             Self::Unsecured { claims, lifetime, extensions } => {
                 let lifetime_ms = i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX);
-                let token = jwt::unsecured(claims, now_ms, lifetime_ms);
+                let token = jwt::unsecured(claims, clock.now_ms(), lifetime_ms);
                 Ok(ClientCredentials::Bearer { token, extensions: extensions.clone() })
             }
         }
@@ -99,10 +116,9 @@ impl Entry {
     /// The first SaslHandshake version after which tokens are sent in requests. Brokers have it since Kafka 1.0.
     pub const HANDSHAKE_VERSION: i16 = 1;
 
-    pub fn begin(login: &Login, now_ms: i64) -> Result<(Self, SaslHandshakeRequest), String> {
-        let proof = login.proof(now_ms)?;
+    pub fn begin(proof: &ClientCredentials) -> (Self, SaslHandshakeRequest) {
         let (exchange, first) = proof.begin(&random::nonce());
-        Ok((Self { exchange, first }, SaslHandshakeRequest { mechanism: proof.mechanism().name().into() }))
+        (Self { exchange, first }, SaslHandshakeRequest { mechanism: proof.mechanism().name().into() })
     }
 
     /// The first SaslAuthenticate request, or why the broker rejects the mechanism.
@@ -154,7 +170,17 @@ impl Connection {
             by: login.described().into(),
             why: format!("{why}{hint}").into(),
         };
-        let (mut entry, handshake) = Entry::begin(login, self.options().clock.now_ms()).map_err(rejected)?;
+        let credentials = login.credentials(&self.options().clock).await.map_err(|error| {
+            if error.is_transient {
+                ConnectionError::Connect {
+                    peer: self.peer().into(),
+                    source: Arc::new(io::Error::other(error)),
+                }
+            } else {
+                rejected(error.why)
+            }
+        })?;
+        let (mut entry, handshake) = Entry::begin(&credentials);
         let mechanisms = self.call_in_version(&handshake, Entry::HANDSHAKE_VERSION).await?;
         let mut request = entry.first(&mechanisms).map_err(rejected)?;
         let version = self.version_of::<SaslAuthenticateRequest>(i16::MAX)?;

@@ -10,6 +10,7 @@ mod frames;
 mod login;
 mod options;
 mod stream;
+mod token;
 mod traffic;
 mod versions;
 
@@ -19,5 +20,6 @@ pub use error::ConnectionError;
 pub use login::{Entered, Entry, Login};
 pub use options::ConnectionOptions;
 pub use stream::{Dial, Dialed, Target, probe_port};
+pub use token::{TokenEndpoint, TokenError, TokenOrigin, TokenSource};
 pub use traffic::Traffic;
 pub use versions::ApiVersions;

@@ -157,6 +157,11 @@ impl<'a> Token<'a> {
     }
 }
 
+/// The `exp` claim, without verifying the token.
+pub fn expiry_ms(token: &Secret) -> Option<i64> {
+    Token::read(token.reveal()).ok()?.time("exp").ok()?
+}
+
 /// The `kid` header, without verifying the token.
 pub fn key_id(token: &Secret) -> Option<String> {
     Token::read(token.reveal()).ok()?.header.get("kid")?.as_str().map(str::to_owned)

@@ -7,6 +7,7 @@ mod own_users;
 pub mod sasl_broker;
 mod secrets;
 mod sessions;
+mod token_sources;
 mod tokens;
 mod users;
 mod warnings;
@@ -107,7 +108,7 @@ async fn the_failed_authentication_delay_holds_the_rejection_back() {
 
 #[tokio::test]
 async fn before_authentication_only_api_versions_and_sasl_are_served() {
-    let broker = SaslBroker::with_passwords(&[]).await;
+    let broker = SaslBroker::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
     let mut client = broker.raw().await;
     let versions = client.call(3, &hello()).await;
     assert!(versions.api_keys.iter().any(|api| api.api_key == 36));
@@ -117,7 +118,7 @@ async fn before_authentication_only_api_versions_and_sasl_are_served() {
     // Not between handshake and token either, and no token before the handshake.
     let mut client = broker.raw().await;
     client.call(1, &by("PLAIN")).await;
-    client.send(3, &hello()).await;
+    assert_eq!(name_of(client.call(3, &hello()).await.error_code), "ILLEGAL_SASL_STATE");
     assert!(client.is_closed().await);
     let mut client = broker.raw().await;
     client.send(2, &token(b"\0anna\0annas")).await;

@@ -1,0 +1,101 @@
+//! The client credentials grant at a token endpoint (RFC 6749, section 4.4).
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use klamm_security::oauthbearer::{IssuedToken, refusal};
+use klamm_security::{Secret, jwt};
+use klamm_types::SystemClock;
+
+use super::TokenError;
+use crate::http::{HttpError, HttpRequest, HttpResponse, Url};
+use crate::tls::TlsClient;
+
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+pub struct TokenEndpoint {
+    pub url: Url,
+    pub client_id: String,
+    pub client_secret: Secret,
+    pub scope: Option<String>,
+    /// `sasl.oauthbearer.header.urlencode`. RFC 6749 requires it, but some providers do not decode the header.
+    pub encodes_credentials: bool,
+    /// For `https`: each has its own trusted authorities, and they are tried in turn.
+    pub tls: Vec<Arc<TlsClient>>,
+}
+
+/// `application/x-www-form-urlencoded`, except for the bytes of `kept`.
+fn form_encoded(text: &str, kept: &[u8]) -> String {
+    let mut encoded = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._*".contains(&byte) || kept.contains(&byte) {
+            encoded.push(byte.into());
+        } else if byte == b' ' {
+            encoded.push('+');
+        } else {
+            let _ = write!(encoded, "%{byte:02X}");
+        }
+    }
+    encoded
+}
+
+impl TokenEndpoint {
+    /// A token and its lifetime in milliseconds, which is 0 if it is unknown. Blocks.
+    pub(super) fn fetch(&self, now_ms: i64) -> Result<(Secret, i64), TokenError> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let response = runtime.map_err(HttpError::Io).and_then(|runtime| runtime.block_on(self.send()));
+        let HttpResponse { status, body, .. } = response.map_err(|error| {
+            let why = format!("the token endpoint {} does not answer: {error}", self.url);
+            if is_of_tls(&error) {
+                TokenError::lasting(format!(
+                    "{why}; https.ca.location names the authority of its certificate"
+                ))
+            } else {
+                TokenError { why, is_transient: !matches!(error, HttpError::NotHttp) }
+            }
+        })?;
+        if !(200..300).contains(&status) {
+            let reason = refusal(&body, &self.client_secret).map(|it| format!(": {it}")).unwrap_or_default();
+            let why = format!("the token endpoint {} responded with status {status}{reason}", self.url);
+            return Err(TokenError { why, is_transient: status >= 500 || matches!(status, 408 | 429) });
+        }
+        let IssuedToken { token, lifetime_ms } = IssuedToken::of_json(&body)
+            .ok_or_else(|| TokenError::lasting("the response of the token endpoint has no access_token"))?;
+        // The claim also depends on this machine's clock.
+        let lifetime_ms = lifetime_ms.or_else(|| Some(jwt::expiry_ms(&token)? - now_ms));
+        Ok((token, lifetime_ms.unwrap_or(0).max(0)))
+    }
+
+    async fn send(&self) -> Result<HttpResponse, HttpError> {
+        let encoded =
+            |text: &str| if self.encodes_credentials { form_encoded(text, b"") } else { text.to_owned() };
+        let login = format!("{}:{}", encoded(&self.client_id), encoded(self.client_secret.reveal()));
+        let authorization = format!("Basic {}", STANDARD.encode(login));
+        let mut body = "grant_type=client_credentials".to_owned();
+        if let Some(scope) = &self.scope {
+            // Other clients send the scope as it is, so it may be encoded already.
+            let kept: &[u8] = if self.encodes_credentials { b"" } else { b"%+" };
+            let _ = write!(body, "&scope={}", form_encoded(scope, kept));
+        }
+        let fields = [
+            ("Accept", "application/json"),
+            ("Authorization", authorization.as_str()),
+            ("Content-Type", "application/x-www-form-urlencoded"),
+        ];
+        let request = HttpRequest { method: "POST", path: "", fields: &fields, body: body.as_bytes() };
+        let clock = SystemClock::new();
+        let mut all = self.tls.iter();
+        loop {
+            match self.url.send(&request, all.next(), RESPONSE_BYTES_MAX, &*clock).await {
+                Err(error) if is_of_tls(&error) && all.len() > 0 => {}
+                outcome => return outcome,
+            }
+        }
+    }
+}
+
+fn is_of_tls(error: &HttpError) -> bool {
+    matches!(error, HttpError::Io(error) if error.kind() == std::io::ErrorKind::InvalidData)
+}
