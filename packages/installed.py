@@ -19,6 +19,7 @@ def files(binary: Binary) -> dict[str, bytes]:
         found[f"share/{page.relative_to(ROOT)}"] = page.read_bytes()
     for name, place in COMPLETIONS.items():
         found[place] = (ROOT / "completions" / name).read_bytes()
+    found["share/klamm/alerts.yml"] = (HERE / "prometheus" / "alerts.yml").read_bytes()
     return found
 
 

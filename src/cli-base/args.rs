@@ -203,6 +203,14 @@ impl Connection {
         }
     }
 
+    /// With `is_alert`, the default `--timeout` limits every wait, as a given one does.
+    pub fn for_alert(&self, is_alert: bool) -> Self {
+        Self {
+            timeout: Timeout { is_given: self.timeout.is_given || is_alert, ..self.timeout },
+            ..self.clone()
+        }
+    }
+
     /// In order of precedence: the flag, the `-F` file, the environment, [`DEFAULT_BOOTSTRAP`].
     ///
     /// It is a usage error if the environment sets both a cluster and a directory and no flag selects one.
@@ -242,6 +250,15 @@ impl Connection {
     /// this.
     pub async fn cluster(&self, output: &mut Output) -> anyhow::Result<Cluster> {
         self.cluster_with(output, |_| ()).await
+    }
+
+    /// Like [`Self::cluster`]. With `is_alert`, it fails within `--timeout` unless the cluster's answers are current.
+    pub async fn current_cluster(&self, is_alert: bool, output: &mut Output) -> anyhow::Result<Cluster> {
+        let cluster = self.for_alert(is_alert).cluster(output).await?;
+        if is_alert {
+            cluster.check_quorum().await?;
+        }
+        Ok(cluster)
     }
 
     /// Like [`Self::cluster`], with adjusted options such as shorter timeouts.

@@ -6,8 +6,8 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::programs::{self, Program};
-use klamm_client::admin::{Quorum, QuorumMember, RegisteredBroker};
-use klamm_client::{ClusterMetadata, Topics};
+use klamm_client::admin::{Quorum, QuorumMember, RegisteredBroker, concurrently};
+use klamm_client::{Cluster, ClusterMetadata, Retry, Topics};
 use klamm_types::BrokerId;
 use serde_json::json;
 
@@ -17,7 +17,7 @@ use serde_json::json;
 A fenced broker is registered, but down or not ready. Clusters before Kafka 4.0 do not list fenced brokers.
 The program is klamm or kafka. It is unknown if the node does not answer, unless it last registered as klamm.
 
-Exit code 4: with --fail-if-fenced, a broker is fenced.
+Exit code 4: with --fail-if-fenced, a broker is fenced or does not respond.
 
 Examples:
   klamm cluster nodes
@@ -25,7 +25,7 @@ Examples:
   klamm cluster nodes --json | jq 'select(.fenced)'
   klamm cluster nodes --fail-if-fenced || alert")]
 pub(super) struct Args {
-    /// Exit with 4 if a broker is fenced
+    /// Exit with 4 if a broker is fenced or does not respond, and with 1 if the quorum has no leader
     #[arg(long)]
     fail_if_fenced: bool,
 
@@ -83,10 +83,13 @@ pub(super) struct UnregisterArgs {
 
 pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
-        let cluster = args.connection.cluster(output).await?;
+        let cluster = args.connection.current_cluster(args.fail_if_fenced, output).await?;
         let (cluster_id, registered) = cluster.registered_brokers().await?;
         let metadata = cluster.metadata(Topics::All).await?;
-        let quorum = match cluster.quorum().await {
+        let quorum = match Retry::within(cluster.options(), args.connection.timeout.time)
+            .run(|| cluster.quorum_now())
+            .await
+        {
             Ok(quorum) => Some(quorum),
             Err(error) => {
                 output.warn(format_args!("cannot describe the quorum: {error}"));
@@ -95,7 +98,9 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         };
         let voters = quorum.iter().flat_map(Quorum::voters).map(|voter| (voter.id, voter.address.clone()));
         let nodes = registered.keys().map(|&id| (id, None)).chain(voters).collect();
-        let programs = programs::of_nodes(&cluster, &nodes).await;
+        let checked = registered.values().filter(|broker| args.fail_if_fenced && !broker.is_fenced);
+        let (programs, silent) =
+            tokio::join!(programs::of_nodes(&cluster, &nodes), silent(&cluster, checked));
         let role = |id| quorum.as_ref().and_then(|quorum| quorum.role(id));
         let brokers = registered.values().map(|broker| Row::of_broker(broker, role(broker.id), &metadata));
         let members = quorum.iter().flat_map(|quorum| &quorum.nodes);
@@ -125,9 +130,22 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             let lists = by_program.iter().map(|(program, ids)| format!("{program} on {}", ids.join(",")));
             output.info(format_args!("programs: {}", lists.collect::<Vec<_>>().join("; ")));
         }
-        let is_any_fenced = registered.values().any(|broker| broker.is_fenced);
-        Ok(if args.fail_if_fenced && is_any_fenced { Exit::Condition } else { Exit::Done })
+        silent.iter().for_each(|message| output.warn(message));
+        let is_any_down = !silent.is_empty() || registered.values().any(|broker| broker.is_fenced);
+        Ok(if args.fail_if_fenced && is_any_down { Exit::Condition } else { Exit::Done })
     })
+}
+
+/// A message for each broker that does not respond. The controller fences it only when its session ends.
+async fn silent(cluster: &Cluster, brokers: impl Iterator<Item = &RegisteredBroker>) -> Vec<String> {
+    let found = concurrently(brokers.map(|broker| broker.id), |id| {
+        let cluster = cluster.clone();
+        async move {
+            let error = cluster.api_versions(BrokerId(id)).await.err()?;
+            Some(format!("broker {id} does not respond, although it is not fenced yet: {error}"))
+        }
+    });
+    found.await.into_iter().flatten().collect()
 }
 
 /// A node as JSON and as text, without its program.

@@ -103,7 +103,7 @@ fn parse_endpoint(text: &str) -> Result<VoterEndpoint, String> {
 
 pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
-        let cluster = args.connection.cluster(output).await?;
+        let cluster = args.connection.current_cluster(args.fail_above.is_some(), output).await?;
         let quorum = cluster.quorum().await?;
         let now_ms = cluster.options().clock.now_ms();
         let mut table =

@@ -1,11 +1,12 @@
 //! `cluster wait`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
+use klamm_client::admin::Quorum;
 use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster};
 use klamm_observe::printable;
 use klamm_types::print_duration;
@@ -17,6 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The bounds of the timeout for one request, so that a node that does not answer cannot use up the whole wait.
 const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(5);
+/// A former voter that is still an observer after this time has been removed for good.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Wait until it is safe to stop the next node.
 ///
@@ -52,6 +55,8 @@ struct Poller {
     bootstrap: Bootstrap,
     options: ClientOptions,
     cluster: Option<Cluster>,
+    /// The nodes that have been voters during this wait, with the time when each was last seen as one.
+    voters: BTreeMap<i32, Duration>,
 }
 
 /// The result of one poll.
@@ -68,7 +73,11 @@ impl Poller {
             Some(cluster) => cluster,
             none => none.insert(Cluster::connect(self.bootstrap.clone(), self.options.clone()).await?),
         };
-        let snapshot = Snapshot::take(cluster).await?;
+        let mut snapshot = Snapshot::take(cluster).await?;
+        if let Some(quorum) = &snapshot.quorum {
+            let replaced = being_replaced(quorum, &mut self.voters, cluster.clock().elapsed());
+            snapshot.blockers.extend(replaced);
+        }
         if !snapshot.blockers.is_empty() {
             return Ok(State { blockers: snapshot.blockers, ..State::default() });
         }
@@ -88,6 +97,22 @@ impl Poller {
     }
 }
 
+/// The leader replaces a voter's lost directory in two steps, between which the node is only an observer. It lists the
+/// old directory as an observer too.
+fn being_replaced(quorum: &Quorum, voters: &mut BTreeMap<i32, Duration>, now: Duration) -> Vec<Blocker> {
+    voters.extend(quorum.voters().map(|voter| (voter.id, now)));
+    let mut observers = BTreeSet::new();
+    for node in quorum.nodes.iter().filter(|node| quorum.role(node.id) == Some("observer")) {
+        if !observers.insert(node.id) {
+            voters.entry(node.id).or_insert(now);
+        }
+    }
+    observers.retain(|id| voters.get(id).is_some_and(|seen| now - *seen < REPLACEMENT_TIMEOUT));
+    let blocker =
+        |id| Blocker::new(format_args!("voter {id}"), "its directory is being replaced", "keep it running");
+    observers.into_iter().map(blocker).collect()
+}
+
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let Target::Cluster(list) = args.connection.target()? else {
         return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));
@@ -101,7 +126,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     options.limit(request_timeout);
     block_on(0, async {
         let clock = options.clock.clone();
-        let mut poller = Poller { bootstrap, options, cluster: None };
+        let mut poller = Poller { bootstrap, options, cluster: None, voters: BTreeMap::new() };
         let start = clock.elapsed();
         let bar = output.progress_lines().add(Output::bar_of("{spinner} {elapsed} {wide_msg}", ""));
         bar.enable_steady_tick(POLL_INTERVAL);
@@ -173,4 +198,36 @@ fn report(state: &State, waited: Duration, args: &Args, output: &mut Output) -> 
         }
     }
     Ok(if is_safe { Exit::Done } else { Exit::Condition })
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_client::admin::QuorumMember;
+
+    use super::*;
+
+    fn quorum(roles: &[(i32, &'static str)]) -> Quorum {
+        let member = |&(id, role)| QuorumMember {
+            id,
+            role,
+            address: None,
+            directory: None,
+            end_offset: None,
+            last_fetch_ms: None,
+            last_caught_up_ms: None,
+        };
+        Quorum { leader_epoch: 1, high_watermark: 1, nodes: roles.iter().map(member).collect() }
+    }
+
+    #[test]
+    fn a_voter_between_its_two_directories_is_waited_for_but_not_forever() {
+        let between =
+            quorum(&[(1, "leader"), (2, "voter"), (3, "observer"), (3, "observer"), (4, "observer")]);
+        let mut voters = BTreeMap::new();
+        let blockers = being_replaced(&between, &mut voters, Duration::ZERO);
+        assert_eq!(blockers.iter().map(|it| it.subject.as_str()).collect::<Vec<_>>(), ["voter 3"]);
+        assert!(being_replaced(&between, &mut voters, REPLACEMENT_TIMEOUT).is_empty());
+        let after = quorum(&[(1, "leader"), (2, "voter"), (3, "voter"), (3, "observer"), (3, "observer")]);
+        assert!(being_replaced(&after, &mut BTreeMap::new(), Duration::ZERO).is_empty());
+    }
 }

@@ -71,7 +71,8 @@ pub(super) struct LagArgs {
 pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let clock = SystemClock::new();
-        let mut source = Source::open(&args.connection, output).await?;
+        let mut source =
+            Source::open(&args.connection.for_alert(!args.fail_above.is_empty()), output).await?;
         let mut exit = report_lag(args, &source, clock.now_ms(), output).await?;
         while let Some(interval) = args.watch
             && exit != Exit::Condition
@@ -104,6 +105,11 @@ async fn report_lag(
     now_ms: i64,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
+    if let Source::Cluster(cluster) = source
+        && !args.fail_above.is_empty()
+    {
+        cluster.check_quorum().await?;
+    }
     let (views, mut failed) = views(source, &args.groups, output).await?;
     let (progress, some_failed) = source.progress(&views, output).await?;
     failed |= some_failed;

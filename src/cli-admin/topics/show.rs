@@ -124,7 +124,7 @@ pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit
             print_descriptions(args, topics, &selected, &errors, output)
         }
         Target::Cluster(_) => block_on(0, async {
-            let cluster = args.connection.cluster(output).await?;
+            let cluster = args.connection.current_cluster(args.fail_if_any, output).await?;
             let topics = view::outline(&*cluster.metadata(Topics::All).await?);
             let (mut topics, mut selected) = keep(&args.selection, topics);
             selected.find_unauthorized(&cluster).await?;

@@ -50,9 +50,12 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    with_source(&args.connection, false, output, async |source, output| {
+    with_source(&args.connection.for_alert(true), false, output, async |source, output| {
         let (partitions, complete) = match &source {
-            Source::Cluster(cluster) => selected_partitions(args, cluster, output).await?,
+            Source::Cluster(cluster) => {
+                cluster.check_quorum().await?;
+                selected_partitions(args, cluster, output).await?
+            }
             Source::Directory(files) if args.partitions.is_empty() => {
                 (files.directory.own_partitions(|_| true), true)
             }

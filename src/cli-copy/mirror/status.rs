@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::Context as _;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::lag_limit::{Limit, parse_limit};
 use klamm_cli_base::output::{Output, Table};
@@ -97,10 +98,23 @@ impl TopicStatus {
 
 pub(super) type AllBounds = BTreeMap<TopicPartition, Result<Bounds, String>>;
 
+/// The target and the source.
+async fn connect(args: &Args, output: &mut Output) -> anyhow::Result<(Cluster, Option<Cluster>)> {
+    let is_alert = !args.fail_above.is_empty();
+    let clusters = Clusters { target: args.clusters.target.for_alert(is_alert), ..args.clusters.clone() };
+    let target = clusters.target(output).await?;
+    let source = clusters.source(&target, output).await?;
+    if let Some(source) = source.as_ref().filter(|_| is_alert) {
+        let (of_target, of_source) = tokio::join!(target.check_quorum(), source.check_quorum());
+        of_target.context("the target")?;
+        of_source.context("the source")?;
+    }
+    Ok((target, source))
+}
+
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
-        let target = args.clusters.target(output).await?;
-        let source = args.clusters.source(&target, output).await?;
+        let (target, source) = connect(args, output).await?;
         let selection = Selection { topics: args.topics.clone(), exclude: args.exclude.clone() };
         let topics = copies(&target, source.as_ref(), &selection).await?;
         let statuses = statuses(&target, source.as_ref(), &topics).await?;

@@ -1,18 +1,22 @@
 //! The controller quorum: DescribeQuorum, AddRaftVoter and RemoveRaftVoter.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
 use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
 use klamm_protocol::messages::describe_quorum_response::ReplicaState;
 use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
-use klamm_types::Uuid;
+use klamm_types::{Uuid, print_duration, task};
 
 use super::{TIMEOUT_MS, known};
 use crate::cluster::Cluster;
 use crate::error::{BrokerError, ClientError};
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
+/// An idle voter fetches every 500 ms.
+const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A controller listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,6 +84,37 @@ impl Cluster {
     /// Retries while the quorum has no leader.
     pub async fn quorum(&self) -> Result<Quorum, ClientError> {
         self.retrying(|| self.quorum_now()).await
+    }
+
+    /// Fails unless a majority of the voters follows a leader now. Otherwise a broker's metadata may be of any age. Passes
+    /// if the cluster has no quorum, or does not describe it to this user.
+    pub async fn check_quorum(&self) -> Result<(), ClientError> {
+        // The wait for a broker that does not respond begins now, and so adds nothing to the wait for the quorum.
+        for id in self.latest().brokers.keys().copied() {
+            let cluster = self.clone();
+            task::spawn(async move { drop(cluster.api_versions(id).await) });
+        }
+        let timeout = self.options().api_timeout;
+        let why = tokio::select! {
+            outcome = self.until_majority_follows() => match outcome {
+                Err(error) if error.is_transient() => error.to_string(),
+                _ => return Ok(()),
+            },
+            () = self.clock().wait(timeout) => format!("no majority has followed a leader within {}", print_duration(timeout)),
+        };
+        let message = Some(format!("{why}; check that a majority of the voters is running"));
+        let about = "the state of the cluster is unknown".to_owned();
+        Err(BrokerError { code: ErrorCode::NotController, about, message }.into())
+    }
+
+    async fn until_majority_follows(&self) -> Result<(), ClientError> {
+        let before = self.quorum().await?;
+        let mut now = before.clone();
+        while now.voters_idle_since(&before).len() * 2 >= now.voters().count().max(1) {
+            self.clock().wait(FETCH_POLL_INTERVAL).await;
+            now = self.quorum().await?;
+        }
+        Ok(())
     }
 
     /// Like [`Cluster::quorum`], without retrying.

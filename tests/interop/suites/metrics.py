@@ -131,6 +131,12 @@ def well_formed(programs: Path, address: str) -> None:
         raise Mismatch(checked.stderr.decode())
 
 
+def rules_are_valid(programs: Path) -> None:
+    checked = subprocess.run([programs / "promtool", "check", "rules", ROOT / "packages/prometheus/alerts.yml"], capture_output=True, text=True)
+    if checked.returncode != 0:
+        raise Mismatch(checked.stdout + checked.stderr)
+
+
 def counted(prometheus: Prometheus, bootstrap: str) -> None:
     """What Prometheus has is what the broker says elsewhere."""
     end = json.loads(klamm_out("offsets", "get", "orders:0", "--json", "-b", bootstrap).splitlines()[0])
@@ -146,6 +152,7 @@ def counted(prometheus: Prometheus, bootstrap: str) -> None:
 
 def cases(world: World, book: Book) -> None:
     programs = installed()
+    book.case("promtool accepts the alerts", rules_are_valid, programs)
     address = f"127.0.0.1:{free_ports()}"
     broker = world.broker("klamm", "watched", ["--metrics", address, "--set", "group.initial.rebalance.delay.ms=0"])
     prometheus = Prometheus(programs, world.folder / "prometheus", address)

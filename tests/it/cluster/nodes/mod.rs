@@ -3,6 +3,7 @@
 //! codes.
 
 mod adopted;
+mod alerts;
 mod beside_kafka;
 mod copies;
 mod cordons;
@@ -15,6 +16,7 @@ mod placement;
 mod refetch;
 mod replicas;
 mod roles;
+mod settings;
 mod share_groups;
 mod share_states;
 mod sole_voter;

@@ -82,3 +82,20 @@ async fn the_tables_of_defaults_and_apis_are_up_to_date() {
     let tables = [("defaults", differing_defaults()), ("apis", advertised_apis().await)];
     check_or_update("docs/from-kafka.md", &tables);
 }
+
+#[test]
+fn the_rules_file_has_the_alerts_of_the_manual() {
+    let read = |path: &str| fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let manual = read("docs/monitoring.md");
+    let section = manual.split("\n## Alerts\n").nth(1).unwrap().split("\n#").next().unwrap();
+    let rows = section.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
+    let listed: Vec<_> = rows
+        .map(|(condition, rest)| (condition, rest.split('|').next().unwrap().trim().replace(" min", "m")))
+        .collect();
+    let rules = read("packages/prometheus/alerts.yml");
+    let rules = rules.split("- alert:").skip(1).map(|rule| {
+        let value = |key| rule.lines().find_map(|line| line.trim().strip_prefix(key)).unwrap_or_default();
+        (value("expr: "), value("for: ").to_owned())
+    });
+    assert_eq!(rules.collect::<Vec<_>>(), listed);
+}
