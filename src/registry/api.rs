@@ -21,11 +21,11 @@ use tokio::sync::Mutex;
 use super::auth::{CachingAuthenticator, Credentials};
 use super::election::{Election, Leader};
 use super::log::Log;
+use super::topic::RECORD_BYTES_MAX;
 use super::{RegistryError, WriteFailure};
 
 /// Far above any schema that fits into a record.
 const BODY_BYTES_MAX: usize = 16 << 20;
-/// Above the size of a record, because white space is removed before a schema is stored.
 const SCHEMA_BYTES_MAX: usize = 4 << 20;
 /// All bodies of the process share one memory budget.
 static BODIES: std::sync::LazyLock<BodyReader> =
@@ -162,10 +162,12 @@ impl Api {
             return self.log.state().decide(&incoming.request());
         }
         if incoming.body.len() > SCHEMA_BYTES_MAX {
-            return Err(ApiError::new(
-                42209,
-                format!("The schema is too large: {} bytes", incoming.body.len()),
-            ));
+            let size = incoming.body.len();
+            let why = format!(
+                "The schema is too large: {size} bytes, and the limit is {} MiB",
+                SCHEMA_BYTES_MAX >> 20
+            );
+            return Err(ApiError::new(42209, why));
         }
         let incoming = Arc::clone(incoming);
         let decided = self.log.examine(move |state| state.decide(&incoming.request())).await;
@@ -184,8 +186,13 @@ impl Api {
     ) -> ApiResult {
         let mut read_in_term = self.write_lock.lock().await;
         let failed = |error: RegistryError| match &error {
-            RegistryError::Unwritable { failure: WriteFailure::TooLarge, why, .. } => {
-                ApiError::new(42209, format!("The schema is too large: {why}"))
+            RegistryError::Unwritable { failure: WriteFailure::TooLarge, why, topic } => {
+                let remedy =
+                    format!("'klamm configs set topic:{topic} max.message.bytes={RECORD_BYTES_MAX}'");
+                ApiError::new(
+                    42209,
+                    format!("The schema is too large: {why}. The topic takes the most after {remedy}"),
+                )
             }
             RegistryError::Unwritable { failure: WriteFailure::TimedOut, why, .. } => {
                 ApiError::new(50002, format!("Register operation timed out: {why}"))

@@ -29,7 +29,7 @@ use supervised::Parent;
 use thiserror::Error;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-pub use topic::consume;
+pub use topic::TopicReader;
 
 /// The same topic as in Confluent's registry.
 pub const TOPIC: &str = "_schemas";

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_client::{
-    AppendError, Cluster, Consumer, ConsumerEvent, Delivery, DeliveryCause, NewRecord, Producer,
-    ProducerOptions, ReadState, TopicHandle,
+    AppendError, Cluster, ConsumerEvent, Delivery, DeliveryCause, NewRecord, Producer, ProducerOptions,
+    ReadState, TopicHandle,
 };
 use klamm_protocol::ErrorCode;
 use klamm_schemas::registry::{Key, Record, State};
@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, mpsc, watch};
 
 use crate::supervised::Parent;
 use crate::supervised::protocol::Call;
-use crate::{RegistryError, WriteFailure, deep_stacks, topic};
+use crate::{RegistryError, TopicReader, WriteFailure, deep_stacks, topic};
 
 /// Shorter than a group session, so that the next leader finds everything that this one has written.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(7);
@@ -52,6 +52,7 @@ impl Log {
         let unreadable = |why: String| RegistryError::Unreadable { topic: topic.to_owned(), why };
         let options = ProducerOptions {
             create_topics: false,
+            request_bytes_max: topic::RECORD_BYTES_MAX,
             delivery_timeout: DELIVERY_TIMEOUT,
             ..ProducerOptions::default()
         };
@@ -60,7 +61,7 @@ impl Log {
         let handle = producer.open_topic(topic).await?;
         let state = Arc::<RwLock<Arc<State>>>::default();
         let (position_sender, position) = watch::channel(Ok(0));
-        let consumer = topic::consume(cluster, topic)?;
+        let consumer = TopicReader::start(cluster, topic)?;
         let short_decisions = Arc::default();
         let reading = read(consumer, Arc::clone(&state), Arc::clone(&short_decisions), position_sender);
         let writer = Writer { producer, deliveries, topic: handle, written: 0 };
@@ -203,7 +204,7 @@ impl Log {
 }
 
 async fn read(
-    mut consumer: Consumer,
+    mut consumer: TopicReader,
     state: Arc<RwLock<Arc<State>>>,
     short_decisions: Arc<tokio::sync::RwLock<()>>,
     position_sender: watch::Sender<Result<i64, String>>,
@@ -227,7 +228,7 @@ async fn read(
                 drop(position_sender.send_replace(Ok(fetched.next_position().0)));
             }
             ConsumerEvent::TopicRecreated { .. } => {
-                tracing::warn!("the schemas topic was deleted and recreated");
+                tracing::warn!("the schemas topic was recreated or truncated, and is read again");
                 *state.write() = Arc::default();
                 drop(position_sender.send_replace(Ok(0)));
             }

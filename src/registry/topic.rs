@@ -1,7 +1,7 @@
 //! The schemas topic: created if it is missing, validated otherwise, and consumed.
 
 use klamm_client::admin::{ConfigResource, NewTopic};
-use klamm_client::{Assignment, Cluster, Consumer, ConsumerOptions, IsolationLevel, Topics};
+use klamm_client::{Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
@@ -9,6 +9,8 @@ use super::{RegistryError, WriteFailure};
 
 /// Confluent's default. A smaller cluster gets one replica per broker.
 const REPLICAS: usize = 3;
+/// Above the limit of a schema, because its stored text may be longer than the one that was sent.
+pub(super) const RECORD_BYTES_MAX: usize = 8 << 20;
 const CLEANUP_POLICY: &str = "cleanup.policy";
 
 pub(super) fn partition(topic: &str) -> Result<TopicPartition, RegistryError> {
@@ -17,10 +19,34 @@ pub(super) fn partition(topic: &str) -> Result<TopicPartition, RegistryError> {
     Ok(TopicPartition::new(name, 0))
 }
 
-/// Starts a consumer at the beginning of the topic. It waits through outages of the brokers.
-pub fn consume(cluster: &Cluster, topic: &str) -> Result<Consumer, RegistryError> {
+/// Reads the topic from its beginning. It waits through outages of the brokers.
+pub struct TopicReader {
+    cluster: Cluster,
+    partition: TopicPartition,
+    consumer: Consumer,
+}
+
+impl TopicReader {
+    pub fn start(cluster: &Cluster, topic: &str) -> Result<Self, RegistryError> {
+        let partition = partition(topic)?;
+        Ok(Self { cluster: cluster.clone(), consumer: consume(cluster, &partition), partition })
+    }
+
+    /// If records that were read have been cut, as in a fail-back, it reports the topic as recreated and begins again.
+    pub async fn next(&mut self) -> Option<ConsumerEvent> {
+        match self.consumer.next().await? {
+            ConsumerEvent::PositionReset { partition, from, to } if to < from => {
+                self.consumer = consume(&self.cluster, &self.partition);
+                Some(ConsumerEvent::TopicRecreated { partition, topic_id: Uuid::ZERO })
+            }
+            event => Some(event),
+        }
+    }
+}
+
+fn consume(cluster: &Cluster, partition: &TopicPartition) -> Consumer {
     let assignment = Assignment {
-        partition: partition(topic)?,
+        partition: partition.clone(),
         topic_id: Uuid::ZERO,
         start: 0,
         start_epoch: None,
@@ -31,7 +57,7 @@ pub fn consume(cluster: &Cluster, topic: &str) -> Result<Consumer, RegistryError
         retries_forever: true,
         ..ConsumerOptions::default()
     };
-    Ok(Consumer::start(cluster, &options, vec![assignment]))
+    Consumer::start(cluster, &options, vec![assignment])
 }
 
 /// Ensures that the topic exists, has one partition, and is compacted.
@@ -69,7 +95,10 @@ async fn create(cluster: &Cluster, topic: &str, brokers: usize) -> Result<(), Re
         name: topic.to_owned(),
         partitions: Some(1),
         replication_factor: i16::try_from(brokers.clamp(1, REPLICAS)).ok(),
-        configs: vec![(CLEANUP_POLICY.to_owned(), "compact".to_owned())],
+        configs: vec![
+            (CLEANUP_POLICY.to_owned(), "compact".to_owned()),
+            ("max.message.bytes".to_owned(), RECORD_BYTES_MAX.to_string()),
+        ],
         ..NewTopic::default()
     };
     // If it exists, another process was faster.

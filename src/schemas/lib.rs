@@ -25,7 +25,7 @@ use thiserror::Error;
 pub const STACK_BYTES: usize = 128 << 20;
 /// The maximum nesting of arrays and objects in the JSON of a schema.
 pub const SCHEMA_DEPTH_MAX: usize = 1_000;
-/// The maximum nesting of a JSON or Avro record, and of a default; an Avro union counts as a level.
+/// The maximum nesting of a JSON or Avro record, and of a default.
 pub const VALUE_DEPTH_MAX: usize = 300;
 /// The maximum number of references of a schema, including transitive ones.
 pub const REFERENCES_MAX: usize = 1_000;

@@ -14,10 +14,14 @@ pub enum Parsed {
 }
 
 /// A referenced schema, with the name under which it is referenced.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Default)]
 pub struct Referenced<'a> {
     pub name: &'a str,
     pub text: &'a str,
+    /// The positions of the references that it names itself.
+    pub needs: Vec<usize>,
+    /// Whether the schema that is being read names it.
+    pub is_direct: bool,
 }
 
 impl Parsed {
@@ -38,7 +42,12 @@ impl Parsed {
                     references.iter().map(|it| it.text).filter(|text| seen.insert(*text)).collect();
                 Self::Avro(avro::parse::parse(text, &texts, is_new)?)
             }
-            Kind::Json => Self::Json(json::Document::parse(text, &pairs, is_new)?),
+            Kind::Json => {
+                let own = (1..).zip(references).filter(|(_, it)| it.is_direct).map(|(at, _)| at).collect();
+                let others = references.iter().map(|it| it.needs.iter().map(|at| at + 1).collect());
+                let direct = std::iter::once(own).chain(others).collect();
+                Self::Json(json::Document::parse_with(text, &pairs, direct, is_new)?)
+            }
             Kind::Protobuf => {
                 let document = protobuf::Document::parse(text, &pairs)?;
                 is_new.then(|| document.check()).transpose()?;

@@ -186,9 +186,14 @@ impl Registry {
             return Ok(response);
         }
         let code = response.get("error_code").and_then(Value::as_u64).unwrap_or(u64::from(status));
+        let remedy = if status == 401 {
+            "; log in to the registry with '--schemas-user NAME=env:VARIABLE'"
+        } else {
+            ""
+        };
         match response.get("message").and_then(Value::as_str) {
-            Some(message) => Err(RegistryError { code, message: message.to_owned() }.into()),
-            None => anyhow::bail!("schema registry {} responded with error {code}", self.url),
+            Some(message) => Err(RegistryError { code, message: format!("{message}{remedy}") }.into()),
+            None => anyhow::bail!("schema registry {} responded with error {code}{remedy}", self.url),
         }
     }
 }

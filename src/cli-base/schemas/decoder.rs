@@ -67,6 +67,23 @@ enum Side {
     Value,
 }
 
+impl Side {
+    fn subject(self, topic: &str) -> String {
+        format!("{topic}-{}", if self == Self::Key { "key" } else { "value" })
+    }
+}
+
+/// A key or value after its schema id.
+#[derive(Clone, Copy)]
+struct Payload<'a> {
+    /// The Protobuf message indexes of a header.
+    indexes: Option<&'a [u8]>,
+    data: &'a [u8],
+    side: Side,
+    /// Whether a Protobuf field that does not fit its declaration counts as unknown.
+    is_lenient: bool,
+}
+
 /// A decoded record. A part without a schema id is `None`.
 #[derive(Default)]
 pub struct Decoded {
@@ -76,6 +93,19 @@ pub struct Decoded {
     pub schema_ids: [Option<SchemaId>; 2],
     compared: Option<Vec<u8>>,
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("{why}")]
+pub struct Undecodable {
+    why: String,
+    /// Otherwise the registry is at fault, and later records would fail too.
+    pub is_of_record: bool,
+}
+
+/// Marks the errors of the registry, as opposed to those of a record.
+#[derive(Debug, thiserror::Error)]
+#[error("schema {0}")]
+struct Unavailable(SchemaId);
 
 /// A decoded key or value.
 struct Part {
@@ -129,11 +159,12 @@ impl Decoder {
     }
 
     /// Fails if a schema cannot be fetched or the data does not match it.
-    pub fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, String> {
+    pub fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, Undecodable> {
         let mut part = |side, name: &str| {
             let part = self.part(topic, record, side);
-            part.map(Option::unzip).map_err(|error| {
-                format!("the {name}: {} ('--no-schemas' turns decoding off)", in_one_line(&error))
+            part.map(Option::unzip).map_err(|error| Undecodable {
+                why: format!("the {name}: {} ('--no-schemas' turns decoding off)", in_one_line(&error)),
+                is_of_record: !error.is::<Unavailable>(),
             })
         };
         let (key_id, key) = part(Side::Key, "key")?;
@@ -163,22 +194,34 @@ impl Decoder {
         let Some((id, indexes, data)) = named else { return Ok(None) };
         // Keys are often plain numbers or UUIDs that happen to start like a schema prefix. Those are left unchanged.
         let may_be_plain = side == Side::Key && indexes.is_none();
-        let schema = self.schema(topic, side, id, may_be_plain).with_context(|| format!("schema {id}"))?;
-        let Some(schema) = schema else { return Ok(None) };
-        match self.payload(&schema, indexes, data, side) {
-            Err(_) if may_be_plain && bytes.len() == size_of::<i64>() => Ok(None),
-            part => part.map(|part| Some((id, part))),
-        }
+        let schema = match self.schema(topic, side, id, may_be_plain) {
+            Ok(Some(schema)) => schema,
+            Ok(None) => return Ok(None),
+            Err(error) if is_unknown_id(&error) && self.is_right_registry(topic, side) => {
+                return Err(error.context(format!("schema {id}")));
+            }
+            Err(error) => return Err(error.context(Unavailable(id))),
+        };
+        let payload = Payload { indexes, data, side, is_lenient: false };
+        let part = match self.payload(&schema, payload) {
+            Ok(part) => part,
+            Err(_) if may_be_plain && bytes.len() == size_of::<i64>() => return Ok(None),
+            Err(error) if !matches!(schema.parsed, Parsed::Protobuf(_)) => return Err(error),
+            Err(error) => {
+                self.payload(&schema, Payload { is_lenient: true, ..payload }).map_err(|_| error)?
+            }
+        };
+        Ok(Some((id, part)))
     }
 
-    /// `indexes` are the Protobuf message indexes of a header.
-    fn payload(
-        &self,
-        schema: &Known,
-        indexes: Option<&[u8]>,
-        data: &[u8],
-        side: Side,
-    ) -> anyhow::Result<Part> {
+    /// With a wrong registry, a group would skip all records and commit that.
+    fn is_right_registry(&self, topic: &str, side: Side) -> bool {
+        self.known.get(topic).is_some_and(|known| known.values().any(Option::is_some))
+            || self.runtime.block_on(self.registry.has_subject(&side.subject(topic)))
+    }
+
+    fn payload(&self, schema: &Known, payload: Payload<'_>) -> anyhow::Result<Part> {
+        let Payload { data, side, .. } = payload;
         let json = match &schema.parsed {
             Parsed::Avro(document) => {
                 let read =
@@ -189,7 +232,7 @@ impl Decoder {
             Parsed::Json(_) => Json::parse(data, VALUE_DEPTH_MAX)
                 .map_err(|why| anyhow!("the data is not JSON: {why}"))?
                 .to_string(),
-            Parsed::Protobuf(document) => return self.protobuf(schema, document, indexes, data, side),
+            Parsed::Protobuf(document) => return self.protobuf(schema, document, payload),
         };
         Ok(Part { json: json.into_bytes(), compared: None })
     }
@@ -240,16 +283,17 @@ impl Decoder {
         &self,
         schema: &Known,
         document: &protobuf::Document,
-        indexes: Option<&[u8]>,
-        data: &[u8],
-        side: Side,
+        payload: Payload<'_>,
     ) -> anyhow::Result<Part> {
+        let Payload { indexes, data, .. } = payload;
         let (indexes, data) = match indexes {
             Some(indexes) => (prefix::split_indexes(indexes).map_or(vec![0], |(indexes, _)| indexes), data),
             None => document.split_message(data).context("the data has no valid Protobuf message indexes")?,
         };
         let current = document.message(&indexes);
         let legacy = document.message_counting_map_entries(&indexes);
+        // If the indexes have two meanings, a field that does not fit suggests the wrong one.
+        let is_lenient = payload.is_lenient && (current == legacy || legacy.is_none());
         let read = |is_legacy: bool| {
             let message = if is_legacy { legacy } else { current };
             let message = message.with_context(|| {
@@ -258,7 +302,7 @@ impl Decoder {
                     if is_other { "; if an earlier klamm wrote it, add --legacy-encoding" } else { "" };
                 format!("the Protobuf schema has no message {indexes:?}{remedy}")
             });
-            message.and_then(|message| self.message(message, data, side))
+            message.and_then(|message| self.message(message, Payload { data, is_lenient, ..payload }))
         };
         if current == legacy { read(false) } else { self.either(schema, read) }
     }
@@ -266,10 +310,10 @@ impl Decoder {
     fn message(
         &self,
         message: protobuf::record::Message<'_>,
-        data: &[u8],
-        side: Side,
+        Payload { data, side, is_lenient, .. }: Payload<'_>,
     ) -> anyhow::Result<Part> {
-        let decode = |form| protobuf::record::decode(message, data, form);
+        let decode = if is_lenient { protobuf::record::decode_leniently } else { protobuf::record::decode };
+        let decode = |form| decode(message, data, form);
         let shown = decode(protobuf::record::Form::Plain)?;
         let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
         let compared = differs.then(|| decode(protobuf::record::Form::Numbers)).transpose()?;
@@ -289,7 +333,7 @@ impl Decoder {
         if let Some(known) = known.filter(|known| known.is_some() || may_be_unknown) {
             return Ok(known.clone());
         }
-        let subject = format!("{topic}-{}", if side == Side::Key { "key" } else { "value" });
+        let subject = side.subject(topic);
         let schema = match self.runtime.block_on(self.registry.of_record(id, &subject)) {
             Ok(response) => Some(Rc::new(Known {
                 parsed: self.runtime.block_on(self.registry.parsed(&response))?,

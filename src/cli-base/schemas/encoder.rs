@@ -63,13 +63,16 @@ impl Encoder {
             };
             prefix.extend(prefix::of_indexes(&indexes));
         }
+        warn_of_doubts(&schema, subject, options.union_branches);
         let validator = on_deep_stack(|| schema.validator())??;
         Ok(Self { schema, prefix, message: indexes, union_branches: options.union_branches, validator })
     }
 
     /// Encodes the JSON value `text`.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
-        let parse = || Json::parse_unique(text, VALUE_DEPTH_MAX).map_err(|why| format!("not JSON: {why}"));
+        // The name of a branch adds a level.
+        let depth_max = if self.union_branches { 2 * VALUE_DEPTH_MAX } else { VALUE_DEPTH_MAX };
+        let parse = || Json::parse_unique(text, depth_max).map_err(|why| format!("not JSON: {why}"));
         let data = match &self.schema {
             Parsed::Avro(document) => avro::encode::encode(document, &parse()?, self.union_branches)
                 .map_err(|error| error.to_string())?,
@@ -94,6 +97,27 @@ impl Encoder {
             Some(validator) => Ok(validator.check(value)?),
             None => Ok(()),
         }
+    }
+}
+
+/// Warns if JSON and the schema's text do not determine a record's encoding.
+fn warn_of_doubts(schema: &Parsed, subject: &str, union_branches: bool) {
+    if let Parsed::Avro(document) = schema
+        && let Some(field) = document.ambiguous_union().filter(|_| !union_branches)
+    {
+        let place = if field.is_empty() { String::new() } else { format!(" in the field {field}") };
+        warn_directly(format_args!(
+            "{subject} has a union{place} whose branches look alike in JSON, so a value may go to another branch than \
+             it came from; to copy records, give '--union-branches' to both consume and produce"
+        ));
+    }
+    if let Parsed::Protobuf(document) = schema
+        && let Some(field) = document.doubtful_groups().first()
+    {
+        warn_directly(format_args!(
+            "the registry does not say whether {field} of {subject} is a proto2 group, and it is written as a message; \
+             if it is one, readers will not see it: register the .proto source"
+        ));
     }
 }
 

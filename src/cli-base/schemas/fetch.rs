@@ -1,6 +1,6 @@
 //! Fetches a schema with all its references from a registry.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 use anyhow::{Context as _, ensure};
 use klamm_schemas::prefix::SchemaId;
@@ -18,7 +18,19 @@ pub(super) fn is_unknown_id(error: &anyhow::Error) -> bool {
     error.downcast_ref::<RegistryError>().is_some_and(|error| error.code == NO_SCHEMA)
 }
 
+/// A referenced schema.
+struct Fetched {
+    name: String,
+    response: Value,
+    /// The positions of its own references, as far as they have been fetched.
+    needs: Vec<usize>,
+}
+
 impl Registry {
+    pub(super) async fn has_subject(&self, subject: &str) -> bool {
+        self.request("GET", &format!("/subjects/{}/versions", percent_encode(subject)), None).await.is_ok()
+    }
+
     /// The schema that a record means by `id`, where `subject` is that of its topic. Warns if the default context and
     /// another one have different schemas that it could mean.
     pub(super) async fn of_record(&self, id: SchemaId, subject: &str) -> anyhow::Result<Value> {
@@ -36,8 +48,7 @@ impl Registry {
             Ok(default) if default["schema"] != found["schema"] => default,
             _ => return Ok(found),
         };
-        let versions = format!("/subjects/{}/versions", percent_encode(subject));
-        let is_default = self.request("GET", &versions, None).await.is_ok();
+        let is_default = self.has_subject(subject).await;
         let used = if is_default { "the default context" } else { other.full() };
         warn_directly(format_args!(
             "the default context and {} have different schemas with the id {id}; using that of {used}. To choose, add \
@@ -62,7 +73,7 @@ impl Registry {
         // References are relative to the schema's context, which older registries reveal only in its versions.
         if kind == "ids"
             && response["subject"].is_null()
-            && !references(&response).is_empty()
+            && references(&response).next().is_some()
             && let Ok(versions) = self.request("GET", &format!("{path}/versions{query}"), None).await
         {
             response["subject"] = versions[0]["subject"].clone();
@@ -75,27 +86,54 @@ impl Registry {
         let text = |value: &Value| value.get("schema").and_then(Value::as_str).unwrap_or_default().to_owned();
         let kind = response.get("schemaType").and_then(Value::as_str).map_or(Some(Kind::Avro), Kind::of_name);
         let kind = kind.context("unknown schema type")?;
-        // Depth-first, so that each reference is listed after those it depends on.
-        let mut found: Vec<(String, String)> = Vec::new();
-        let mut seen = HashSet::new();
-        let mut open = vec![(None, references(response), response.clone())];
-        while let Some((_, needed, schema)) = open.last_mut() {
-            match needed.pop() {
-                Some((name, subject, version)) if seen.insert(name.clone()) => {
-                    ensure!(
-                        seen.len() <= REFERENCES_MAX,
-                        "the schema has more than {REFERENCES_MAX} references"
-                    );
-                    let reference = self.referred(schema, &subject, version).await?;
-                    open.push((Some(name), references(&reference), reference));
-                }
-                Some(_) => {}
-                None => found.extend(open.pop().and_then(|(name, _, schema)| Some((name?, text(&schema))))),
-            }
-        }
+        let (found, direct) = self.with_references(response).await?;
+        let texts: Vec<String> = found.iter().map(|it| text(&it.response)).collect();
+        let references: Vec<_> = (found.iter().zip(&texts).enumerate())
+            .map(|(at, (it, text))| Referenced {
+                name: &it.name,
+                text,
+                needs: it.needs.clone(),
+                is_direct: direct.contains(&at),
+            })
+            .collect();
         let own = text(response);
-        let references: Vec<_> = found.iter().map(|(name, text)| Referenced { name, text }).collect();
-        Ok(on_deep_stack(|| Parsed::read(kind, &own, &references, false))??)
+        let parsed = on_deep_stack(|| Parsed::read(kind, &own, &references, false))??;
+        if let Parsed::Protobuf(document) = &parsed {
+            let files = found.iter().map(|it| (it.name.as_str(), &it.response)).chain([("", response)]);
+            let groups = |(name, response): (&str, &Value)| {
+                Some((name.to_owned(), serde_json::from_value(response.get("groups")?.clone()).ok()?))
+            };
+            document.declare_groups(files.filter_map(groups).collect());
+        }
+        Ok(parsed)
+    }
+
+    /// All references of a schema, each after those that it needs, and the positions of those that it names itself.
+    async fn with_references(&self, response: &Value) -> anyhow::Result<(Vec<Fetched>, Vec<usize>)> {
+        let mut found = Vec::new();
+        let mut positions = HashMap::new();
+        let mut open = Vec::new();
+        let mut current = Fetched { name: String::new(), response: response.clone(), needs: Vec::new() };
+        loop {
+            let Some(reference) = references(&current.response).nth(current.needs.len()) else {
+                let Some((referrer, reference)) = open.pop() else { return Ok((found, current.needs)) };
+                positions.insert(reference, found.len());
+                found.push(std::mem::replace(&mut current, referrer));
+                continue;
+            };
+            if let Some(at) = positions.get(&reference) {
+                current.needs.push(*at);
+                continue;
+            }
+            ensure!(
+                found.len() + open.len() < REFERENCES_MAX,
+                "the schema has more than {REFERENCES_MAX} references"
+            );
+            let (name, subject, version) = &reference;
+            let response = self.referred(&current.response, subject, *version).await?;
+            let next = Fetched { name: name.clone(), response, needs: Vec::new() };
+            open.push((std::mem::replace(&mut current, next), reference));
+        }
     }
 
     /// Fetches a reference of `schema`, preferring the schema's own context.
@@ -121,11 +159,11 @@ pub(super) fn on_deep_stack<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow:
     })
 }
 
-fn references(schema: &Value) -> Vec<(String, String, i64)> {
+fn references(schema: &Value) -> impl Iterator<Item = (String, String, i64)> {
     let all = schema.get("references").and_then(Value::as_array).into_iter().flatten();
     let read = |reference: &Value| {
         let text = |key: &str| reference.get(key).and_then(Value::as_str).map(str::to_owned);
         Some((text("name")?, text("subject")?, reference.get("version")?.as_i64()?))
     };
-    all.filter_map(read).collect()
+    all.filter_map(read)
 }

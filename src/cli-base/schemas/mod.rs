@@ -8,5 +8,5 @@ mod fetch;
 
 pub use client::{Registry, RegistryArgs, RegistryError, percent_encode};
 pub use cluster::RegistryConnection;
-pub use decoder::{Decoded, Decoder, DecodingArgs};
+pub use decoder::{Decoded, Decoder, DecodingArgs, Undecodable};
 pub use encoder::{Encoder, EncodingOptions};

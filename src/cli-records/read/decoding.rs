@@ -2,7 +2,7 @@
 
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::internal_topics::InternalTopic;
-use klamm_cli_base::schemas::{self, Decoded};
+use klamm_cli_base::schemas::{self, Decoded, Undecodable};
 use klamm_record::RecordRef;
 
 pub(crate) struct Decoder {
@@ -28,7 +28,7 @@ impl Decoder {
         Ok(Self { schemas: decoder.and_then(|decoder| decoder.schemas), decodes_internal: true })
     }
 
-    pub(super) fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, String> {
+    pub(super) fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, Undecodable> {
         let mut decoded = Decoded::default();
         match (InternalTopic::named(topic).filter(|_| self.decodes_internal), &mut self.schemas) {
             (Some(internal), _) => {

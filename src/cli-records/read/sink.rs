@@ -44,7 +44,7 @@ pub(crate) struct Sink {
     /// The audit counts, which include records that were filtered out.
     pub(crate) tally: Option<Arc<Mutex<Tally>>>,
     pub(crate) printed: u64,
-    /// Whether a record was skipped because it exceeds a query limit.
+    /// Whether a record was skipped because it cannot be decoded or exceeds a query limit.
     pub(super) has_skipped: bool,
     /// Empty between calls.
     buffer: Vec<u8>,
@@ -183,7 +183,7 @@ impl Sink {
         let _ = fetched.read(reading, |batch, record| {
             let record = FetchedRecord { fetched, batch, record };
             let decoded = decode(decoder, record)?;
-            remaining -= u64::from(selection.has_content(record, &decoded) == Ok(true));
+            remaining -= u64::from(decoded.is_ok_and(|it| selection.has_content(record, &it) == Ok(true)));
             if remaining > 0 {
                 return Ok::<_, PrintError>(ControlFlow::Continue(()));
             }
@@ -215,7 +215,7 @@ impl Sink {
         output: &mut Output,
     ) -> Result<(), PrintError> {
         let writer = &mut ChunkedWriter::new(output, None, self.is_unbuffered);
-        let decoded = self.decode(record, writer)?;
+        let Some(decoded) = self.decode(record, writer)? else { return Ok(()) };
         if let Err(error) = self.renderer.format(record, &decoded, self.printed, &mut self.buffer) {
             return self.skip(record, error, writer);
         }
@@ -238,7 +238,14 @@ impl Sink {
             return Ok(());
         }
         // Without a decoder, nothing is built or dropped for each record.
-        let decoded = if self.decoder.is_some() { &self.decode(record, writer)? } else { Decoded::NONE };
+        let own;
+        let decoded = if self.decoder.is_some() {
+            let Some(decoded) = self.decode(record, writer)? else { return Ok(()) };
+            own = decoded;
+            &own
+        } else {
+            Decoded::NONE
+        };
         match self.renderer.render(record, decoded, self.printed, &mut self.buffer) {
             Ok(true) => Ok(self.count_printed(writer)?),
             Ok(false) => Ok(()),
@@ -263,7 +270,7 @@ impl Sink {
         if !self.renderer.selection.tests_content() {
             return Ok(true);
         }
-        let decoded = self.decode(record, writer)?;
+        let Some(decoded) = self.decode(record, writer)? else { return Ok(false) };
         let is_selected = self.renderer.selection.has_content(record, &decoded);
         is_selected.or_else(|error| self.skip(record, error.into(), writer).map(|()| false))
     }
@@ -279,25 +286,35 @@ impl Sink {
         record.key == Some(key) || self.decoder.as_mut().is_some_and(decodes_to_key)
     }
 
+    /// `None` if the record is skipped, which is reported.
     fn decode(
         &mut self,
         record: FetchedRecord<'_>,
         writer: &mut ChunkedWriter<'_>,
-    ) -> Result<Decoded, PrintError> {
-        match decode(&mut self.decoder, record) {
-            Err(PrintError::Format { offset, why }) if self.is_lenient => {
-                if !std::mem::replace(&mut self.has_warned_of_decoding, true) {
-                    let Fetched { topic, partition, .. } = record.fetched;
-                    writer.write(&mut self.buffer)?;
-                    writer.output.warn(format_args!(
-                        "{topic}-{partition}: the record at offset {offset} cannot be decoded: {why}; such records \
-                         are shown as bytes"
-                    ));
-                }
-                Ok(Decoded::default())
-            }
-            decoded => decoded,
+    ) -> Result<Option<Decoded>, PrintError> {
+        let why = match decode(&mut self.decoder, record) {
+            Ok(Ok(decoded)) => return Ok(Some(decoded)),
+            Ok(Err(why)) => why,
+            Err(PrintError::Format { why, .. }) if self.is_lenient => why,
+            Err(error) => return Err(error),
+        };
+        writer.write(&mut self.buffer)?;
+        let Fetched { topic, partition, .. } = record.fetched;
+        let offset = record.record.offset;
+        if !self.is_lenient {
+            self.has_skipped = true;
+            writer
+                .output
+                .error(format_args!("{topic}-{partition}: skipped the record at offset {offset}: {why}"));
+            return Ok(None);
         }
+        if !std::mem::replace(&mut self.has_warned_of_decoding, true) {
+            writer.output.warn(format_args!(
+                "{topic}-{partition}: the record at offset {offset} cannot be decoded: {why}; such records are shown as \
+                 bytes"
+            ));
+        }
+        Ok(Some(Decoded::default()))
     }
 
     /// Reports and skips a record that exceeds a limit of a query. Any other error is fatal, as it would recur.
@@ -326,11 +343,18 @@ impl Sink {
     }
 }
 
-/// Decodes a record with its schemas, if there is a decoder.
-fn decode(decoder: &mut Option<Decoder>, record: FetchedRecord<'_>) -> Result<Decoded, PrintError> {
-    let Some(decoder) = decoder else { return Ok(Decoded::default()) };
-    let decoded = decoder.decode(&record.fetched.topic, record.record);
-    decoded.map_err(|why| PrintError::Format { offset: record.record.offset.0, why })
+/// Decodes a record with its schemas, if there is a decoder. The inner error concerns only this record.
+fn decode(
+    decoder: &mut Option<Decoder>,
+    record: FetchedRecord<'_>,
+) -> Result<Result<Decoded, String>, PrintError> {
+    let Some(decoder) = decoder else { return Ok(Ok(Decoded::default())) };
+    match decoder.decode(&record.fetched.topic, record.record) {
+        Err(error) if !error.is_of_record => {
+            Err(PrintError::Format { offset: record.record.offset.0, why: error.to_string() })
+        }
+        decoded => Ok(decoded.map_err(|error| error.to_string())),
+    }
 }
 
 fn audit(tally: &mut Tally, FetchedRecord { fetched, record, .. }: FetchedRecord<'_>, now_ms: i64) {

@@ -35,8 +35,9 @@ use super::upstream::Upstream;
 
 /// Above the largest produce request of the registry.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
-/// Kafka's codes for a topic in DescribeConfigs, and for a group in FindCoordinator.
+/// Kafka's codes for a topic and a broker in DescribeConfigs, and for a group in FindCoordinator.
 const TOPIC_RESOURCE: i8 = 2;
+const BROKER_RESOURCE: i8 = 4;
 const GROUP_KEY: i8 = 0;
 
 pub(super) struct Gateway {
@@ -240,11 +241,15 @@ fn creates_schemas_topic(request: &CreateTopicsRequest) -> bool {
     request.topics.iter().all(|topic| &*topic.name == TOPIC)
 }
 
+/// A producer asks for a broker's request limit before it sends a large batch.
 fn describes_schemas_topic(request: &DescribeConfigsRequest) -> bool {
-    request
-        .resources
-        .iter()
-        .all(|resource| resource.resource_type == TOPIC_RESOURCE && &*resource.resource_name == TOPIC)
+    request.resources.iter().all(|resource| {
+        match (resource.resource_type, resource.configuration_keys.as_deref()) {
+            (TOPIC_RESOURCE, _) => &*resource.resource_name == TOPIC,
+            (BROKER_RESOURCE, Some([key])) => &**key == "socket.request.max.bytes",
+            _ => false,
+        }
+    })
 }
 
 fn finds_election_group(request: &FindCoordinatorRequest) -> bool {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_client::{ConsumerEvent, ReadState};
-use klamm_registry::{RegistryError, TOPIC};
+use klamm_registry::{RegistryError, TOPIC, TopicReader};
 use klamm_schemas::registry::SubjectIndex;
 use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
@@ -45,7 +45,7 @@ impl Subjects {
 
     /// Reads from the beginning. Replaying the log over the index leads to the same index.
     async fn read(&self, upstream: &Upstream) -> Result<(), RegistryError> {
-        let mut consumer = klamm_registry::consume(&upstream.connect().await?, TOPIC)?;
+        let mut consumer = TopicReader::start(&upstream.connect().await?, TOPIC)?;
         let mut reading = ReadState::default();
         while let Some(pulled) = consumer.next().await {
             match pulled {

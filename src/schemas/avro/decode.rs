@@ -37,16 +37,7 @@ pub struct Decoded {
 
 /// Decodes one value, which must use all of `bytes`.
 pub fn decode(document: &Document, bytes: &[u8], options: &Options) -> Result<Decoded, Unreadable> {
-    let mut reader = Reader {
-        document,
-        form: options.form,
-        rest: bytes,
-        length: bytes.len(),
-        depth: 0,
-        budget: Budget::of_record(bytes.len()),
-        out: Vec::with_capacity(2 * bytes.len()),
-        is_comparable: true,
-    };
+    let mut reader = Reader::new(document, bytes, options.form);
     if document.root.shape == Shape::Bytes && !options.has_bytes_length {
         reader.rest = &[];
         reader.binary(&document.root.properties, bytes)?;
@@ -57,6 +48,10 @@ pub fn decode(document: &Document, bytes: &[u8], options: &Options) -> Result<De
         0 => Ok(Decoded { json: reader.out, is_comparable: reader.is_comparable }),
         left => Err(reader.error(&format!("{left} bytes follow the value"))),
     }
+}
+
+pub(super) fn is_big_decimal_encoding(document: &Document, bytes: &[u8]) -> bool {
+    Reader::new(document, &[], Form::Plain).big_decimal(bytes).is_some()
 }
 
 struct Reader<'a> {
@@ -73,6 +68,19 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    fn new(document: &'a Document, bytes: &'a [u8], form: Form) -> Self {
+        Self {
+            document,
+            form,
+            rest: bytes,
+            length: bytes.len(),
+            depth: 0,
+            budget: Budget::of_record(bytes.len()),
+            out: Vec::with_capacity(2 * bytes.len()),
+            is_comparable: true,
+        }
+    }
+
     fn error(&self, what: &str) -> Unreadable {
         Unreadable(format!("{what} (at byte {} of the Avro data)", self.length - self.rest.len()))
     }
@@ -153,7 +161,7 @@ impl<'a> Reader<'a> {
             self.quoted_number(&text);
             return Ok(());
         }
-        if logical::name(properties) == Some("big-decimal") {
+        if logical::is_big_decimal(properties) {
             if self.form != Form::Numbers {
                 self.is_comparable = false;
             } else if let Some(text) = self.big_decimal(bytes) {
@@ -178,13 +186,13 @@ impl<'a> Reader<'a> {
     /// The bytes of a `big-decimal` hold the unscaled value as `bytes`, and then the scale.
     fn big_decimal(&mut self, bytes: &'_ [u8]) -> Option<String> {
         let mut inner = Reader { rest: bytes, length: bytes.len(), out: Vec::new(), ..*self };
-        let unscaled = inner.bytes().ok()?;
-        let scale = inner.long().ok()?;
+        let unscaled = inner.bytes().ok().filter(|unscaled| !unscaled.is_empty())?;
+        let scale = inner.long().ok().filter(|_| inner.rest.is_empty())?;
         Some(format!("{}e{}", self.decimal(unscaled, 0).ok()?, scale.checked_neg()?))
     }
 
     fn value(&mut self, schema: &Schema) -> Result<(), Unreadable> {
-        self.depth += 1;
+        self.depth += schema.levels();
         if self.depth > VALUE_DEPTH_MAX {
             return Err(
                 self.error(&format!("values are nested deeper than the limit of {VALUE_DEPTH_MAX} levels"))
@@ -210,7 +218,7 @@ impl<'a> Reader<'a> {
             Shape::Union(branches) => self.union(branches)?,
             Shape::Named(at) => self.named(*at)?,
         }
-        self.depth -= 1;
+        self.depth -= schema.levels();
         Ok(())
     }
 

@@ -57,7 +57,7 @@ impl Check<'_> {
             (Shape::Array(items), Json::Array(values)) => self.allows_all(items, values.iter(), depth)?,
             (Shape::Map(items), Json::Object(values)) => self.allows_all(items, values.values(), depth)?,
             (Shape::Union(branches), value) => {
-                let mut verdicts = branches.iter().map(|branch| self.allows(branch, value, depth + 1));
+                let mut verdicts = branches.iter().map(|branch| self.allows(branch, value, depth));
                 verdicts.find(|verdict| *verdict != Ok(false)).unwrap_or(Ok(false))?
             }
             (Shape::Named(at), value) => self.allows_named(*at, value, depth)?,

@@ -6,6 +6,7 @@ use std::collections::{HashMap, HashSet};
 
 use klamm_json::Decimal;
 
+use super::decode::is_big_decimal_encoding;
 use super::logical::{self, DecimalType, Temporal};
 use super::{Body, Document, Field, Named, Schema, Shape, VALUE_DEPTH_MAX};
 use crate::Unwritable;
@@ -85,6 +86,10 @@ impl std::fmt::Display for ValuePath<'_> {
     }
 }
 
+fn bytes_of(text: &str) -> Option<Vec<u8>> {
+    text.chars().map(|one| u8::try_from(one).ok()).collect()
+}
+
 fn misfit(expected: &str, value: &Json, location: &ValuePath<'_>) -> Unwritable {
     Unwritable::new(location.to_string(), format!("{expected} is expected, not {}", value.shortened()))
 }
@@ -146,9 +151,9 @@ impl Writer<'_> {
             let location = crate::beginning(&location.to_string(), 100);
             return Err(self.beyond_limit.insert(Unwritable::new(location, why)).clone());
         }
-        self.depth += 1;
+        self.depth += schema.levels();
         let written = self.shape(schema, value, location);
-        self.depth -= 1;
+        self.depth -= schema.levels();
         written
     }
 
@@ -274,9 +279,11 @@ impl Writer<'_> {
 
     /// The content of a `bytes`, or of a `fixed` before it is padded.
     fn binary(&mut self, properties: &Members, value: &Json) -> Result<Vec<u8>, String> {
+        if logical::is_big_decimal(properties) && !self.is_default {
+            return self.big_decimal(value).ok_or_else(|| "a decimal number".to_owned());
+        }
         let Some(decimal) = DecimalType::of(properties).filter(|_| !self.is_default) else {
-            let text = value.as_str().ok_or("bytes")?;
-            let bytes = text.chars().map(|c| u8::try_from(c).ok()).collect::<Option<_>>();
+            let bytes = bytes_of(value.as_str().ok_or("bytes")?);
             return Ok(bytes.ok_or("a string with one character up to U+00FF for each byte")?);
         };
         let bytes = decimal.bytes(value)?;
@@ -285,6 +292,20 @@ impl Writer<'_> {
             u64::from(value.as_str() != Some(&logical::decimal_text(&bytes, decimal.scale))) * RESPELLED
         });
         Ok(bytes)
+    }
+
+    /// From a number, or from its bytes as they are printed.
+    fn big_decimal(&mut self, value: &Json) -> Option<Vec<u8>> {
+        let text = value.as_str().or(value.as_number())?;
+        let Some((unscaled, scale)) = logical::big_decimal(text) else {
+            return bytes_of(value.as_str()?).filter(|bytes| is_big_decimal_encoding(self.document, bytes));
+        };
+        self.budget.spend(unscaled.len());
+        self.changed(|| RESPELLED);
+        let start = self.bytes.len();
+        self.counted(&unscaled);
+        self.long(scale.into());
+        Some(self.bytes.split_off(start))
     }
 
     fn fixed(&mut self, named: &Named, size: usize, value: &Json) -> Result<(), String> {
@@ -421,7 +442,9 @@ impl Writer<'_> {
                 Temporal::of(&branch.properties, branch.shape == Shape::Long).is_some()
             }
             (Shape::Float | Shape::Double, Json::String(text)) => is_non_finite(text),
-            (Shape::Bytes, Json::Number(_)) => DecimalType::of(&branch.properties).is_some(),
+            (Shape::Bytes, Json::Number(_)) => {
+                DecimalType::of(&branch.properties).is_some() || logical::is_big_decimal(&branch.properties)
+            }
             (Shape::Named(at), _) => match &self.document.types[*at].body {
                 Body::Record { .. } => value.as_object().is_some(),
                 Body::Enum { symbols, .. } => self.symbol(symbols, value).is_some(),

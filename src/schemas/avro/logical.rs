@@ -62,6 +62,19 @@ pub(super) fn decimal_text(bytes: &[u8], scale: u32) -> String {
     text
 }
 
+/// The unscaled value and the scale of a `big-decimal`, which keeps the digits as they are written.
+pub(super) fn big_decimal(text: &str) -> Option<(Vec<u8>, i32)> {
+    Decimal::parse(text).filter(|_| text.len() <= DECIMAL_DIGITS_MAX)?;
+    let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let scale = i32::try_from(fraction.len()).ok()?.checked_sub(exponent.parse().ok()?)?;
+    Some(([whole, fraction].concat().parse::<BigInt>().ok()?.to_signed_bytes_be(), scale))
+}
+
+pub(super) fn is_big_decimal(properties: &Members) -> bool {
+    name(properties) == Some("big-decimal")
+}
+
 /// Extends a two's complement to `size` bytes.
 pub(super) fn widened(bytes: &[u8], size: usize) -> Option<Vec<u8>> {
     let sign = if bytes.first().is_some_and(|byte| byte & 0x80 != 0) { 0xff } else { 0 };

@@ -1,6 +1,7 @@
 //! Avro schemas: parsing ([`parse`]), canonical text ([`print`]), [`compatibility`], and conversion of records to and
 //! from JSON ([`decode`], [`encode`]).
 
+mod ambiguity;
 pub mod compatibility;
 pub mod decode;
 mod defaults;
@@ -85,6 +86,11 @@ impl Schema {
     /// A type without properties.
     pub fn plain(shape: Shape) -> Self {
         Self { shape, properties: Members::new() }
+    }
+
+    /// What it adds to the nesting of a value. A union cannot be a branch of another.
+    fn levels(&self) -> usize {
+        usize::from(!matches!(self.shape, Shape::Union(_)))
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use jsonschema::{Draft, Registry, uri};
 use serde_json::Value;
 
-use super::validator::BASE;
+use super::references::BASE;
 use crate::Invalid;
 use crate::budget::Budget;
 

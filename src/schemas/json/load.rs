@@ -449,7 +449,7 @@ impl Loader<'_> {
     }
 
     fn reference(&mut self, target: &str, document: usize, path: &str) -> Result<usize, Invalid> {
-        let (location, value) = self.resolver.resolve(target, document)?.ok_or_else(|| {
+        let (location, value) = self.resolver.resolve(target, document, path)?.ok_or_else(|| {
             Invalid::new(path, format!("there is no schema {target:?}; it may be missing in the references"))
         })?;
         if let Some(at) = self.known.get(&location) {

@@ -7,6 +7,7 @@ pub mod compatibility;
 mod graph;
 mod instance;
 mod keywords;
+mod linking;
 pub mod load;
 mod matching;
 mod numbers;
@@ -29,18 +30,30 @@ pub struct Document {
     pub root: Json,
     /// By the names under which the schema mentions them.
     pub references: Vec<(String, Json)>,
+    /// For the schema and then each reference, those that it names itself, counted the same way. Two may use one name for
+    /// different schemas.
+    direct: Vec<Vec<usize>>,
 }
 
 impl Document {
     /// If `is_new`, fails for a schema with a malformed keyword or an unresolved reference.
     pub fn parse(text: &str, references: &[(&str, &str)], is_new: bool) -> Result<Self, Invalid> {
+        Self::parse_with(text, references, Vec::new(), is_new)
+    }
+
+    pub(crate) fn parse_with(
+        text: &str,
+        references: &[(&str, &str)],
+        direct: Vec<Vec<usize>>,
+        is_new: bool,
+    ) -> Result<Self, Invalid> {
         let root = parse(text)?;
         if !matches!(root, Json::Object(_) | Json::Bool(_)) {
             return Err(Invalid::new("", "an object, true or false is expected"));
         }
         let read = |(name, text): &(&str, &str)| Ok(((*name).to_owned(), parse(text)?));
         let references = references.iter().map(read).collect::<Result<_, Invalid>>()?;
-        let document = Self { root, references };
+        let document = Self { root, references, direct };
         if is_new {
             load::Model::checked(&document)?;
         }
@@ -119,6 +132,64 @@ fn members(value: Option<&Json>) -> impl Iterator<Item = (&String, &Json)> {
 /// A name as a step of a JSON pointer.
 fn escaped(name: &str) -> String {
     name.replace('~', "~0").replace('/', "~1")
+}
+
+/// What a part of a schema's JSON is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// A subschema, or a list of them.
+    Schema,
+    /// Subschemas by name.
+    Schemas,
+    /// The same two within an unknown keyword, into which a reference may point.
+    Unknown,
+    UnknownSchemas,
+    /// A value that records are compared with.
+    Data,
+}
+
+/// The members or items of `value`, each with its step of a JSON pointer.
+fn children(value: &Json, place: Place) -> impl Iterator<Item = (String, &Json, Place)> {
+    let place_of = move |key: &str| match (place, key) {
+        (Place::Data, _) => Place::Data,
+        (Place::Schemas, _) => Place::Schema,
+        (Place::UnknownSchemas, _) => Place::Unknown,
+        (_, "const" | "enum" | "default" | "examples") => Place::Data,
+        (
+            _,
+            "properties" | "patternProperties" | "definitions" | "$defs" | "dependencies"
+            | "dependentSchemas",
+        ) => {
+            if place == Place::Schema {
+                Place::Schemas
+            } else {
+                Place::UnknownSchemas
+            }
+        }
+        (
+            Place::Schema,
+            "allOf"
+            | "anyOf"
+            | "oneOf"
+            | "not"
+            | "if"
+            | "then"
+            | "else"
+            | "items"
+            | "prefixItems"
+            | "additionalItems"
+            | "unevaluatedItems"
+            | "contains"
+            | "additionalProperties"
+            | "unevaluatedProperties"
+            | "propertyNames"
+            | "contentSchema",
+        ) => Place::Schema,
+        _ => Place::Unknown,
+    };
+    let items = value.as_array().unwrap_or_default().iter().enumerate();
+    let named = members(Some(value)).map(move |(name, part)| (escaped(name), part, place_of(name)));
+    named.chain(items.map(move |(at, part)| (at.to_string(), part, place)))
 }
 
 /// The members of an object with their names, or the items of an array with their indexes.

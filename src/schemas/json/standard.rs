@@ -6,14 +6,11 @@ use jsonschema::Draft;
 use serde_json::Value;
 
 use super::numbers;
-use crate::exact::{Json, Members};
+use crate::exact::Json;
 
-/// A schema with the same meaning as `schema`. `draft` is the one that it is read in.
-pub(super) fn schema(schema: &Json, draft: Draft) -> Value {
-    let mut schema = schema.clone();
-    if let Json::Object(root) = &mut schema {
-        add_definitions(root);
-    }
+/// A schema with the same meaning as `schema`.
+pub(super) fn schema(mut schema: Json) -> Value {
+    let draft = super::draft_of(&schema);
     rewrite(&mut schema, draft);
     let mut value = schema.to_value();
     if Draft::default().detect(&value) == Draft::Unknown
@@ -22,19 +19,6 @@ pub(super) fn schema(schema: &Json, draft: Draft) -> Value {
         root.shift_remove("$schema");
     }
     value
-}
-
-/// Registries find `#/$defs/NAME` in `definitions` too. A reference avoids a second copy of its `$id`.
-fn add_definitions(root: &mut Members) {
-    let names: Vec<_> = super::members(root.get("definitions")).map(|(name, _)| name.clone()).collect();
-    if let Json::Object(all) = root.entry("$defs".to_owned()).or_insert_with(|| Json::Object(Members::new()))
-    {
-        for name in names {
-            let step: String = super::escaped(&name).bytes().map(|byte| format!("%{byte:02X}")).collect();
-            let reference = [("$ref".to_owned(), Json::String(format!("#/definitions/{step}")))];
-            all.entry(name).or_insert_with(|| Json::Object(reference.into()));
-        }
-    }
 }
 
 /// Unknown keywords are rewritten too, since a reference may point into them.

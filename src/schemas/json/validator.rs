@@ -3,18 +3,17 @@
 use std::collections::HashSet;
 
 use jsonschema::error::ValidationErrorKind;
-use jsonschema::{PatternOptions, Registry, RegistryBuilder};
+use jsonschema::{PatternOptions, Registry};
 use serde_json::Value;
 
 use super::graph::Graph;
 use super::instance::Exact;
 use super::numbers::{self, Rules};
-use super::{Document, draft_of, standard};
+use super::references::BASE;
+use super::{Document, draft_of, linking, standard};
 use crate::exact::Json;
 use crate::{Invalid, MESSAGE_CHARACTERS_MAX, Unwritable};
 
-/// The base URI of a schema without `$id`.
-pub(super) const BASE: &str = "json-schema:///";
 /// The maximum nesting of schemas applied to a record and its members.
 const LEVELS_MAX: usize = 20_000;
 /// This nesting fits on the stack of any thread.
@@ -39,12 +38,10 @@ pub struct Validator {
 impl Validator {
     /// Fails for an unresolved reference or an exceeded limit.
     pub fn of(document: &Document) -> Result<Self, Invalid> {
-        let standard = |schema| standard::schema(schema, draft_of(schema));
-        let root = &standard(&document.root);
-        let others: Vec<_> =
-            document.references.iter().map(|(name, schema)| (name, standard(schema))).collect();
+        let all: Vec<Value> = linking::link(document)?.into_iter().map(standard::schema).collect();
+        let root = &all[0];
         let mut patterns = HashSet::new();
-        for schema in std::iter::once(root).chain(others.iter().map(|(_, schema)| schema)) {
+        for schema in &all {
             if unevaluated_depth(schema, &mut patterns) > UNEVALUATED_DEPTH_MAX {
                 return Err(invalid(format_args!(
                     "unevaluatedProperties and unevaluatedItems are nested deeper than the limit of {UNEVALUATED_DEPTH_MAX} levels"
@@ -53,21 +50,22 @@ impl Validator {
         }
         let pattern_bytes = (PATTERNS_BYTES_MAX / patterns.len().max(1)).min(PATTERN_BYTES_MAX);
         let draft = draft_of(&document.root).detect(root);
-        let with_root = references(&others, root)?.add(BASE, draft.create_resource_ref(root));
-        let graph = Graph::of(&with_root.and_then(RegistryBuilder::prepare).map_err(invalid)?, root, draft);
+        let mut registry = Registry::new().add(BASE, draft.create_resource_ref(root)).map_err(invalid)?;
+        for (at, schema) in all.iter().enumerate().skip(1) {
+            registry = registry.add(linking::document_address(at), schema).map_err(invalid)?;
+        }
+        let registry = registry.prepare().map_err(invalid)?;
+        let graph = Graph::of(&registry, root, draft);
         let chain = graph.longest_chain()?;
-        let registry = references(&others, root)?.prepare().map_err(invalid)?;
         let mut options = jsonschema::options_for::<Exact>()
             .with_keyword(numbers::KEYWORD, |_, text, _| {
                 Ok(Box::new(Rules::of(text.as_str().unwrap_or_default())))
             })
             .with_registry(&registry)
+            .with_base_uri(BASE)
             .with_pattern_options(PatternOptions::fancy_regex().size_limit(pattern_bytes));
         if root.get("$schema").is_none() {
             options = options.with_draft(draft);
-        }
-        if root.get("$id").is_none() {
-            options = options.with_base_uri(BASE);
         }
         let compiled = options.build(root).map_err(|error| match error.kind() {
             ValidationErrorKind::Format { format } if format == "regex" => invalid(format_args!(
@@ -122,24 +120,6 @@ impl Validator {
 
 fn invalid(error: impl std::fmt::Display) -> Invalid {
     Invalid::new("", error.to_string())
-}
-
-/// A name may be relative to the `$id` of `root`.
-fn references<'a>(all: &'a [(&String, Value)], root: &Value) -> Result<RegistryBuilder<'a>, Invalid> {
-    let id =
-        root.get("$id").or_else(|| root.get("id")).and_then(Value::as_str).filter(|id| id.contains("://"));
-    let directory = id.and_then(|id| id.rfind('/').map(|end| &id[..=end]));
-    let mut registry = Registry::new();
-    let mut known = HashSet::new();
-    for (name, schema) in all {
-        for base in std::iter::once(BASE).chain(directory) {
-            let address = if name.contains("://") { (*name).clone() } else { format!("{base}{name}") };
-            if known.insert(address.clone()) {
-                registry = registry.add(address, schema).map_err(invalid)?;
-            }
-        }
-    }
-    Ok(registry)
 }
 
 /// Collects the patterns in `schema`, and returns the depth that [`UNEVALUATED_DEPTH_MAX`] limits.

@@ -37,7 +37,8 @@ impl Document {
 
     /// Whether the indexes that a producer takes from this schema name the same messages in `stored`.
     pub fn keeps_indexes_in(&self, stored: &Self) -> bool {
-        !self.is_descriptor || begins_with(&self.file.declared.messages, &stored.file.declared.messages)
+        self.descriptor_groups.is_none()
+            || begins_with(&self.file.declared.messages, &stored.file.declared.messages)
     }
 
     fn descend(

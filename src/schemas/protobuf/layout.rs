@@ -8,6 +8,14 @@ use super::tree::{
     Constant, Field, Label, NUMBER_MAX, NamedOption, Syntax, Type, camel_case, scalar, text_of, value_of,
 };
 
+/// The key for the fields that JSON cannot show by their names, as they are in the record.
+pub(super) const UNKNOWN: &str = "@unknown";
+/// The key for the type URL of a `google.protobuf.Any`.
+pub(super) const TYPE: &str = "@type";
+/// The key for the content of a `google.protobuf.Any` whose type the schema does not declare.
+pub(super) const PACKED: &str = "@value";
+const OWN_KEYS: [&str; 3] = [UNKNOWN, TYPE, PACKED];
+
 #[derive(Debug, Default)]
 pub(super) struct Layout {
     /// The fields by number, and then the extensions.
@@ -42,6 +50,9 @@ pub(super) struct Member {
     /// Whether a record tells an unset field from one with the default value.
     pub(super) has_presence: bool,
     pub(super) is_packed: bool,
+    pub(super) is_required: bool,
+    /// Whether readers treat a number that its enum does not name as an unknown field.
+    pub(super) has_closed_enum: bool,
 }
 
 impl Member {
@@ -152,16 +163,37 @@ impl Symbols {
             number: field.number,
             label: field.label,
             key,
-            kind: if field.group.is_some() || is_delimited { Type::Group } else { kind },
+            kind: if field.group.is_some() || is_delimited || self.is_group(scope, field) {
+                Type::Group
+            } else {
+                kind
+            },
             target,
             type_name: type_name.to_owned(),
             oneof,
             is_extension: false,
             has_presence: is_single && (!is_implicit || oneof.is_some() || kind == Type::Message),
             is_packed: text_of(&field.options, "packed").map_or(is_proto3, |packed| packed == "true"),
+            is_required: field.label == Some(Label::Required)
+                || feature("field_presence") == Some("LEGACY_REQUIRED"),
+            has_closed_enum: target.is_some_and(|id| self.is_closed_enum(id, field)),
         };
         member.is_packed &= member.is_packable();
         member
+    }
+
+    /// A file without a syntax is proto2 or of an edition. Only proto2 has the label `required`.
+    fn is_closed_enum(&self, id: Id, field: &Field) -> bool {
+        let Some(enumeration) = &self[id].enumeration else { return false };
+        let file = self[id].file;
+        match (
+            feature(&enumeration.options, "enum_type").or_else(|| self.file_feature(file, "enum_type")),
+            self.files[file].1.syntax,
+        ) {
+            (Some(kind), _) => kind == "CLOSED",
+            (None, Some(syntax)) => syntax == Syntax::Proto2,
+            (None, None) => field.label == Some(Label::Required),
+        }
     }
 
     fn file_feature(&self, file: usize, name: &str) -> Option<&str> {
@@ -192,8 +224,8 @@ impl Layout {
         }
         let mut error = None;
         for (at, member) in self.members.iter_mut().enumerate() {
-            // Fields such as `a_b` and `aB` would overwrite each other, and `@` begins the keys that are no fields.
-            if uses.get(&member.json_name) != Some(&1) || member.json_name.starts_with('@') {
+            // Fields such as `a_b` and `aB` would overwrite each other, or the keys that are no fields.
+            if uses.get(&member.json_name) != Some(&1) || OWN_KEYS.contains(&member.json_name.as_str()) {
                 member.json_name.clone_from(&member.name);
             }
             if self.by_name.insert(member.json_name.clone(), at).is_some() {
@@ -205,7 +237,7 @@ impl Layout {
             if !is_legal(member.number) {
                 error = Some(format!("has a field {} whose number is not in 1 to {NUMBER_MAX}", member.name));
             }
-            if member.label == Some(Label::Required) && !member.is_extension {
+            if member.is_required && !member.is_extension {
                 self.required.push(at);
             }
         }

@@ -7,6 +7,7 @@ mod check;
 pub mod compatibility;
 mod descriptor;
 mod earlier;
+mod groups;
 mod indexes;
 mod layout;
 mod normalize;
@@ -34,7 +35,8 @@ pub struct Document {
     /// The file is the last of its files. Changed tags are not in it.
     symbols: Arc<Symbols>,
     package: Id,
-    is_descriptor: bool,
+    /// The full names of the fields that are groups, if the file was a descriptor.
+    descriptor_groups: Option<Vec<String>>,
 }
 
 fn invalid(what: String) -> Invalid {
@@ -50,18 +52,20 @@ pub(crate) fn is_descriptor(text: &str) -> bool {
     descriptor_bytes(text).is_some()
 }
 
-/// The file in a source or a descriptor, and whether it is a descriptor. An error begins with `name`.
-fn read(name: &str, text: &str) -> Result<(Arc<File>, bool), Invalid> {
+/// The file in a source or a descriptor, with the groups of a descriptor. An error begins with `name`.
+fn read(name: &str, text: &str) -> Result<(Arc<File>, Option<Vec<String>>), Invalid> {
     let error = match source::parse(text) {
-        Ok(file) => return Ok((Arc::new(file), false)),
+        Ok(file) => return Ok((Arc::new(file), None)),
         Err(error) => error,
     };
     let Some(bytes) = descriptor_bytes(text) else {
         return Err(invalid(format!("{name}:{error}")));
     };
     // What is stored must be a source, within the same limits.
-    match descriptor::read(&bytes).map(|file| source::print(&file)) {
-        Ok(text) if !text.is_empty() => source::parse(&text).map(|file| (Arc::new(file), true)),
+    match descriptor::read(&bytes).map(|(file, groups)| (source::print(&file), groups)) {
+        Ok((text, groups)) if !text.is_empty() => {
+            source::parse(&text).map(|file| (Arc::new(file), Some(groups)))
+        }
         Ok(_) => Err("it is empty".to_owned()),
         Err(why) => Err(why),
     }
@@ -79,11 +83,11 @@ impl Document {
         for (name, text) in references {
             files.push(((*name).to_owned(), read(name, text)?.0));
         }
-        let (file, is_descriptor) = read("schema.proto", text)?;
+        let (file, descriptor_groups) = read("schema.proto", text)?;
         files.push((String::new(), Arc::clone(&file)));
         let symbols = Arc::new(Symbols::new(files).map_err(invalid)?);
         let package = symbols.files.last().map_or(symbols::ROOT, |(.., package)| *package);
-        Ok(Self { file, symbols, package, is_descriptor })
+        Ok(Self { file, symbols, package, descriptor_groups })
     }
 
     /// Refuses a file that uses a type which nothing defines.
@@ -127,9 +131,9 @@ impl Document {
 
     /// Whether `stored` is the text that earlier versions of klamm stored for this schema, as a client sent it.
     pub fn was_stored_as(&self, stored: &Self, is_normal: bool) -> bool {
-        let sent = earlier::Sent { is_descriptor: self.is_descriptor, is_normal };
+        let sent = earlier::Sent { is_descriptor: self.descriptor_groups.is_some(), is_normal };
         let mut file = self.file_in_form(is_normal);
-        if self.is_descriptor {
+        if self.descriptor_groups.is_some() {
             earlier::qualify(&self.symbols, self.package, &mut file);
         }
         earlier::common_text(file, sent) == earlier::common_text(stored.file_in_form(is_normal), sent)

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
+use super::groups::Groups;
 use super::layout::{EnumLayout, Layout};
 use super::tree::{Declarations, Enum, Field, File, Message, Type};
 
@@ -50,6 +51,7 @@ pub(super) struct Symbols {
     all: Vec<Symbol>,
     /// Each with the name by which it is imported, and the scope of its package.
     pub(super) files: Vec<(String, Arc<File>, Id)>,
+    pub(super) groups: OnceLock<Groups>,
 }
 
 impl std::ops::Index<Id> for Symbols {
@@ -63,7 +65,7 @@ impl std::ops::Index<Id> for Symbols {
 impl Symbols {
     /// Of two types with the same name, that of the later file is used.
     pub(super) fn new(files: impl IntoIterator<Item = (String, Arc<File>)>) -> Result<Self, String> {
-        let mut symbols = Self { all: vec![Symbol::default()], files: Vec::new() };
+        let mut symbols = Self { all: vec![Symbol::default()], files: Vec::new(), groups: OnceLock::new() };
         let mut extensions = Vec::new();
         for (name, file) in files {
             let package = symbols.declare(ROOT, &file.package)?;
@@ -158,6 +160,10 @@ impl Symbols {
         self.all[id.0].map_entry = message.map_entry().map(|(key, value)| (key, repeatable(value)));
         let groups = message.all_fields().filter_map(|field| field.group.as_ref());
         self.add(id, &message.declared, message.declared.messages.iter().chain(groups), extensions)
+    }
+
+    pub(super) fn messages(&self) -> impl Iterator<Item = (Id, &Message)> {
+        self.all.iter().enumerate().filter_map(|(at, symbol)| Some((Id(at), symbol.message.as_deref()?)))
     }
 
     /// What `scope` itself declares as `name`, which may be qualified.

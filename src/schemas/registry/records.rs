@@ -10,8 +10,8 @@
 //! {"keytype":"NOOP","magic":0}                                finds the end of the log
 //! ```
 //!
-//! klamm adds two members to a schema, which Confluent's registry ignores: `guid`, and `formerGuids` if clients were
-//! given others.
+//! klamm adds members to a schema, which Confluent's registry ignores: `guid`, `formerGuids` if clients were given
+//! others, and `groups` for some Protobuf descriptors.
 
 use std::borrow::Cow;
 
@@ -70,6 +70,7 @@ struct SchemaFields {
     references: Option<Vec<Value>>,
     metadata: Option<Value>,
     rule_set: Option<Value>,
+    groups: Option<Vec<String>>,
     guid: Option<String>,
     md5: Option<String>,
     former_guids: Option<Vec<String>>,
@@ -96,6 +97,7 @@ impl SchemaValue {
             references: fields.references.iter().flatten().filter_map(Reference::read).collect(),
             metadata: fields.metadata,
             rule_set: fields.rule_set,
+            groups: fields.groups,
         };
         let is_legacy = fields.guid.is_none();
         let has_contract = stored.metadata.is_some() || stored.rule_set.is_some();

@@ -1,6 +1,6 @@
 //! References between schemas: what a schema needs, and what needs a version.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::state::{IdEntry, SchemaEntry, State};
@@ -32,8 +32,10 @@ impl State {
     /// unless the subject has that schema again.
     pub fn parse(&self, context: &str, schema: &Stored, is_new: bool) -> Result<Parsed, Invalid> {
         let mut needed =
-            Collector { state: self, found: Vec::new(), seen: HashSet::new(), around: Vec::new(), is_new };
-        needed.collect(context, &schema.references)?;
+            Collector { state: self, found: Vec::new(), seen: HashMap::new(), around: Vec::new(), is_new };
+        for at in needed.collect(context, &schema.references)? {
+            needed.found[at].is_direct = true;
+        }
         Parsed::read(schema.kind, &schema.text, &needed.found, is_new)
     }
 
@@ -95,14 +97,17 @@ struct Collector<'a> {
     state: &'a State,
     /// A schema is listed once for each name under which it is referenced.
     found: Vec<Referenced<'a>>,
-    seen: HashSet<(&'a str, *const SchemaEntry)>,
+    /// The positions in `found`.
+    seen: HashMap<(&'a str, *const SchemaEntry), usize>,
     /// The chain that is being followed.
     around: Vec<&'a Arc<SchemaEntry>>,
     is_new: bool,
 }
 
 impl<'a> Collector<'a> {
-    fn collect(&mut self, context: &str, references: &'a [Reference]) -> Result<(), Invalid> {
+    /// Returns the positions of `references`.
+    fn collect(&mut self, context: &str, references: &'a [Reference]) -> Result<Vec<usize>, Invalid> {
+        let mut positions = Vec::new();
         let invalid = |what: String| Err(Invalid::new("", what));
         for reference @ Reference { name, subject, version } in references {
             let referred = self.state.referred(context, reference);
@@ -124,20 +129,24 @@ impl<'a> Collector<'a> {
             if self.around.iter().any(|other| Arc::ptr_eq(other, schema)) {
                 return invalid(format!("reference {name:?} leads in a circle"));
             }
-            if !self.seen.insert((name, Arc::as_ptr(schema))) {
+            let key = (name.as_str(), Arc::as_ptr(schema));
+            if let Some(at) = self.seen.get(&key) {
+                positions.push(*at);
                 continue;
             }
             if self.around.len() >= CHAIN_MAX {
                 return invalid(format!("more than {CHAIN_MAX} references lead from one to the next"));
             }
-            if self.seen.len() > REFERENCES_MAX {
+            if self.seen.len() + self.around.len() >= REFERENCES_MAX {
                 return invalid(format!("the schema needs more than {REFERENCES_MAX} others"));
             }
             self.around.push(schema);
-            self.collect(referred.context(), &schema.references)?;
+            let needs = self.collect(referred.context(), &schema.references)?;
             self.around.pop();
-            self.found.push(Referenced { name, text: &schema.text });
+            self.seen.insert(key, self.found.len());
+            positions.push(self.found.len());
+            self.found.push(Referenced { name, text: &schema.text, needs, is_direct: false });
         }
-        Ok(())
+        Ok(positions)
     }
 }

@@ -52,8 +52,8 @@ impl State {
         if let Some(before) =
             self.latest_schema(&subject).filter(|_| registration.schema.is_empty() && !is_import)
         {
-            let Stored { kind, text, references, .. } = before.clone();
-            registration.schema = Stored { kind, text, references, ..registration.schema };
+            let Stored { kind, text, references, groups, .. } = before.clone();
+            registration.schema = Stored { kind, text, references, groups, ..registration.schema };
             registration.is_edited = true;
         }
         self.tag_registration(&subject, &body, &mut registration)?;

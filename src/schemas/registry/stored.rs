@@ -43,6 +43,8 @@ pub struct Stored {
     pub references: Vec<Reference>,
     pub metadata: Option<Value>,
     pub rule_set: Option<Value>,
+    /// The fields of a Protobuf descriptor that are groups, which its text does not show. Not part of its identity.
+    pub groups: Option<Vec<String>>,
 }
 
 impl Stored {
@@ -97,6 +99,9 @@ impl Stored {
             if let Some(part) = part {
                 object.insert(key.into(), part.clone());
             }
+        }
+        if let Some(groups) = &self.groups {
+            object.insert("groups".into(), json!(groups));
         }
         object.insert("schema".into(), json!(self.text));
     }

@@ -58,7 +58,7 @@ impl Stored {
         metadata.iter().try_for_each(metadata::check)?;
         rule_set.iter().try_for_each(rules::check)?;
         let text = text("schema")?.to_owned();
-        Ok(Self { kind, text, references, metadata, rule_set }.with_canonical_contract())
+        Ok(Self { kind, text, references, metadata, rule_set, groups: None }.with_canonical_contract())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -104,6 +104,9 @@ impl State {
         }
         let parsed = self.parse(subject.context(), &schema, is_new)?;
         schema.text = if is_normalized { parsed.normalized() } else { parsed.canonical() };
+        if let Parsed::Protobuf(document) = &parsed {
+            schema.groups = schema.groups.or_else(|| document.groups(is_normalized));
+        }
         if is_normalized {
             schema.references.sort_by(|one, other| one.name.cmp(&other.name));
             schema.references.dedup();

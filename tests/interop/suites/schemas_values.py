@@ -43,9 +43,10 @@ def exact(line: str) -> Any:
 
 
 def unquoted(got: Any, expected: Any) -> Any:
-    """A number that a union's float cannot hold exactly goes to its decimal, which is printed as a string."""
+    """A number that a union's float cannot hold exactly goes to its decimal, which is printed as a string. In a record that
+    thus becomes a map of decimals, so do the integers."""
     match got, expected:
-        case str(), Decimal():
+        case str(), Decimal() | int():
             return Decimal(got)
         case list(), list() if len(got) == len(expected):
             return [*map(unquoted, got, expected)]

@@ -36,7 +36,8 @@ const TEXTS: &str = "java_package java_outer_classname go_package objc_class_pre
     php_class_prefix php_namespace php_metadata_namespace ruby_package deprecation_warning value full_name type name \
     doc tags expr sql";
 
-pub(in crate::protobuf) fn read(bytes: &[u8]) -> Result<File, String> {
+/// Also returns the full names of the fields that are groups.
+pub(in crate::protobuf) fn read(bytes: &[u8]) -> Result<(File, Vec<String>), String> {
     let symbols = built_in::symbols()?;
     let id =
         symbols.find_message("google.protobuf.FileDescriptorProto").ok_or("descriptor.proto is missing")?;
@@ -69,7 +70,16 @@ pub(in crate::protobuf) fn read(bytes: &[u8]) -> Result<File, String> {
         };
         imports.extend(path.as_str().map(str::to_owned));
     }
-    Ok(file)
+    let groups = groups(&descriptor, "messageType", &file.package);
+    Ok((file, groups))
+}
+
+fn groups(part: &Json, messages: &str, scope: &str) -> Vec<String> {
+    let full_name = |one: &Json| format!("{scope}.{}", text(one, "name")).trim_start_matches('.').to_owned();
+    let fields = list(part, "field").iter().chain(list(part, "extension"));
+    let own = fields.filter(|field| text(field, "type") == "TYPE_GROUP").map(full_name);
+    own.chain(list(part, messages).iter().flat_map(|one| groups(one, "nestedType", &full_name(one))))
+        .collect()
 }
 
 /// Whether [`read`] keeps such an option.

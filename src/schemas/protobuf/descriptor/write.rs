@@ -12,8 +12,11 @@ use crate::protobuf::source::integer;
 use crate::protobuf::symbols::{Id, Symbols, repeatable};
 use crate::protobuf::tree::{
     Constant, Declarations, Enum, Field, File, Label, Message, NUMBER_MAX, NamedOption, Range, Ranges,
-    Service, Syntax, Type, camel_case, capitalized, keyword, text_of,
+    Service, Syntax, Type, camel_case, capitalized, keyword, text_of, value_of,
 };
+
+/// The first edition, which has all the features that a stored text keeps.
+const EDITION_2023: i32 = 1000;
 
 pub(in crate::protobuf) fn write(symbols: &Symbols, package: Id, file: &File) -> Vec<u8> {
     let scope = Scope { symbols, id: package, is_proto3: file.syntax == Some(Syntax::Proto3) };
@@ -37,8 +40,22 @@ pub(in crate::protobuf) fn write(symbols: &Symbols, package: Id, file: &File) ->
     for (at, _) in (0..).zip(&imports).filter(|(_, (_, is_public))| *is_public) {
         writer.integer(10, at);
     }
-    file.syntax.into_iter().for_each(|syntax| writer.bytes(12, syntax.name()));
+    match file.syntax {
+        Some(syntax) => writer.bytes(12, syntax.name()),
+        None if has_features(file) => {
+            writer.bytes(12, "editions");
+            writer.integer(14, EDITION_2023);
+        }
+        None => {}
+    }
     writer.0
+}
+
+/// The text does not name an edition, but only editions have features.
+fn has_features(file: &File) -> bool {
+    let mut has_any = false;
+    file.clone().change_options(&mut |options| has_any |= value_of(options, "features").is_some());
+    has_any
 }
 
 fn named(name: &str) -> Writer {

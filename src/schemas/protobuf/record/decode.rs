@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::encoding::WireType;
 
+use super::fields::{Found, check_wire_type};
 use super::scalar::scalar_json;
 use super::well_known::{self, Special};
 use super::wire::{Raw, read_field, read_value, wire_type};
@@ -11,9 +12,9 @@ use super::{DEPTH_MAX, Message, PACKED, TYPE, UNKNOWN, ValueError};
 use crate::Unreadable;
 use crate::budget::{Budget, VALUE_BYTES};
 use crate::exact::{Json, Members};
-use crate::protobuf::layout::{Layout, Member};
+use crate::protobuf::layout::Member;
 use crate::protobuf::symbols::{Id, Symbols};
-use crate::protobuf::tree::{Type, keyword};
+use crate::protobuf::tree::Type;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
@@ -29,9 +30,25 @@ pub struct Decoded {
     pub is_comparable: bool,
 }
 
+/// Fails for a field that does not fit its declaration, which suggests that the bytes have another type.
 pub fn decode(message: Message<'_>, bytes: &[u8], form: Form) -> Result<Decoded, Unreadable> {
+    decode_with(message, bytes, form, false)
+}
+
+/// Like Protobuf's own parsers, takes such a field as an unknown one.
+pub fn decode_leniently(message: Message<'_>, bytes: &[u8], form: Form) -> Result<Decoded, Unreadable> {
+    decode_with(message, bytes, form, true)
+}
+
+fn decode_with(
+    message: Message<'_>,
+    bytes: &[u8],
+    form: Form,
+    is_lenient: bool,
+) -> Result<Decoded, Unreadable> {
     let Message { symbols, id } = message;
-    let mut decoder = Decoder { symbols, form, budget: Budget::of_record(bytes.len()), is_comparable: true };
+    let mut decoder =
+        Decoder { symbols, form, is_lenient, budget: Budget::of_record(bytes.len()), is_comparable: true };
     let value = decoder.message(id, &[bytes], 0).map_err(|error| {
         let location = if error.steps.is_empty() { String::new() } else { error.location() + ": " };
         Unreadable(format!("the data is not a valid {}: {location}{}", symbols.full_name(id), error.why))
@@ -42,58 +59,9 @@ pub fn decode(message: Message<'_>, bytes: &[u8], form: Form) -> Result<Decoded,
 struct Decoder<'a> {
     symbols: &'a Symbols,
     form: Form,
+    is_lenient: bool,
     budget: Budget,
     is_comparable: bool,
-}
-
-/// The fields in the bytes of a message.
-#[derive(Default)]
-struct Found<'a> {
-    /// Each with the index of its member, sorted by it.
-    known: Vec<(usize, Raw<'a>)>,
-    unknown: Vec<u8>,
-}
-
-impl<'a> Found<'a> {
-    fn read(layout: &Layout, parts: &[&'a [u8]]) -> Result<Self, ValueError> {
-        let mut found = Self::default();
-        // For each oneof, the member that was set last, and since which field.
-        let mut chosen = vec![(usize::MAX, 0); layout.oneofs.len()];
-        for mut rest in parts.iter().copied() {
-            while !rest.is_empty() {
-                let before = rest;
-                let (number, raw) = read_field(&mut rest)?;
-                let Some(&at) =
-                    layout.by_number.get(&number).filter(|at| !layout.members[**at].is_undefined())
-                else {
-                    found.unknown.extend(&before[..before.len() - rest.len()]);
-                    continue;
-                };
-                if let Some(oneof) = layout.members[at].oneof.filter(|oneof| chosen[*oneof].0 != at) {
-                    chosen[oneof] = (at, found.known.len());
-                }
-                found.known.push((at, raw));
-            }
-        }
-        let mut position = 0;
-        found.known.retain(|(at, _)| {
-            position += 1;
-            layout.members[*at].oneof.is_none_or(|oneof| position > chosen[oneof].1)
-        });
-        found.known.sort_by_key(|(at, _)| *at);
-        Ok(found)
-    }
-}
-
-/// A message may also have the encoding of a group: the text of a descriptor does not tell them apart.
-fn check_wire_type(kind: Type, raw: &Raw<'_>) -> Result<(), ValueError> {
-    let is_message = matches!(kind, Type::Message | Type::Group)
-        && matches!(raw.wire_type, WireType::LengthDelimited | WireType::StartGroup);
-    if is_message || raw.wire_type == wire_type(kind) {
-        return Ok(());
-    }
-    Err(format!("the wire type is {}, which no {} has", raw.wire_type as u8, keyword(kind.as_str_name()))
-        .into())
 }
 
 impl Decoder<'_> {
@@ -109,7 +77,9 @@ impl Decoder<'_> {
         }
         let members = self.members(id, parts, depth)?;
         if let Some(special) = special {
-            return special.json(members);
+            let as_bytes =
+                || Members::from([(UNKNOWN.to_owned(), Json::String(STANDARD.encode(parts.concat())))]);
+            return Ok(special.json(members).unwrap_or_else(|| Json::Object(as_bytes())));
         }
         if well_known::is_decimal(self.symbols, id) {
             self.is_comparable = false;
@@ -130,13 +100,14 @@ impl Decoder<'_> {
             return Err(error.into());
         }
         self.spend(layout.members.len() + layout.oneofs.len())?;
-        let Found { known, unknown } = Found::read(layout, parts)?;
+        let Found { known, unknown, hidden } = Found::read(layout, parts, self.is_lenient)?;
         let mut members = Members::new();
         let mut rest = &known[..];
         for (at, member) in layout.members.iter().enumerate() {
             let (own, after) = rest.split_at(rest.iter().take_while(|(of, _)| *of == at).count());
             rest = after;
-            if own.is_empty() && (member.has_presence || member.is_extension || member.is_undefined()) {
+            let has_no_default = member.has_presence || member.is_extension || member.is_undefined();
+            if own.is_empty() && (has_no_default || hidden.contains(&at)) {
                 continue;
             }
             self.spend(VALUE_BYTES + member.json_name.len())?;
@@ -249,7 +220,7 @@ impl Decoder<'_> {
     }
 
     fn any(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Json, ValueError> {
-        let Found { known, unknown } = Found::read(self.symbols.layout(id), parts)?;
+        let Found { known, unknown, .. } = Found::read(self.symbols.layout(id), parts, false)?;
         let field = |at: usize| known.iter().rfind(|(of, _)| *of == at).map_or(&[][..], |(_, raw)| raw.bytes);
         let is_plain = known.iter().all(|(at, raw)| *at < 2 && raw.wire_type == WireType::LengthDelimited);
         let Some(url) = std::str::from_utf8(field(0)).ok().filter(|_| is_plain && unknown.is_empty()) else {

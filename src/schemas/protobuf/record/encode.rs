@@ -1,10 +1,12 @@
 //! Encodes JSON as a record.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
+use super::decode::{Form, decode_leniently};
+use super::fields::Found;
 use super::scalar::{base64_bytes, expected, scalar_bytes};
 use super::well_known::{self, Special};
-use super::wire::{Writer, read_field};
+use super::wire::Writer;
 use super::{DEPTH_MAX, Message, PACKED, TYPE, UNKNOWN, ValueError};
 use crate::Unwritable;
 use crate::exact::{Json, Members};
@@ -27,7 +29,13 @@ impl Encoder<'_> {
         if depth > DEPTH_MAX {
             return Err(ValueError::too_deep());
         }
-        match (Special::of(self.symbols, id), value) {
+        let special = Special::of(self.symbols, id);
+        if matches!(special, Some(Special::Struct | Special::List | Special::Value))
+            && let Some(bytes) = self.as_bytes(id, value)
+        {
+            return Ok(bytes);
+        }
+        match (special, value) {
             (Some(Special::Any), Json::Object(members)) if members.contains_key(TYPE) => {
                 self.any(members, depth)
             }
@@ -41,6 +49,14 @@ impl Encoder<'_> {
                 Err(expected(&format!("an object for {}", self.symbols.full_name(id)), value).into())
             }
         }
+    }
+
+    /// The bytes of a `Struct`, `ListValue` or `Value` that JSON cannot show, if `value` is how they are printed.
+    fn as_bytes(self, id: Id, value: &Json) -> Option<Vec<u8>> {
+        let bytes =
+            base64_bytes(value.as_object().filter(|members| members.len() == 1)?.get(UNKNOWN)?).ok()?;
+        let decoded = decode_leniently(Message { symbols: self.symbols, id }, &bytes, Form::Plain).ok()?;
+        (decoded.value == *value).then_some(bytes)
     }
 
     /// A well-known type whose JSON is that of one of its fields.
@@ -64,12 +80,13 @@ impl Encoder<'_> {
         }
         let mut given = Vec::new();
         let mut unknown = Vec::new();
+        let mut hidden = HashSet::new();
         for (key, value) in members {
             match layout.by_name.get(key) {
                 Some(at) if *value == Json::Null && !self.takes_null(&layout.members[*at]) => {}
                 Some(at) => given.push((*at, key, value)),
                 None if key == UNKNOWN => {
-                    unknown = unknown_fields(layout, value).map_err(|it| it.in_key(key))?;
+                    (unknown, hidden) = unknown_fields(layout, value).map_err(|it| it.in_key(key))?;
                 }
                 None => {
                     return Err(ValueError::from(format!(
@@ -81,7 +98,8 @@ impl Encoder<'_> {
             }
         }
         given.sort_by_key(|(at, ..)| *at);
-        let is_missing = |at: &&usize| given.binary_search_by_key(*at, |(at, ..)| *at).is_err();
+        let is_missing =
+            |at: &&usize| !hidden.contains(*at) && given.binary_search_by_key(*at, |(at, ..)| *at).is_err();
         let mut missing = layout.required.iter().filter(is_missing).map(|at| &layout.members[*at]);
         if let Some(member) = missing.find(|member| !member.is_undefined()) {
             return Err(ValueError::from("the field is required").in_key(&member.json_name));
@@ -140,6 +158,7 @@ impl Encoder<'_> {
             }
         } else {
             let bytes = self.single(member, value, depth)?;
+            self.check_required_enum(member, value)?;
             let is_default = match member.kind {
                 Type::String | Type::Bytes => bytes.is_empty(),
                 _ => bytes.iter().all(|byte| *byte == 0),
@@ -147,6 +166,22 @@ impl Encoder<'_> {
             if member.has_presence || !is_default {
                 writer.field(member.number, member.kind, &bytes);
             }
+        }
+        Ok(())
+    }
+
+    /// Readers would find the field missing.
+    fn check_required_enum(self, member: &Member, value: &Json) -> Result<(), String> {
+        let Some(id) = member.target.filter(|_| member.is_required && member.has_closed_enum) else {
+            return Ok(());
+        };
+        let number = value.as_decimal().and_then(|number| i32::try_from(number.to_i128()?).ok());
+        if number.is_some_and(|number| !self.symbols.enum_layout(id).numbers.values().any(|it| *it == number))
+        {
+            return Err(expected(
+                &format!("a value of {} for a required field", self.symbols.full_name(id)),
+                value,
+            ));
         }
         Ok(())
     }
@@ -208,6 +243,12 @@ impl Encoder<'_> {
                     .ok_or("an Any with a well-known type has the keys \"@type\" and \"value\"")?;
                 self.message(id, value, depth + 1).map_err(|error| error.in_key("value"))?
             }
+            // Go's library and earlier versions of klamm print it so.
+            (None, Some(id))
+                if self.symbols.well_known_name(id) == Some("Empty") && only("value").is_some() =>
+            {
+                self.message(id, &members["value"], depth + 1).map_err(|error| error.in_key("value"))?
+            }
             (None, Some(_)) if depth >= DEPTH_MAX => return Err(ValueError::too_deep()),
             (None, Some(id)) => {
                 self.members(id, members.iter().filter(|(key, _)| *key != TYPE), depth + 1)?
@@ -223,18 +264,14 @@ impl Encoder<'_> {
     }
 }
 
-/// They must not replace a declared field, whose value would then go unchecked.
-fn unknown_fields(layout: &Layout, value: &Json) -> Result<Vec<u8>, ValueError> {
+/// They must not replace a declared field, whose value would then go unchecked. Also returns [`Found::hidden`].
+fn unknown_fields(layout: &Layout, value: &Json) -> Result<(Vec<u8>, HashSet<usize>), ValueError> {
     let bytes = base64_bytes(value)?;
-    let mut rest = &bytes[..];
-    while !rest.is_empty() {
-        let (number, _) = read_field(&mut rest)?;
-        let member = layout.by_number.get(&number).map(|at| &layout.members[*at]);
-        if let Some(member) = member.filter(|member| !member.is_undefined()) {
-            return Err(
-                format!("the field {number} is not unknown, but {} in this schema", member.name).into()
-            );
+    let Found { known, hidden, .. } = Found::read(layout, &[&bytes], true)?;
+    match known.first().map(|(at, _)| &layout.members[*at]) {
+        Some(Member { number, name, .. }) => {
+            Err(format!("the field {number} is not unknown, but {name} in this schema").into())
         }
+        None => Ok((bytes, hidden)),
     }
-    Ok(bytes)
 }

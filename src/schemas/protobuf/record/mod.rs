@@ -6,23 +6,18 @@
 
 mod decode;
 mod encode;
+mod fields;
 mod scalar;
 mod well_known;
 mod wire;
 
-pub use decode::{Decoded, Form, decode};
+pub use decode::{Decoded, Form, decode, decode_leniently};
 pub use encode::encode;
 pub(super) use scalar::scalar_bytes;
 pub(super) use wire::Writer;
 
+use super::layout::{PACKED, TYPE, UNKNOWN};
 use super::symbols::{Id, Symbols};
-
-/// The key for the fields that the schema does not declare, as they are in the record.
-const UNKNOWN: &str = "@unknown";
-/// The key for the type URL of a `google.protobuf.Any`.
-const TYPE: &str = "@type";
-/// The key for the content of a `google.protobuf.Any` whose type the schema does not declare.
-const PACKED: &str = "@value";
 
 /// The maximum nesting of messages, including those in a `google.protobuf.Any`.
 const DEPTH_MAX: usize = 128;

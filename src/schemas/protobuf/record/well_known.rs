@@ -21,7 +21,6 @@ const DECIMAL_BYTES_MAX: usize = 64 << 10;
 pub(super) enum Special {
     Any,
     Duration,
-    Empty,
     FieldMask,
     List,
     Struct,
@@ -35,7 +34,6 @@ impl Special {
         Some(match symbols.well_known_name(id)? {
             "Any" => Self::Any,
             "Duration" => Self::Duration,
-            "Empty" => Self::Empty,
             "FieldMask" => Self::FieldMask,
             "ListValue" => Self::List,
             "Struct" => Self::Struct,
@@ -48,27 +46,25 @@ impl Special {
     }
 
     /// The special form of a message with these fields, if that loses nothing; otherwise the fields.
-    pub(super) fn json(self, mut members: Members) -> Result<Json, ValueError> {
+    /// `None` if the fields would be mistaken for a `Struct`.
+    pub(super) fn json(self, mut members: Members) -> Option<Json> {
         let text = match self {
-            Self::Struct | Self::List | Self::Value if members.contains_key(UNKNOWN) => {
-                return Err("a google.protobuf.Struct or Value has fields that JSON cannot show".into());
-            }
-            Self::Value if matches!(members.get("numberValue"), Some(Json::String(_))) => {
-                return Err("a google.protobuf.Value has a number that JSON cannot show".into());
-            }
+            Self::Struct | Self::List | Self::Value if members.contains_key(UNKNOWN) => return None,
+            Self::Value if matches!(members.get("numberValue"), Some(Json::String(_))) => return None,
+            Self::Wrapper if members.contains_key(UNKNOWN) => None,
             Self::Struct | Self::List | Self::Value | Self::Wrapper if members.len() <= 1 => {
                 let mut value = members.pop().map_or(Json::Null, |(_, value)| value);
                 if let Json::Object(fields) = &mut value {
                     fields.sort_keys();
                 }
-                return Ok(value);
+                return Some(value);
             }
             Self::Timestamp => seconds_and_nanos(&members).and_then(timestamp_text),
             Self::Duration => seconds_and_nanos(&members).and_then(duration_text),
             Self::FieldMask if members.len() == 1 => members[0].as_array().and_then(mask_text),
             _ => None,
         };
-        Ok(text.map_or(Json::Object(members), Json::String))
+        Some(text.map_or(Json::Object(members), Json::String))
     }
 
     /// The fields of a type whose special form is a string.

@@ -36,7 +36,7 @@ fn chain(length: usize, width: usize) -> String {
 
 /// The last record of such a chain, which is a reference.
 fn end_of_chain(length: usize, width: usize) -> Parsed {
-    let reference = Referenced { name: "chain", text: &chain(length, width) };
+    let reference = Referenced { name: "chain", text: &chain(length, width), ..Referenced::default() };
     Parsed::read(Kind::Avro, &format!(r#""R{}""#, length - 1), &[reference], true).unwrap()
 }
 

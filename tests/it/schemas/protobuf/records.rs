@@ -56,6 +56,12 @@ fn values_come_back_with_every_digit() {
         ("Any", r#"{"@type":"type.googleapis.com/absent.Type","@value":"CAE="}"#, None),
         ("Any", r#"{"@type":"type.googleapis.com/google.protobuf.Duration","value":"1s"}"#, None),
         ("Any", r#"{"@type":"x/google.protobuf.M","v":{}}"#, None),
+        ("Any", r#"{"@type":"x/google.protobuf.Empty"}"#, None),
+        (
+            "Any",
+            r#"{"@type":"x/google.protobuf.Empty","value":{}}"#,
+            Some(r#"{"@type":"x/google.protobuf.Empty"}"#),
+        ),
     ] {
         let document = holder(declaration);
         let bytes = encode(&document, &format!("{{\"v\":{given}}}")).unwrap();
@@ -165,4 +171,36 @@ fn a_message_is_found_by_its_full_name_first() {
     let wrapper =
         Document::parse("import public \"a.proto\";", &[("a.proto", "package q; message A {} message B {}")]);
     assert_eq!(wrapper.unwrap().named_message("q.B"), Some(vec![1]));
+}
+
+#[test]
+fn what_protobufs_own_parser_reads_is_shown_and_comes_back() {
+    let latin = parsed("syntax = \"proto2\"; message M { optional string v = 1; }");
+    for (document, bytes) in [
+        (holder("Value"), &b"\x0a\x09\x11\0\0\0\0\0\0\xf8\x7f"[..]),
+        (latin, b"\x0a\x01\xe9"),
+        (holder("int32"), b"\x0a\x01a"),
+        (holder("map<int32, int32>"), b"\x0a\x06\x08\x01\x10\x02\x18\x03"),
+    ] {
+        let decoded = record::decode_leniently(document.message(&[0]).unwrap(), bytes, Form::Plain).unwrap();
+        let shown = decoded.value.to_string();
+        assert!(shown.contains("@unknown"), "{shown}");
+        assert_eq!(encode(&document, &shown).unwrap(), bytes, "{shown}");
+    }
+}
+
+#[test]
+fn a_required_field_of_a_closed_enum_needs_one_of_its_values() {
+    let document = parsed("syntax = \"proto2\"; message M { required E e = 1; } enum E { A = 1; }");
+    assert_eq!(encode(&document, r#"{"e":1}"#).unwrap(), b"\x08\x01");
+    assert!(encode(&document, r#"{"e":7}"#).unwrap_err().contains("required"));
+}
+
+#[test]
+fn a_json_name_may_begin_with_an_at_sign() {
+    let document = proto3(
+        r#"message M { string t = 1 [json_name = "@timestamp"]; string u = 2 [json_name = "@type"]; }"#,
+    );
+    let value = r#"{"@timestamp":"a","u":"b"}"#;
+    assert_eq!(decode(&document, &encode(&document, value).unwrap()).unwrap(), value);
 }

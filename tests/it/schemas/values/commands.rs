@@ -8,20 +8,20 @@ use crate::support::ports::free_port;
 use crate::support::{CommandOutput, Server, klamm, run};
 
 /// A broker with a registry.
-struct Shell {
-    broker: Server,
+pub(super) struct Shell {
+    pub(super) broker: Server,
     url: String,
     files: TempDir,
 }
 
 impl Shell {
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let address = format!("127.0.0.1:{}", free_port());
         let broker = Server::start(&["--registry", &address]);
         Self { broker, url: format!("--schemas=http://{address}"), files: tempfile::tempdir().unwrap() }
     }
 
-    fn with_file(&self, words: &[&str], name: &str, content: &[u8]) -> CommandOutput {
+    pub(super) fn with_file(&self, words: &[&str], name: &str, content: &[u8]) -> CommandOutput {
         fs::write(self.files.path().join(name), content).unwrap();
         let address = self.broker.address();
         run(klamm()
@@ -31,20 +31,20 @@ impl Shell {
             .env("KLAMM_BOOTSTRAP", address))
     }
 
-    fn register(&self, subject: &str, file: &str, schema: &str, more: &[&str]) {
+    pub(super) fn register(&self, subject: &str, file: &str, schema: &str, more: &[&str]) {
         self.with_file(&[&["schemas", "register", subject], more].concat(), file, schema.as_bytes())
             .succeeded();
     }
 
-    fn produce(&self, words: &[&str], lines: &str) -> CommandOutput {
+    pub(super) fn produce(&self, words: &[&str], lines: &str) -> CommandOutput {
         self.with_file(&[&["produce"], words].concat(), "records", lines.as_bytes())
     }
 
-    fn consume(&self, words: &[&str]) -> String {
+    pub(super) fn consume(&self, words: &[&str]) -> String {
         self.consumed(words).succeeded()
     }
 
-    fn consumed(&self, words: &[&str]) -> CommandOutput {
+    pub(super) fn consumed(&self, words: &[&str]) -> CommandOutput {
         self.broker.run(&[&["consume", "-e", &self.url], words].concat())
     }
 
