@@ -2922,7 +2922,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__mirror__subcmd__promote)
-            opts="-b -F -X -h --exclude --force --wait --execute --json --from --from-config --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --exclude --force --wait --save-to --execute --json --from --from-config --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2933,6 +2933,10 @@ _klamm() {
                     return 0
                     ;;
                 --wait)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --save-to)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

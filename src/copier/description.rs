@@ -87,6 +87,8 @@ pub const KAFKA_DEFAULTS: [(&str, &str); 8] = [
     ("retention.ms", "604800000"),
 ];
 
+pub(crate) const DELETE_RETENTION_MS: &str = "delete.retention.ms";
+
 /// With these settings, a topic deletes and compacts nothing.
 const KEEPING_EVERYTHING: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
@@ -115,6 +117,12 @@ impl Topic {
     pub fn setting(&self, key: &str) -> Option<&str> {
         let own = self.settings.as_ref().and_then(|settings| settings.get(key));
         own.or_else(|| self.inherited_settings.get(key)).map(String::as_str).or_else(|| kafka_default(key))
+    }
+
+    /// For how long the source keeps tombstones and markers. If that cannot be read, it may be no time at all.
+    pub fn delete_retention_ms(&self) -> i64 {
+        let known = self.setting(DELETE_RETENTION_MS).filter(|_| self.settings.is_some());
+        known.and_then(|value| value.parse().ok()).unwrap_or(0)
     }
 
     /// The settings that make a topic behave like this one in a cluster with Kafka's defaults.

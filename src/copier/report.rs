@@ -31,6 +31,13 @@ pub struct Report {
 }
 
 impl Report {
+    /// The topics whose partitions were all copied to their ends.
+    pub(crate) fn complete_topics(&self) -> impl Iterator<Item = &TopicName> {
+        let topics = self.partitions.chunk_by(|one, other| one.topic == other.topic);
+        let complete = topics.filter(|all| all.iter().all(|it| it.complete && it.error.is_none()));
+        complete.map(|all| &all[0].topic)
+    }
+
     /// Whether a partition has stopped, or something else could not be copied.
     pub fn has_failed(&self) -> bool {
         self.partitions.iter().any(|partition| partition.error.is_some())

@@ -64,6 +64,8 @@ pub struct Position {
     pub complete_at_ms: Option<i64>,
     /// When the first of its records was read, if the target remembers it.
     pub begun_at_ms: Option<i64>,
+    /// The lowest `delete.retention.ms` that the source is known to have had since the copy was complete, if it has raised it.
+    pub earlier_delete_retention_ms: Option<i64>,
     /// Whether the copy begins here. What the source has deleted before is then no gap.
     pub is_new: bool,
 }

@@ -1,5 +1,6 @@
 //! `klamm backup --status`: what a backup has and what it lacks, from its lists alone.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -105,6 +106,8 @@ impl Status {
             success = success.max(run.last_success());
             last = run;
         }
+        let mut omissions = unfinished_recopies(backup, &last);
+        omissions.splice(..0, last.skipped.iter().cloned());
         let mut gaps = Vec::new();
         let mut defects = repaired(backup, dir, &last)?;
         for (name, topic) in backup.catalog.topics.iter().filter(|(_, topic)| topic.superseded.is_none()) {
@@ -136,7 +139,7 @@ impl Status {
             gaps,
             defects,
             stopped: last.stopped,
-            omissions: last.skipped,
+            omissions,
         })
     }
 
@@ -155,7 +158,7 @@ impl Status {
         output.table(&table)?;
         match self.last_complete_run.zip(self.age_ms) {
             Some((number, age_ms)) => {
-                output.line(format_args!("last complete run: {number}, {} ago", lag_text(age_ms)))?
+                output.line(format_args!("last complete run: {number}, {} ago", lag_text(age_ms)))?;
             }
             None => output.line("last complete run: none")?,
         }
@@ -165,6 +168,24 @@ impl Status {
             .iter()
             .try_for_each(|omission| output.line(format_args!("in the last run, {omission}")))
     }
+}
+
+/// A message for each partition that was emptied to be copied again, and has not been copied to its end since.
+fn unfinished_recopies(backup: &Backup, last: &Run) -> Vec<String> {
+    let mut found = BTreeMap::new();
+    for (name, topic) in backup.catalog.topics.iter().filter(|(_, topic)| topic.is_current()) {
+        for (earlier, log, cut) in backup.catalog.cuts_of(topic.id).filter(|(.., cut)| cut.is_recopy) {
+            let complete_ms = last.offsets_of(name, cut.partition).and_then(|it| it.complete_ms);
+            if log.last_run >= last.number || complete_ms.is_none() {
+                let message = format!(
+                    "{name}-{} was not copied again to its end; its earlier copy is in {earlier}",
+                    cut.partition
+                );
+                found.insert((name, cut.partition), message);
+            }
+        }
+    }
+    found.into_values().collect()
 }
 
 /// The records that a repair has dropped.

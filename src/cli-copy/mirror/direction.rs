@@ -10,13 +10,14 @@ use klamm_types::TopicName;
 
 use super::is_mirror_of;
 
-/// If other topics are named, and the schemas are mirrored in the other direction, it leaves those out of `selection`.
+/// Some topics that are mirrored in the other direction are left out of `selection` instead, and returned: the schemas if
+/// other topics are named, and any that is not named if the target has mirrors of this source too.
 pub(super) async fn check(
     target: &Cluster,
     source: &Cluster,
     selection: &mut Selection,
     is_failing_back: bool,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<String>> {
     let metadata = source.metadata(Topics::All).await?;
     let names = metadata.topics.keys().filter_map(|name| TopicName::new(name).ok());
     let names: Vec<TopicName> = names.filter(|name| selection.includes(name)).collect();
@@ -24,19 +25,25 @@ pub(super) async fn check(
     // Apache Kafka has no mirrors.
     let in_source = describe(&Mirrors::new(source.clone()), names.iter()).await.unwrap_or_default();
     let target_id = target.latest().cluster_id.clone().unwrap_or_default();
+    let source_id = source.latest().cluster_id.clone().unwrap_or_default();
+    let has_mirrors =
+        in_target.values().any(|it| it.state == MirrorState::Mirror && is_mirror_of(it, &source_id));
+    let mut reversed = Vec::new();
     for name in &names {
         let present = in_target.get(name.as_str());
         let is_mirror = in_source
             .get(name.as_str())
             .is_some_and(|it| it.state == MirrorState::Mirror && is_mirror_of(it, &target_id));
-        let source_id = metadata.topics.get(name.as_str()).map(|topic| topic.id);
+        let topic_id = metadata.topics.get(name.as_str()).map(|topic| topic.id);
         let is_original =
-            present.is_some_and(|it| it.state == MirrorState::Ordinary && Some(it.id) == source_id);
+            present.is_some_and(|it| it.state == MirrorState::Ordinary && Some(it.id) == topic_id);
         if !is_mirror && (!is_original || is_failing_back) {
             continue;
         }
-        if name.as_str() == SCHEMAS_TOPIC && !selection.topics.is_empty() && !selection.names(name) {
-            selection.exclude.push(SCHEMAS_TOPIC.to_owned());
+        let comes_along =
+            name.as_str() == SCHEMAS_TOPIC && !selection.topics.is_empty() && !selection.names(name);
+        if comes_along || (is_mirror && has_mirrors && !selection.topics.contains(&name.to_string())) {
+            reversed.push(name.to_string());
         } else if is_mirror {
             bail!(
                 "nothing was changed: topic {name} of '--from' is itself a mirror of '-b'; swap the two, or promote it \
@@ -49,5 +56,6 @@ pub(super) async fn check(
             );
         }
     }
-    Ok(())
+    selection.exclude.extend_from_slice(&reversed);
+    Ok(reversed)
 }

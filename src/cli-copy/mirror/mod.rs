@@ -10,6 +10,8 @@ mod status;
 
 use std::path::{Path, PathBuf};
 
+use std::collections::BTreeSet;
+
 use anyhow::bail;
 use clap::Subcommand;
 use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection};
@@ -55,7 +57,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 /// The two clusters. `-F`, `-X` and the environment apply only to the target.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 struct Clusters {
     /// The source's bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties
     #[arg(long, value_name = "HOST:PORT[,…]", help_heading = CONNECTION_HEADING)]
@@ -163,6 +165,14 @@ fn is_mirror_of(topic: &MirrorTopic, cluster_id: &str) -> bool {
     topic.state.is_read_only() && topic.source.cluster_id == cluster_id
 }
 
+/// The topics that are mirrored in the other direction.
+async fn mirrors_in_source(target: &Cluster, source: &Cluster) -> BTreeSet<String> {
+    let target_id = target.latest().cluster_id.clone().unwrap_or_default();
+    // Apache Kafka has no mirrors, and the client may lack the right to describe them.
+    let all = Mirrors::new(source.clone()).describe(None).await.unwrap_or_default();
+    all.into_iter().filter(|it| is_mirror_of(it, &target_id)).map(|it| it.name).collect()
+}
+
 /// The selected topics that the source has now.
 async fn source_topics(source: &Cluster, selection: &Selection) -> Result<Vec<TopicName>, ClientError> {
     let metadata = source.metadata(Topics::All).await?;
@@ -187,6 +197,8 @@ async fn unmirrored(
     let mut names = source_topics(source, selection).await?;
     names.retain(|name| selection.topics.is_empty() || selection.names(name));
     names.retain(|name| copies.binary_search_by(|(copied, _)| copied.cmp(name)).is_err());
+    let reversed = mirrors_in_source(target, source).await;
+    names.retain(|name| !reversed.contains(name.as_str()));
     let message = |name: &TopicName| {
         format!(
             "topic {name} of the source has no mirror; copy it with 'klamm mirror run', or leave it out with \

@@ -1,6 +1,7 @@
 //! `klamm mirror promote`: makes mirrors ordinary topics, after copying the rest or by force.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,10 +20,10 @@ use klamm_copier::{Report, Selection, SkippedKind, Source};
 use klamm_types::{TopicName, TopicPartition, parse_duration, plural, print_duration};
 use serde::Serialize;
 
-use super::readiness::stranded_groups;
+use super::readiness::{groups_of_target, stranded_groups};
 use super::starts::lost_starts;
 use super::status::{bounds, cell, partitions_of, report_errors, statuses};
-use super::{Clusters, copies, is_mirror_of, unmirrored, warn_of_hidden_topics};
+use super::{Clusters, copies, mirrors_in_source, unmirrored, warn_of_hidden_topics};
 use crate::copying::{self, exit_of, parse_pattern};
 
 /// How long the source has to go without a write before its producers are taken to have stopped.
@@ -61,6 +62,10 @@ pub(super) struct Args {
     /// Exit with 4 and promote nothing if the source is still being written to after this time
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_duration, conflicts_with = "force")]
     wait: Duration,
+
+    /// Where a partition is saved if it has to be copied again
+    #[arg(long, value_name = "DIR", default_value = super::run::SAVE_TO)]
+    save_to: PathBuf,
 
     /// Promote; without this, only show what would be promoted
     #[arg(long)]
@@ -344,6 +349,12 @@ impl<'a> Promotion<'a> {
                 exit = self.catch_up(&source, output).await?;
                 // Topics and members may have appeared during the wait.
                 self.ensure_nothing_is_left(output).await?;
+                if let Some((source, mirrors)) = self.source_cluster.as_ref().zip(mirrors_of(&self.topics)) {
+                    groups_of_target(&self.target, source, &mirrors)
+                        .await?
+                        .iter()
+                        .for_each(|it| output.warn(it));
+                }
             }
             None => {}
         }
@@ -396,6 +407,7 @@ impl<'a> Promotion<'a> {
         let mut target = MirrorTarget::new(
             self.target.clone(),
             TargetOptions::mirror(None, Scope::Nothing),
+            self.args.save_to.clone(),
             warn_directly,
         )
         .await?;
@@ -475,11 +487,7 @@ impl<'a> Promotion<'a> {
 
     /// Those of `promoted` that the source has not begun to mirror from the target.
     async fn not_failed_back(&self, source: &Cluster, promoted: &[&MirrorTopic]) -> Selection {
-        let target_id = self.target.latest().cluster_id.clone().unwrap_or_default();
-        // Apache Kafka has no mirrors, and the client may lack the right to describe them.
-        let in_source = Mirrors::new(source.clone()).describe(None).await.unwrap_or_default();
-        let failed_back: BTreeSet<&String> =
-            in_source.iter().filter(|it| is_mirror_of(it, &target_id)).map(|it| &it.name).collect();
+        let failed_back = mirrors_in_source(&self.target, source).await;
         let names = promoted.iter().filter(|it| !failed_back.contains(&it.name));
         Selection::exactly(names.filter_map(|it| TopicName::new(&it.name).ok()).collect::<Vec<_>>().iter())
     }

@@ -23,6 +23,26 @@ pub(super) async fn stranded_groups(
     Ok(messages)
 }
 
+/// A message for each group that has offsets only in the target. A mirror deletes only those that it has written, and these
+/// may be the target's own, but also be left from a restore or from before a fail-back.
+pub(super) async fn groups_of_target(
+    target: &Cluster,
+    source: &Cluster,
+    mirrors: &Selection,
+) -> anyhow::Result<Vec<String>> {
+    let (in_target, in_source) = tokio::try_join!(snapshot(target, mirrors), snapshot(source, mirrors))?;
+    let message = |group: &Group| {
+        let own = group.offsets.iter().find(|it| offset_in(&in_source, &group.name, it).is_none())?;
+        Some(format!(
+            "group {} has offset {} in {} only in the target; if the source has deleted it, use 'klamm groups delete'",
+            group.name,
+            own.offset,
+            own.topic_partition()
+        ))
+    };
+    Ok(in_target.groups.iter().filter_map(message).collect())
+}
+
 fn group<'a>(description: &'a Description, name: &str) -> Option<&'a Group> {
     let at = description.groups.binary_search_by(|group| group.name.as_str().cmp(name)).ok()?;
     description.groups.get(at)

@@ -20,6 +20,7 @@ use super::fail_back::FailBackPlan;
 use super::{Clusters, source_topics};
 use crate::copying::{self, AccessArgs, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
 
+pub(super) const SAVE_TO: &str = "klamm-cut";
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// All partitions wait while a call to the target is retried for one of them. A mirror that follows gives up early, and
 /// tries that partition again later.
@@ -76,7 +77,7 @@ pub(super) struct Args {
     execute: bool,
 
     /// Where records are saved before they are cut, and group offsets before they are failed back
-    #[arg(long, value_name = "DIR", default_value = "klamm-cut")]
+    #[arg(long, value_name = "DIR", default_value = SAVE_TO)]
     save_to: PathBuf,
 
     /// Serve Prometheus metrics at this address, as in :9309
@@ -116,7 +117,16 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             }
             output.warn(message);
         }
-        direction::check(&target, &source, &mut selection, args.fail_back).await?;
+        let mut scope = args.access.scope(&args.selection);
+        let reversed = direction::check(&target, &source, &mut selection, args.fail_back).await?;
+        if let Some(name) = reversed.first().filter(|_| scope == Scope::Cluster) {
+            scope = Scope::Nothing;
+            output.warn(format_args!(
+                "topic {name} is mirrored in the other direction, so it is left out, and so are ACLs and quotas; \
+                 with '--exclude {}' they are copied",
+                reversed.join(",")
+            ));
+        }
         let fail_back = if args.fail_back {
             FailBackPlan::new(&target, &source, &selection).await?
         } else {
@@ -136,13 +146,13 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             cuts_diverged: args.cut || args.fail_back,
             ..options(source.options().api_timeout)
         };
-        let scope = args.access.scope(&args.selection);
-        let mut target =
-            MirrorTarget::new(target, TargetOptions::mirror(args.replication_factor, scope), warn_directly)
-                .await?;
-        if options.cuts_diverged {
-            target.save_to(args.save_to.clone());
-        }
+        let mut target = MirrorTarget::new(
+            target,
+            TargetOptions::mirror(args.replication_factor, scope),
+            args.save_to.clone(),
+            warn_directly,
+        )
+        .await?;
         target.fail_back(fail_back.changes);
         let source = ClusterSource::new(source, selection);
         let source = if scope == Scope::Nothing { source.without_access() } else { source };

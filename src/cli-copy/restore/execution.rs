@@ -1,6 +1,7 @@
 //! Carries out a plan: records first, then groups, ACLs and quotas, and last the step that marks a topic as finished.
 //! Whatever a kill interrupts is therefore done by the next run.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -91,13 +92,25 @@ impl<'a> Execution<'a> {
         }
     }
 
-    /// In topics that an earlier run has finished, a group gets only the offsets that it lacks.
+    async fn warn_of_groups(&mut self, groups: &[Group], side: Ordering) {
+        for warning in groups::differing(&self.plan.cluster, groups, side).await {
+            self.output.warn(&warning);
+            self.outcome.warnings.push(warning);
+        }
+    }
+
+    /// If a restore is only repeated, a group gets just the offsets that it lacks in the topics that are finished. It may
+    /// have been moved back on purpose.
     async fn store_groups_and_access(
         &mut self,
         mut written: Vec<Group>,
-        finished: Vec<Group>,
+        mut finished: Vec<Group>,
     ) -> anyhow::Result<()> {
         let cluster = &self.plan.cluster;
+        if self.plan.is_later_run() {
+            written.append(&mut finished);
+        }
+        self.warn_of_groups(&finished, Ordering::Less).await;
         if !self.steps(Action::writes_records).is_empty() {
             written.extend_from_slice(&self.plan.idle_groups);
         }
@@ -217,8 +230,7 @@ impl<'a> Execution<'a> {
         let mut produced = self.produce(&target).await;
         let written =
             merged_groups(produced.iter_mut().flat_map(|(_, topic)| std::mem::take(&mut topic.groups)));
-        self.outcome.warnings = groups::ahead(&self.plan.cluster, &written).await;
-        self.outcome.warnings.iter().for_each(|warning| self.output.warn(warning));
+        self.warn_of_groups(&written, Ordering::Greater).await;
         let mut finished = Vec::new();
         for step in self.steps(|action| action == Action::None) {
             finished.extend(ProducingTarget::translate(&step.stored, &step.inspection)?);

@@ -139,6 +139,18 @@ impl Plan {
         !self.rejections.is_empty() || self.steps.iter().any(|step| step.action == Action::Reject)
     }
 
+    /// Whether the target has been restored from an earlier run of the backup.
+    pub(super) fn is_later_run(&self) -> bool {
+        let run = self.run.map(|(number, _)| number);
+        self.steps.iter().any(|step| {
+            let restored = step.present.as_ref().and_then(Present::restored_run);
+            // A topic that is produced to does not tell a top-up from the rest of a restore.
+            step.action == Action::TopUp
+                || (step.action == Action::Resume && self.produce_reason.is_some())
+                || (step.action == Action::None && restored.is_some() && restored < run)
+        })
+    }
+
     async fn choose_actions(&mut self, topics: Vec<StoredTopic>) -> anyhow::Result<()> {
         let cluster = &self.cluster;
         let verbatim = match self.produce_reason {

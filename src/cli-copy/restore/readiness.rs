@@ -1,6 +1,7 @@
 //! The checks of a plan that are not about single topics: whether the backup is whole, and whether the target will take
 //! the groups, ACLs and quotas. They are stored last, but must fail before anything is written.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_cli_base::groups::requests;
@@ -48,7 +49,7 @@ impl Plan {
         }
         // Translated offsets are known only after the records are written.
         if self.produce_reason.is_none() {
-            self.warnings.extend(groups::ahead(&self.cluster, &empty).await);
+            self.warnings.extend(groups::differing(&self.cluster, &empty, Ordering::Greater).await);
         }
     }
 

@@ -61,6 +61,10 @@ impl Present {
         self.offsets.iter().all(Range::is_empty)
     }
 
+    pub(super) fn restored_run(&self) -> Option<u64> {
+        self.mirror.as_ref()?.source.restore.run
+    }
+
     pub(super) async fn of_all(
         cluster: &Cluster,
         topics: &[StoredTopic],

@@ -1,5 +1,6 @@
 //! Sets the offsets of groups in a target cluster of any kind. A coordinator rejects that while a group has members.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use klamm_client::admin::{ConfigResource, concurrently};
@@ -54,18 +55,18 @@ pub async fn commit(cluster: &Cluster, groups: Vec<Group>, existing: Existing) -
     outcomes.await.into_iter().flatten().collect()
 }
 
-/// A warning for each group that is further in the target than in `groups`, and so would skip records.
-pub async fn ahead(cluster: &Cluster, groups: &[Group]) -> Vec<String> {
+/// A warning for each group whose offset in the target compares to that in `groups` as `side` says.
+pub async fn differing(cluster: &Cluster, groups: &[Group], side: Ordering) -> Vec<String> {
     let found = concurrently(groups.iter().cloned(), |group| {
         let handle = klamm_client::Group::new(cluster, &group.name);
         async move {
             let present = present_offsets(&handle, &group).await.ok()?;
             group.offsets.iter().find_map(|it| {
                 let partition = it.topic_partition();
-                let offset = present.get(&partition).filter(|offset| **offset > it.offset)?;
+                let offset = present.get(&partition).filter(|offset| (*offset).cmp(&it.offset) == side)?;
                 Some(format!(
                     "group {} stays at offset {offset} of {partition} in the target, although the backup has it at {}; \
-                     'klamm groups reset' moves it back",
+                     'klamm groups reset' moves it",
                     group.name, it.offset
                 ))
             })

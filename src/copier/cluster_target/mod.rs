@@ -214,7 +214,14 @@ impl ClusterTarget {
             let first_new = mirror.map_or(usize::MAX, |copy| copy.first_new_partition);
             let is_new = log.end == Offset::ZERO
                 && usize::try_from(partition.partition).is_ok_and(|it| it < first_new);
-            Ok(Position { start: log.start.0, end: log.end.0, last, is_new, ..Position::default() })
+            Ok(Position {
+                start: log.start.0,
+                end: log.end.0,
+                last,
+                is_new,
+                earlier_delete_retention_ms: mirror.and_then(|copy| copy.earlier_delete_retention_ms),
+                ..Position::default()
+            })
         };
         partitions.iter().zip(logs).map(position).collect()
     }
@@ -367,6 +374,9 @@ impl Target for ClusterTarget {
             self.raise_epochs(&checkpoint.description).await?;
             if self.topics.options.mode == Mode::Restore {
                 return Ok(Vec::new());
+            }
+            for name in checkpoint.report.complete_topics() {
+                self.copies.entry(name.clone()).and_modify(|copy| copy.earlier_delete_retention_ms = None);
             }
             let mut skipped = self.store_groups(checkpoint).await;
             skipped.extend(self.store_access(&checkpoint.description).await?);

@@ -9,8 +9,9 @@ use klamm_types::{Offset, TopicPartition, Uuid};
 
 use super::own_records::{cuts_to_reopen, has_schemas};
 use super::replication::Replication;
-use super::settings::{self, Changes, Settings};
+use super::settings::{self, Changes, Described, Settings};
 use super::{Mode, TargetOptions};
+use crate::description::DELETE_RETENTION_MS;
 use crate::{PartitionError, SCHEMAS_TOPIC, SkippedItem, Topic, is_portable, kafka_default};
 
 #[derive(Clone)]
@@ -33,6 +34,8 @@ pub(super) struct Copy {
     pub(super) rejected: Vec<SkippedItem>,
     /// The partitions from this number on were added to a copy that existed, so it should get all their records.
     pub(super) first_new_partition: usize,
+    /// See [`crate::Position::earlier_delete_retention_ms`].
+    pub(super) earlier_delete_retention_ms: Option<i64>,
 }
 
 /// Whether `present` is or was a copy of `source`. Without an ID, only the cluster and the name identify a topic.
@@ -94,11 +97,22 @@ impl Topics {
                 (present.id, present.partitions.len())
             }
         };
-        let unknown = Copy { id, settings: None, rejected: Vec::new(), first_new_partition };
+        let unknown = Copy {
+            id,
+            settings: None,
+            rejected: Vec::new(),
+            first_new_partition,
+            earlier_delete_retention_ms: None,
+        };
         let mut copy = known.filter(|known| known.id == id && present.is_some()).unwrap_or(unknown);
         let desired = topic.portable_settings();
         if copy.settings.as_ref() != Some(&desired) {
-            copy.rejected = self.apply_settings(topic, &desired).await?;
+            let before =
+                settings::describe(&self.cluster, &ConfigResource::topic(topic.name.as_str())).await?;
+            let lowest_ms =
+                before.number(DELETE_RETENTION_MS).into_iter().chain(copy.earlier_delete_retention_ms).min();
+            copy.earlier_delete_retention_ms = lowest_ms.filter(|_| present.is_some());
+            copy.rejected = self.apply_settings(topic, &before, &desired).await?;
             copy.settings = Some(desired);
         }
         Ok(copy)
@@ -244,10 +258,10 @@ impl Topics {
     async fn apply_settings(
         &self,
         topic: &Topic,
+        present: &Described,
         desired: &Settings,
     ) -> Result<Vec<SkippedItem>, ClientError> {
         let resource = &ConfigResource::topic(topic.name.as_str());
-        let present = settings::describe(&self.cluster, resource).await?;
         let mut changes: Changes =
             desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
         for (key, default) in present.overridden_defaults() {

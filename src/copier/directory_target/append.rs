@@ -44,6 +44,7 @@ impl Store {
             end: end.0,
             last: last.as_ref().map(LastBatch::from),
             complete_at_ms: slot.complete_ms,
+            earlier_delete_retention_ms: topic.and_then(|topic| topic.earlier_delete_retention_ms),
         })
     }
 

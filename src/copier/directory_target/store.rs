@@ -107,7 +107,14 @@ impl Store {
         self.apply_retention(description)?;
         self.logs.sync(self.now_ms)?;
         self.groups.merge(description);
-        self.update(self.catalog_with_access_rules(description))?;
+        let mut catalog = self.catalog_with_access_rules(description);
+        for name in report.complete_topics() {
+            catalog
+                .topics
+                .entry(name.to_string())
+                .and_modify(|topic| topic.earlier_delete_retention_ms = None);
+        }
+        self.update(catalog)?;
         self.write_groups()?;
         self.write_run(checkpoint)?;
         Ok(self.defects())

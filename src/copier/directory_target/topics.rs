@@ -4,7 +4,8 @@ use klamm_log_reader::backup as lists;
 use klamm_types::{TopicName, Uuid, random};
 
 use super::store::Store;
-use crate::{CopyError, Description, Notice, SkippedKind, Topic};
+use crate::description::DELETE_RETENTION_MS;
+use crate::{CopyError, Description, Notice, SkippedKind, Topic, kafka_default};
 
 impl Store {
     pub(super) fn prepare(&mut self, description: &Description) -> Result<(), CopyError> {
@@ -90,6 +91,7 @@ fn is_copy_of(copy: &lists::Topic, topic: &Topic) -> bool {
 }
 
 fn follow(copy: &mut lists::Topic, topic: &Topic) {
+    let is_new = copy.partitions == 0;
     if source_id(copy).is_none() {
         copy.later_source_id = topic.id.map(|id| id.to_string());
     }
@@ -97,6 +99,11 @@ fn follow(copy: &mut lists::Topic, topic: &Topic) {
     copy.partitions = copy.partitions.max(partition_count(topic));
     copy.replication_factor = topic.replication_factor;
     copy.deleted_ms = None;
+    let before_ms =
+        copy.settings.get(DELETE_RETENTION_MS).map(String::as_str).or(kafka_default(DELETE_RETENTION_MS));
+    let before_ms = before_ms.and_then(|value| value.parse().ok()).filter(|_| !is_new);
+    let lowest_ms = before_ms.into_iter().chain(copy.earlier_delete_retention_ms).min();
+    copy.earlier_delete_retention_ms = lowest_ms.filter(|&ms| ms < topic.delete_retention_ms());
     copy.has_unread_settings = topic.settings.is_none();
     if !copy.has_unread_settings {
         copy.settings.clear();

@@ -24,7 +24,7 @@ pub struct MirrorTarget {
     inner: ClusterTarget,
     cluster: Cluster,
     mirrors: Mirrors,
-    saved: Option<SaveDirectory>,
+    saved: SaveDirectory,
     /// What remains to be failed back. Topics that are promoted later stay promoted.
     fail_back: FailBack,
     /// The offsets at which the partitions of demoted topics still have to be cut.
@@ -61,23 +61,20 @@ impl MirrorTarget {
     pub async fn new(
         cluster: Cluster,
         options: TargetOptions,
+        save_to: PathBuf,
         on_notice: impl Fn(Notice) + Send + Sync + 'static,
     ) -> Result<Self, ClientError> {
         Ok(Self {
             inner: ClusterTarget::new(cluster.clone(), options).await?,
             mirrors: Mirrors::new(cluster.clone()),
+            saved: SaveDirectory::new(save_to, cluster.clock().now_ms()),
             cluster,
-            saved: None,
             fail_back: FailBack::default(),
             uncut: BTreeMap::new(),
             copies_nothing: false,
             left_behind: None,
             on_notice: Box::new(on_notice),
         })
-    }
-
-    pub fn save_to(&mut self, directory: PathBuf) {
-        self.saved = Some(SaveDirectory::new(directory, self.cluster.clock().now_ms()));
     }
 
     pub fn fail_back(&mut self, plan: FailBack) {
@@ -117,8 +114,8 @@ impl MirrorTarget {
     /// Saves the groups, and makes the topics mirrors. If the process is killed before it cuts them, the next one finds
     /// that they have diverged.
     async fn demote(&mut self) -> Result<(), CopyError> {
-        if let Some(saved) = self.saved.as_ref().filter(|_| !self.fail_back.groups.is_empty()) {
-            let file = saved.save_groups(&self.fail_back.groups)?;
+        if !self.fail_back.groups.is_empty() {
+            let file = self.saved.save_groups(&self.fail_back.groups)?;
             (self.on_notice)(Notice::GroupsSaved { groups: self.fail_back.groups.len(), file });
             for item in
                 groups::commit(&self.cluster, self.fail_back.rewound_groups(), Existing::Replace).await
@@ -241,14 +238,14 @@ impl MirrorTarget {
         offset: i64,
     ) -> Result<Option<Saved>, PartitionError> {
         let log = self.log(partition, topic_id).await?;
-        let Some((log, directory)) = log.filter(|log| log.end.0 > offset).zip(self.saved.as_ref()) else {
+        let Some(log) = log.filter(|log| log.end.0 > offset) else {
             return Ok(None);
         };
         let start = offset.max(log.start.0);
         let end = log.end.0;
         let assignment =
             Assignment { partition: partition.clone(), topic_id, start, start_epoch: None, end: Some(end) };
-        let saved = directory.save(&self.cluster, assignment).await;
+        let saved = self.saved.save(&self.cluster, assignment).await;
         let saved = saved.map_err(|error| PartitionError::Permanent(format!("nothing is cut: {error}")))?;
         if saved.has_batches {
             (self.on_notice)(Notice::RecordsSaved {
@@ -268,7 +265,7 @@ impl MirrorTarget {
         topic_id: Uuid,
         saved: &Saved,
     ) -> Result<(), PartitionError> {
-        let Some((log, directory)) = self.log(partition, topic_id).await?.zip(self.saved.as_ref()) else {
+        let Some(log) = self.log(partition, topic_id).await? else {
             return Ok(());
         };
         let open = log.open_transactions.iter().map(|open| (open.producer_id.0, open.first_offset.0));
@@ -283,7 +280,7 @@ impl MirrorTarget {
             end: Some(log.end.0),
         };
         let transactions = ReopenedTransactions { count: reopened.len(), first_offset: start };
-        directory.add_transactions(&self.cluster, assignment, &reopened, saved).await.map_err(|error| {
+        self.saved.add_transactions(&self.cluster, assignment, &reopened, saved).await.map_err(|error| {
             PartitionError::Permanent(format!(
                 "cannot save {transactions}: {error}; 'klamm consume --uncommitted' still reads the records"
             ))
@@ -347,8 +344,11 @@ impl Target for MirrorTarget {
     fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>> {
         match cut.cause {
             CutCause::Diverged => Box::pin(self.cut_diverged(cut)),
-            // The source still has every record that is to be kept.
-            CutCause::Recopy => self.inner.cut(cut),
+            // The source may be lost before the new copy is complete.
+            CutCause::Recopy => Box::pin(async move {
+                self.save(&cut.partition, self.inner.id_of(&cut.partition.topic), cut.offset).await?;
+                self.inner.cut(cut).await
+            }),
         }
     }
 

@@ -104,8 +104,8 @@ impl SaveDirectory {
         Ok(file)
     }
 
-    /// Returns whether there was any batch. An empty one stands for each that is not selected, because a hole looks like
-    /// damage.
+    /// Returns whether there was any batch. An empty one stands for each that is not selected or was compacted away,
+    /// because a hole looks like damage.
     async fn write(
         &self,
         cluster: &Cluster,
@@ -121,12 +121,26 @@ impl SaveDirectory {
         };
         let mut consumer = Consumer::start(cluster, &options, vec![assignment]);
         let mut segment = None;
+        let mut end = None;
         let written = |outcome: io::Result<()>| outcome.cannot("write", &partition_dir);
         while let Some(event) = consumer.next().await {
             match event {
                 ConsumerEvent::Data(fetched) => {
                     for batch in batches(&fetched.batches).map_while(Result::ok) {
                         let header = &batch.header;
+                        if let Some(end) =
+                            end.replace(header.next_offset()).filter(|end| *end < header.base_offset)
+                        {
+                            let hole = gap_batches(end, header.base_offset, header.leader_epoch);
+                            for filler in batches(&hole).map_while(Result::ok) {
+                                written(self.append(
+                                    &partition_dir,
+                                    &mut segment,
+                                    &filler.header,
+                                    filler.bytes,
+                                ))?;
+                            }
+                        }
                         let bytes = if is_selected(&batch) {
                             Cow::Borrowed(batch.bytes)
                         } else {

@@ -89,7 +89,8 @@ impl Reading {
     pub(super) fn new(partition: TopicPartition, topic: &Topic, plan: Plan, options: &Options) -> Self {
         let Plan { position, bounds, first_offset, tombstones_since_ms } = plan;
         let is_compacted = topic.setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
-        let retention_ms = topic.setting("delete.retention.ms").and_then(|value| value.parse().ok());
+        let retention_ms =
+            topic.delete_retention_ms().min(position.earlier_delete_retention_ms.unwrap_or(i64::MAX));
         Self {
             partition,
             topic_id: topic.id,
@@ -106,7 +107,7 @@ impl Reading {
             may_be_compacted: is_compacted || topic.settings.is_none(),
             follows_start: options.follows_start,
             // Only compaction leaves holes, whatever the topic's policy is now.
-            tombstone_retention_ms: retention_ms.filter(|_| options.source_compacts),
+            tombstone_retention_ms: options.source_compacts.then_some(retention_ms),
             tombstones_since_ms,
         }
     }

@@ -64,6 +64,9 @@ pub struct Topic {
     /// Whether the last run could not read the settings, so that `settings` keep every record.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_settings: bool,
+    /// The `delete.retention.ms` that the source had before it raised it, until a run has copied the topic to its end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_delete_retention_ms: Option<i64>,
     /// When a run began to copy it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found_ms: Option<i64>,

@@ -1,6 +1,7 @@
 """The `klamm acls allow` lines of the manual are enough to back up, restore and mirror, on Apache Kafka too; and a user with
 fewer rights is told what is missing."""
 
+import json
 import re
 import shlex
 from pathlib import Path
@@ -11,6 +12,8 @@ from secured import Secured
 AUTHORIZER = ("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
 USERS = {name: f"{name}s" for name in ("backup", "restore", "mirror", "reader")}
 SETTING = "share.auto.offset.reset"
+# The warnings that have nothing to do with permissions.
+EXPECTED = "offsets are not kept|only the target has it|are saved before they change"
 
 
 def manual_lines(page: str, heading: str) -> list[list[str]]:
@@ -32,8 +35,7 @@ def properties(cluster: Secured, user: str) -> Path:
 
 def without_warnings(*args: object) -> None:
     code, _, err = run_klamm(*args, "--timeout", "30s")
-    lines = [line for line in err.decode().splitlines() if re.match("warning|error", line) and "offsets are not kept" not in line
-             and "only the target has it" not in line]
+    lines = [line for line in err.decode().splitlines() if re.match("warning|error", line) and not re.search(EXPECTED, line)]
     expect(f"klamm {args[0]}", (code, lines), (0, []))
 
 
@@ -78,7 +80,10 @@ def restore(world: World, kind: str, folder: Path) -> None:
     login = ("-b", target.plain, "-F", properties(target, "restore"))
     wait_until("the ACLs apply", lambda: run_klamm("restore", folder, *login)[0] == 0)
     without_warnings("restore", folder, "--execute", *login)
-    without_warnings("verify", "--against", folder, "--all", "orders", "hidden", *login)
+    _, out, err = run_klamm("verify", "--against", folder, "--all", "--json", "--timeout", "30s", *login)
+    findings = [found for found in map(json.loads, out.splitlines()) if "severity" in found]
+    expect("only the ACLs for the restore differ", [it for it in findings if "User:restore" not in it.get("acl", "")], [])
+    expect(f"they do ({err.decode()})", bool(findings), True)
     check(target)
     target.broker.stop()
 

@@ -71,7 +71,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
             listed.deleted_ms.zip(choice.until_ms).is_some_and(|(deleted, until)| deleted <= until);
         let is_current = listed.superseded.is_none() && !was_deleted;
         if choice.selection.includes(&name) && (is_current || choice.is_named(&name)) {
-            let stored = reader.topic_at_time(&name, listed, &mut contents.warnings)?;
+            let stored = reader.topic_at_time(&name, listed, &mut contents)?;
             reader.check_finished(&stored, &mut contents);
             contents.defects.extend(reader.losses(&stored)?);
             if let Some(deleted_ms) = listed.deleted_ms.filter(|_| !choice.is_named(&name)) {
@@ -118,14 +118,31 @@ fn name_in(run: &Run, id: Uuid) -> Option<&str> {
     run.catalog.topics.iter().find(|(_, listed)| listed.id == id).map(|(name, _)| name.as_str())
 }
 
+/// A defect if `until_ms` lies between the two copies of a partition. Later records have replaced those of that time.
+fn lacking_state(
+    name: &TopicName,
+    superseded: &lists::SupersededLog,
+    cut: &lists::Cut,
+    until_ms: i64,
+) -> Option<String> {
+    (cut.is_recopy && cut.complete_ms < Some(until_ms)).then(|| {
+        format!(
+            "the source had compacted the records of {name}-{} from that time before they were copied, so the backup only \
+             has the partition as of run {}; '--run {1}' restores that run",
+            cut.partition, superseded.last_run
+        )
+    })
+}
+
 impl Reader<'_> {
     /// The topic that had this name at the chosen time. If it was recreated since, that is a superseded log.
     fn topic_at_time(
         &self,
         name: &TopicName,
         listed: &lists::Topic,
-        warnings: &mut Vec<String>,
+        contents: &mut Contents,
     ) -> anyhow::Result<StoredTopic> {
+        let Contents { warnings, defects, .. } = contents;
         let until_ms = self.choice.until_ms_of(name);
         let mut stored = self.topic(name, listed)?;
         warnings.extend(self.expired(&stored));
@@ -175,6 +192,7 @@ impl Reader<'_> {
                         "{name}-{} was cut after that time, so its records from offset {} on are those of {superseded_name}",
                         cut.partition, cut.offset
                     ));
+                    defects.extend(lacking_state(name, superseded, cut, until_ms));
                 }
             }
             if taken.len() == before {
@@ -198,8 +216,11 @@ impl Reader<'_> {
         let is_available = cut.is_done && self.backup.catalog.topics.contains_key(superseded_name.as_str());
         let log = usize::try_from(cut.partition).ok().and_then(|at| stored.logs.get_mut(at));
         // The earlier copy has the records that the source has compacted since.
-        let was_copied = cut.is_recopy && cut.complete_ms.is_some_and(|complete_ms| until_ms <= complete_ms);
-        let Some(log) = log.filter(|log| was_copied || log.offsets.end <= offset) else { return Ok(false) };
+        let is_better =
+            |log: &StoredLog| cut.is_recopy && (log.is_cut() || cut.complete_ms >= Some(until_ms));
+        let Some(log) = log.filter(|log| is_better(log) || log.offsets.end <= offset) else {
+            return Ok(false);
+        };
         if !is_available || stored.topic.id != Some(cut.topic_id) {
             return Ok(false);
         }
@@ -237,10 +258,14 @@ impl Reader<'_> {
             return;
         }
         let list = if listed.is_current() { &mut contents.defects } else { &mut contents.warnings };
-        list.push(format!(
-            "no run of the backup has copied topic {} to its end, so it may lack records and groups",
-            stored.name()
-        ));
+        let name = stored.name();
+        let recopies = self.catalog.cuts_of(listed.id).filter(|(.., cut)| cut.is_recopy);
+        list.push(match recopies.map(|(_, log, _)| log.last_run).max().filter(|run| *run > 0) {
+            Some(run) => format!(
+                "topic {name} is being copied again, so it may lack records; '--run {run}' restores its earlier copy"
+            ),
+            None => format!("no run of the backup has copied topic {name} to its end, so it may lack records and groups"),
+        });
     }
 
     fn losses(&self, stored: &StoredTopic) -> anyhow::Result<Vec<String>> {

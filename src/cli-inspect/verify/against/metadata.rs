@@ -52,12 +52,12 @@ pub(super) async fn compare(
         let [Some(one), Some(other)] = [0, 1].map(|side| settings(&both[side], &names[side])) else {
             continue;
         };
-        for ((_, key), values) in differences([one, other]) {
+        for ((_, key), values) in differences(&[one, other]) {
             let what = format!("{key} differs {}", report.values_text(values));
             report.setting_difference(&names[0], &what, output)?;
         }
     }
-    for ((group, key), values) in differences([0, 1].map(|side| groups(&both, side, compared))) {
+    for ((group, key), values) in differences(&[0, 1].map(|side| groups(&both, side, compared))) {
         if compared.backup.is_none_or(|backup| values[1 - backup].is_some()) {
             report.other_difference(
                 "group",
@@ -68,7 +68,7 @@ pub(super) async fn compare(
         }
     }
     if let [Some(one), Some(other)] = [0, 1].map(|side| acls(&both[side], side, compared)) {
-        for ((acl, _), values) in differences([one, other]) {
+        for ((acl, _), values) in differences(&[one, other]) {
             report.other_difference(
                 "acl",
                 &acl,
@@ -78,7 +78,7 @@ pub(super) async fn compare(
         }
     }
     if let [Some(one), Some(other)] = both.each_ref().map(|it| quotas(it).filter(|_| compared.is_whole)) {
-        for ((entity, key), values) in differences([one, other]) {
+        for ((entity, key), values) in differences(&[one, other]) {
             report.other_difference(
                 "quota",
                 &entity,
@@ -111,7 +111,10 @@ async fn describe(of: &Side, side: usize, compared: &Compared<'_>) -> anyhow::Re
     })
 }
 
-fn differences(both: [Values; 2]) -> Vec<((String, String), [Option<String>; 2])> {
+/// A key of [`Values`], and what each side has for it.
+type Difference = ((String, String), [Option<String>; 2]);
+
+fn differences(both: &[Values; 2]) -> Vec<Difference> {
     let keys: BTreeSet<_> = both.iter().flat_map(BTreeMap::keys).collect();
     let values =
         keys.into_iter().map(|key| (key.clone(), both.each_ref().map(|values| values.get(key).cloned())));

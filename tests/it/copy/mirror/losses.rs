@@ -64,7 +64,8 @@ fn a_compacted_partition_whose_tombstones_were_missed_is_copied_again() {
         produce(&source, "t -K :", "filler:x");
         !keys(&source).contains("deleted")
     });
-    let output = mirror(&source, &target, "run --once");
+    let saved = tempfile::tempdir().unwrap();
+    let output = mirror(&source, &target, &format!("run --once --save-to {}", saved.path().display()));
     assert!(output.code == Some(0) && output.err.contains("copied again"), "{output:?}");
     assert!(keys(&target).contains("kept") && !keys(&target).contains("deleted"));
 }

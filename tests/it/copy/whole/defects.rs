@@ -144,3 +144,59 @@ fn what_streams_has_purged_from_a_repartition_topic_is_no_gap() {
     purge(3, 4);
     backup.run(&source, "").failed(3);
 }
+
+#[test]
+fn the_delete_retention_of_the_earlier_run_counts_and_a_mirror_saves_what_it_copies_again() {
+    let [source, standby] = [broker(""), broker("")];
+    at(&source, &format!("topics create t {FORGETFUL}")).succeeded();
+    produce(&source, "t -K :", "bob:5");
+    let backup = Backup::of(&source);
+    let saved = tempfile::tempdir().unwrap();
+    let copy = || mirror(&source, &standby, &format!("run --once --save-to {}", saved.path().display()));
+    copy().succeeded();
+    produce(&source, "t -K : -Z", "bob:");
+    compact(&source, 0);
+    at(&source, "configs set topic:t delete.retention.ms=86400000").succeeded();
+
+    assert!(backup.run(&source, "").failed(0).contains("copied again"));
+    assert!(copy().failed(0).contains("are saved"));
+    assert_eq!([backup.values("t"), values(&standby, "t")], ["", ""]);
+    let directory = std::fs::read_dir(saved.path()).unwrap().next().unwrap().unwrap().path();
+    assert_eq!(run(command("consume t -e -d").arg(directory)).succeeded(), "5\n");
+}
+
+#[test]
+fn a_time_between_two_copies_of_a_partition_is_a_defect() {
+    let [source, target] = [broker(""), broker("")];
+    at(&source, &format!("topics create t {FORGETFUL}")).succeeded();
+    produce(&source, "t -K :", "a:good");
+    let backup = Backup::of(&source);
+    let between = format!("--until {}", run(Command::new("date").args(["-u", "+%FT%T.%3NZ"])).succeeded());
+    produce(&source, "t -K :", "a:bad");
+    compact(&source, 0);
+    backup.run(&source, "").succeeded();
+
+    assert!(backup.restore(&target, &between).failed(1).contains("'--run 1'"));
+    backup.restore(&target, &format!("{between} --partial")).succeeded();
+    assert_eq!(values(&target, "t"), "good");
+}
+
+#[test]
+fn a_second_copy_that_was_interrupted_is_named() {
+    let source = broker("");
+    at(&source, &format!("topics create t {FORGETFUL}")).succeeded();
+    for key in 0..8 {
+        produce(&source, "t -K :", &format!("{key}:{}", "x".repeat(600_000)));
+    }
+    let backup = Backup::of(&source);
+    compact(&source, 0);
+    let line = format!("backup {} --throttle 100KiB -b {}", backup.path().display(), source.address());
+    let mut running = Process::start(&mut command(&line));
+    running.wait_for_log("copied again");
+    running.stop_with(Signal::SIGKILL);
+
+    assert!(backup.status("").succeeded().contains("t-0 was not copied again to its end"));
+    assert!(backup.restore(&broker(""), "").failed(1).contains("'--run 1' restores its earlier copy"));
+    backup.run(&source, "").succeeded();
+    assert!(!backup.status("").succeeded().contains("copied again"));
+}

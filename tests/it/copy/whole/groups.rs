@@ -27,7 +27,8 @@ fn a_promotion_deletes_the_offsets_that_the_mirror_wrote_and_the_source_has_dele
     let dir = tempfile::tempdir().unwrap();
     run(Command::new("cp").arg("-a").arg(standby.dir().join(".")).arg(dir.path())).succeeded();
     let standby = Server::on(dir, &[]);
-    mirror(&source, &standby, "promote --execute").succeeded();
+    let messages = mirror(&source, &standby, "promote --execute").failed(0);
+    assert!(messages.contains("group own has offset 2 in t-0 only in the target"), "{messages}");
     let groups = ["deleted", "queue", "kept", "taken-over", "own", "own-queue"];
     assert_eq!(groups.map(|group| has_offsets(&standby, group)), [false, false, true, true, true, true]);
 }

@@ -139,3 +139,23 @@ fn a_record_that_a_restore_has_lost_to_compaction_is_a_difference_unless_its_key
     at(&target, "configs set topic:t cleanup.policy=delete").succeeded();
     backup.compare(&target, "--overlap").failed(3);
 }
+
+#[test]
+fn a_top_up_moves_the_groups_of_topics_without_new_records() {
+    for flags in ["", "--produce"] {
+        let [source, target] = [broker(""), broker("")];
+        produce(&source, "idle", "a b c");
+        produce(&source, "busy", "a");
+        at(&source, "consume idle -g app -c 1").succeeded();
+        let backup = Backup::of(&source);
+        backup.restore(&target, flags).succeeded();
+        at(&target, "groups reset app idle --to 0 --execute").succeeded();
+        assert!(backup.restore(&target, flags).failed(0).contains("group app stays at offset 0 of idle-0"));
+
+        at(&source, "consume idle -g app -c 1").succeeded();
+        produce(&source, "busy", "b");
+        backup.run(&source, "").succeeded();
+        backup.restore(&target, flags).succeeded();
+        assert_eq!(values(&target, "idle -g app"), "c");
+    }
+}

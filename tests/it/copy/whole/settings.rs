@@ -109,3 +109,21 @@ fn a_mirror_that_cannot_copy_the_sources_further_records_fails() {
     mirror(&source, &standby, "run --fail-back --once --execute").succeeded();
     assert_eq!(values(&standby, "t"), "a b");
 }
+
+#[test]
+fn a_mirror_of_all_topics_leaves_out_those_that_go_the_other_way() {
+    let [main, standby] = [broker(""), broker("")];
+    produce(&main, "t", "a");
+    produce(&standby, "back", "b");
+    mirror(&main, &standby, "run --once").succeeded();
+    mirror(&standby, &main, "run back --once").succeeded();
+    produce(&main, "t", "c");
+    at(&standby, "quotas set user:eve consumer_byte_rate=1000").succeeded();
+
+    assert!(mirror(&main, &standby, "run --once").failed(0).contains("'--exclude back'"));
+    assert_eq!(values(&standby, "t"), "a c");
+    mirror(&main, &standby, "status --fail-above 0").succeeded();
+    // Neither direction can be told from a slip, so neither copies quotas.
+    mirror(&standby, &main, "run --once").succeeded();
+    assert!(!at(&main, "quotas list").succeeded().contains("eve"));
+}

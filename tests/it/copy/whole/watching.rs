@@ -96,3 +96,29 @@ fn the_registry_of_a_standby_is_read_only_until_the_promotion() {
     mirror(&source, &standby, "promote --execute").succeeded();
     register(&standby, "second-value").succeeded();
 }
+
+#[test]
+fn a_registry_forgets_the_schemas_that_a_fail_back_cuts() {
+    let [main, standby] = [broker("--registry 127.0.0.1:0"), broker("--registry 127.0.0.1:0")];
+    let files = tempfile::tempdir().unwrap();
+    let schemas = |broker: &Server, line: &str| {
+        run(&mut command(&format!("schemas {line} --schemas {}", broker.registry_url())))
+    };
+    let register = |broker: &Server, name: &str| {
+        let file = files.path().join(format!("{name}.avsc"));
+        fs::write(&file, format!(r#"{{"type":"record","name":"{name}","fields":[]}}"#)).unwrap();
+        schemas(broker, &format!("register {name} {}", file.display())).code == Some(0)
+    };
+    assert!(register(&main, "shared"));
+    mirror(&main, &standby, "run --once").succeeded();
+    assert!(register(&main, "stranded"));
+    at(&standby, "mirror promote --force --execute").succeeded();
+    eventually_blocking("the standby takes schemas", || register(&standby, "later"));
+
+    let line = format!("run --fail-back --once --execute --save-to {}", files.path().display());
+    mirror(&standby, &main, &line).succeeded();
+    eventually_blocking("the registry has the standby's schemas", || {
+        let listed = schemas(&main, "list").out;
+        listed.contains("shared") && listed.contains("later") && !listed.contains("stranded")
+    });
+}
