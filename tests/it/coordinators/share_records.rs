@@ -30,7 +30,15 @@ const SMALL: &[(&str, &str)] = &[
 
 /// A broker with the topic `jobs`, which the group `g` reads from its start.
 async fn start(topic: &[(&str, &str)], group: &[(&str, &str)]) -> (TestBroker, Client, Uuid) {
-    let broker = TestBroker::with(1, SMALL).await;
+    start_with(&[], topic, group).await
+}
+
+async fn start_with(
+    broker: &[(&str, &str)],
+    topic: &[(&str, &str)],
+    group: &[(&str, &str)],
+) -> (TestBroker, Client, Uuid) {
+    let broker = TestBroker::with(1, &[SMALL, broker].concat()).await;
     let mut client = broker.connect();
     let topic_id = client.create_topic("jobs", 1, topic).await;
     configure(&mut client, 32, "g", group).await;
@@ -370,4 +378,52 @@ async fn a_delayed_record_comes_at_its_time_and_holds_no_other_up_over_a_restart
     broker.connect().produce("jobs", 0, delayed(&[&due_ms.to_string()])).await;
     assert_eq!(Member::new(&broker, topic, "b").fetch().await.acquired, [(2, 2, 1)]);
     assert!(now_ms() >= due_ms, "never early");
+}
+
+#[tokio::test]
+async fn records_that_are_released_again_and_again_come_in_ever_smaller_parts() {
+    let (broker, mut client, topic) = start(&[], &[]).await;
+    client.produce("jobs", 0, jobs(20)).await;
+    let mut member = Member::new(&broker, topic, "a");
+    for (count, delivery) in [20, 20, 20, 10, 1].into_iter().zip(1..) {
+        assert_eq!(member.fetch().await.acquired, [(0, i64::from(count) - 1, delivery)]);
+        assert_eq!(member.acknowledge(0, &[RELEASE].repeat(usize::try_from(count).unwrap())).await, "NONE");
+    }
+}
+
+#[tokio::test]
+async fn the_limits_of_the_broker_bound_deliveries_locks_and_sessions() {
+    let limits = [
+        ("group.share.delivery.count.limit", "2"),
+        ("group.share.partition.max.record.locks", "100"),
+        ("group.share.max.share.sessions", "1"),
+    ];
+    let (broker, mut client, topic) = start_with(&limits, &[], &[]).await;
+    client.produce("jobs", 0, jobs(1)).await;
+    let mut member = Member::new(&broker, topic, "a");
+    for delivery in 1..=2 {
+        assert_eq!(member.fetch().await.acquired, [(0, 0, delivery)]);
+        member.acknowledge(0, &[RELEASE]).await;
+    }
+    for _ in 0..3 {
+        client.produce("jobs", 0, jobs(50)).await;
+    }
+    assert_eq!(member.fetch().await.acquired, [(1, 100, 1)]);
+    let mut other = Member::new(&broker, topic, "b");
+    assert_eq!(name_of(other.client.call(2, &other.request).await.error_code), "SHARE_SESSION_LIMIT_REACHED");
+}
+
+#[tokio::test]
+async fn a_dead_letter_topic_may_have_the_prefix_that_is_set_at_run_time() {
+    let (broker, mut client, topic) =
+        start(&[], &[("errors.deadletterqueue.topic.name", "failed.jobs")]).await;
+    let letters =
+        client.create_topic("failed.jobs", 1, &[("errors.deadletterqueue.group.enable", "true")]).await;
+    move_to(&mut client, letters, 1, 0).await;
+    configure(&mut client, 4, "", &[("errors.deadletterqueue.topic.name.prefix", "failed.")]).await;
+    client.produce("jobs", 0, jobs(1)).await;
+    let mut member = Member::new(&broker, topic, "a");
+    member.fetch().await;
+    assert_eq!(member.acknowledge(0, &[REJECT]).await, "NONE");
+    assert_eq!(Member::new(&broker, letters, "b").fetch().await.acquired, [(0, 0, 1)]);
 }

@@ -2,6 +2,7 @@
 
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 
+use crate::support::in_process::{Client, name_of};
 use crate::support::nodes::Nodes;
 use crate::support::{eventually, eventually_blocking};
 
@@ -91,4 +92,41 @@ async fn replication_goes_on_when_the_number_of_fetchers_changes() {
         }
     }
     assert_eq!(output(&nodes, "consume t -e").lines().count(), 12);
+}
+
+#[tokio::test]
+async fn leaders_return_by_themselves_only_if_the_controller_rebalances() {
+    for rebalances in [true, false] {
+        let mut nodes = Nodes::none();
+        nodes.controllers.truncate(1);
+        let controller = nodes.add_by_file(1, "controller");
+        nodes.set(controller, "auto.leader.rebalance.enable", &rebalances.to_string());
+        nodes.set(controller, "leader.imbalance.check.interval.seconds", "1");
+        nodes.set(controller, "unclean.leader.election.interval.ms", "100");
+        let [preferred, other] = [2, 3].map(|id| nodes.add_by_file(id, "broker"));
+        nodes.start_all();
+        output(&nodes, "topics create t --replica-assignment 2:3");
+        nodes.partitions(other, "t", "both are in sync", |it| it.isr_nodes.len() == 2).await;
+        nodes.stop(preferred).succeeded();
+        nodes.start_one(preferred);
+        let expected = if rebalances { 2 } else { 3 };
+        nodes
+            .partitions(other, "t", "it is back", |it| it.isr_nodes.len() == 2 && it.leader_id == expected)
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn metadata_of_version_0_leaves_out_a_replica_that_is_down() {
+    let mut nodes = Nodes::start();
+    output(&nodes, "topics create t --replica-assignment 1:3");
+    nodes.all_in_sync("t", 2).await;
+    nodes.stop(2).succeeded();
+    nodes.partitions(0, "t", "it is offline", |it| it.offline_replicas == [3]).await;
+    let stream = tokio::net::TcpStream::connect(("127.0.0.1", nodes.nodes[0].client)).await.unwrap();
+    let (ours, mut theirs) = tokio::net::UnixStream::pair().unwrap();
+    tokio::spawn(async move { tokio::io::copy_bidirectional(&mut { stream }, &mut theirs).await });
+    let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+    let partition = Client::over(ours).call(0, &request).await.topics.remove(0).partitions.remove(0);
+    assert_eq!((name_of(partition.error_code), partition.replica_nodes), ("REPLICA_NOT_AVAILABLE", vec![1]));
 }

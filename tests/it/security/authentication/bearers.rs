@@ -167,3 +167,26 @@ async fn tokens_that_nobody_signs_count_where_only_the_login_module_is_named() {
     assert_eq!(name_of(client.call(2, &token(b"\x01")).await.error_code), "SASL_AUTHENTICATION_FAILED");
     assert!(client.is_closed().await);
 }
+
+#[tokio::test]
+async fn the_claims_and_the_clock_skew_are_those_of_the_settings() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("keys.json");
+    let issuer = Issuer::new(&file, "one");
+    let broker = SaslBroker::start(&[
+        ("sasl.enabled.mechanisms", "OAUTHBEARER"),
+        ("sasl.oauthbearer.jwks.endpoint.url", &format!("file://{}", file.display())),
+        ("sasl.oauthbearer.allow.unverified.audience", "true"),
+        ("sasl.oauthbearer.expected.issuer", "https://id"),
+        ("sasl.oauthbearer.sub.claim.name", "email"),
+        ("sasl.oauthbearer.clock.skew.seconds", "600"),
+        ("connection.failed.authentication.delay.ms", "0"),
+    ])
+    .await;
+    let now = broker.clock.now_ms() / 1_000;
+    for (claim, early, is_accepted) in [("email", 590, true), ("email", 610, false), ("sub", 0, false)] {
+        let claims =
+            json!({ claim: "anna", "iss": "https://id", "iat": now, "nbf": now + early, "exp": now + 900 });
+        assert_eq!(broker.log_in(issuer.token("one", &claims)).await.is_ok(), is_accepted, "{claims}");
+    }
+}

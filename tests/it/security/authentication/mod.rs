@@ -145,6 +145,14 @@ async fn a_frame_beyond_the_sasl_receive_size_ends_the_connection_at_four_bytes(
 }
 
 #[tokio::test]
+async fn the_sasl_receive_size_can_be_lowered() {
+    let broker = SaslBroker::with_passwords(&[("sasl.server.max.receive.size", "1000")]).await;
+    let mut client = broker.raw().await;
+    client.stream.write_all(&1_001_i32.to_be_bytes()).await.unwrap();
+    assert!(client.is_closed().await);
+}
+
+#[tokio::test]
 async fn a_connection_that_does_not_authenticate_is_closed_after_a_while() {
     let broker = SaslBroker::with_passwords(&[]).await;
     let mut client = broker.raw().await;

@@ -183,3 +183,10 @@ async fn without_a_key_there_are_no_tokens_and_with_one_nobody_is_shown_it() {
     assert!(shown.is_sensitive && shown.value.is_none());
     assert!(!format!("{response:?}").contains(KEY.1));
 }
+
+#[tokio::test]
+async fn a_token_lives_no_longer_than_the_broker_allows() {
+    let broker = SaslBroker::with_passwords(&[KEY, ("delegation.token.max.lifetime.ms", "60000")]).await;
+    let made = make(&broker.log_in(plain("anna", "annas")).await.unwrap()).await;
+    assert_eq!(made.max_timestamp_ms - made.issue_timestamp_ms, 60_000);
+}

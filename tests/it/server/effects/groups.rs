@@ -10,7 +10,7 @@ use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeat
 
 use crate::coordinators::{groups, share_groups, streams_groups};
 use crate::support::in_process::{Client, GROUP, TestBroker, name_of};
-use crate::support::{Server, eventually};
+use crate::support::{Server, eventually, klamm, run, run_with_input};
 
 /// Repeats a request until its coordinator is ready.
 async fn settled<R: Request>(
@@ -148,7 +148,7 @@ async fn the_limits_of_groups_and_transactions_refuse_what_exceeds_them() {
 }
 
 #[test]
-fn the_coordinators_topics_get_their_segment_sizes() {
+fn the_coordinators_topics_get_their_segment_sizes_and_codecs() {
     let topics = [
         ("offsets.topic", "__consumer_offsets"),
         ("transaction.state.log", "__transaction_state"),
@@ -157,13 +157,22 @@ fn the_coordinators_topics_get_their_segment_sizes() {
     let settings = topics.map(|(prefix, _)| {
         [format!("--set={prefix}.segment.bytes=7654321"), format!("--set={prefix}.num.partitions=1")]
     });
-    let broker = Server::start(&settings.iter().flatten().map(String::as_str).collect::<Vec<_>>());
+    let codecs = [
+        "--set=offsets.topic.compression.codec=1",
+        "--set=share.coordinator.state.topic.compression.codec=4",
+    ];
+    let broker =
+        Server::start(&settings.iter().flatten().map(String::as_str).chain(codecs).collect::<Vec<_>>());
     let line = ["produce", "t", "--transactional-id", "x", "-b", broker.address()];
-    crate::support::run_with_input(crate::support::klamm().args(line), "a\n").succeeded();
+    run_with_input(klamm().args(line), "a\n").succeeded();
     broker.run(&["groups", "reset", "queue", "--share", "t", "--to", "0", "--execute"]).succeeded();
     for (_, topic) in topics {
         let found =
             broker.run(&["configs", "get", &format!("topic:{topic}"), "segment.bytes", "--json"]).json();
         assert_eq!(found[0]["value"], "7654321", "{topic}");
+    }
+    for (topic, codec) in [("__consumer_offsets", "gzip"), ("__share_group_state", "zstd")] {
+        let segment = broker.dir().join(format!("{topic}-0/00000000000000000000.log"));
+        assert!(run(klamm().arg("dump-segment").arg(segment)).succeeded().contains(codec), "{topic}");
     }
 }

@@ -1,10 +1,13 @@
 //! The settings of logs, each as a broker's at its start, as a broker's at run time, and as a topic's.
 
 use klamm_config::{Scope, table};
+use klamm_protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
 use klamm_record::{BatchBuilder, Codec, Compression};
 
 use crate::support::eventually;
-use crate::support::in_process::{BROKER, Client, TOPIC, TestBroker, batch, batch_at, name_of, now_ms};
+use crate::support::in_process::{
+    BROKER, Client, TOPIC, TestBroker, batch, batch_at, idempotent, name_of, now_ms,
+};
 
 /// Runs `observe` on the topic `t` without the setting, and then with it in each of the three ways. Returns what it finds
 /// without, and what it finds with it, which has to be the same in all ways.
@@ -117,4 +120,42 @@ async fn a_flush_interval_syncs_a_log_that_is_idle() {
         let is_synced = || std::fs::read_to_string(&checkpoint).is_ok_and(|text| text.contains("t 0 1"));
         eventually("the recovery point moves", async || is_synced()).await;
     }
+}
+
+#[tokio::test]
+async fn jitter_rolls_segments_early() {
+    let start_ms = now_ms() - 600_000;
+    let observe = async |broker: &TestBroker, client: &mut Client| {
+        // Each new segment draws its jitter. Without any, a segment holds two of these batches.
+        for number in 0..40 {
+            assert_eq!(
+                client.produce("t", 0, batch_at(start_ms + number * 9_999, [&b"a"[..]])).await.error_code,
+                0
+            );
+        }
+        sizes(broker, "log").len() > 20
+    };
+    assert_eq!(
+        effect(("segment.jitter.ms", "10000"), &[("segment.ms", "10000")], observe).await,
+        (false, true)
+    );
+}
+
+#[tokio::test]
+async fn idle_producers_expire_after_the_time_that_is_set_at_run_time() {
+    let broker = TestBroker::with(
+        1,
+        &[("producer.id.expiration.check.interval.ms", "10"), ("log.initial.task.delay.ms", "0")],
+    )
+    .await;
+    let mut client = broker.connect();
+    client.create_topic("t", 1, &[]).await;
+    assert_eq!(client.produce("t", 0, idempotent((7, 0), 0, &[b"a"])).await.error_code, 0);
+    let topics = vec![TopicRequest { name: "t".into(), partition_indexes: vec![0], ..Default::default() }];
+    let request = DescribeProducersRequest { topics, ..Default::default() };
+    let producers =
+        async || broker.connect().call_latest(&request).await.topics[0].partitions[0].active_producers.len();
+    assert_eq!(producers().await, 1);
+    assert_eq!(client.set(BROKER, "", "producer.id.expiration.ms", "1").await, "NONE");
+    eventually("the producer is forgotten", async || producers().await == 0).await;
 }

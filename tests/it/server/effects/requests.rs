@@ -4,8 +4,8 @@ use klamm_protocol::Records;
 use klamm_protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 
-use crate::support::Server;
 use crate::support::in_process::{TestBroker, batch};
+use crate::support::{Server, eventually_blocking};
 
 #[tokio::test]
 async fn responses_stay_within_the_limits_of_the_broker() {
@@ -48,4 +48,16 @@ fn internal_keys_are_described_once_they_are_set_and_anything_can_be_subtracted(
     }
     broker.run(&["configs", "set", "topic:t", "cleanup.policy-=nosuch"]).succeeded();
     broker.run(&["configs", "set", "topic:t", "cleanup.policy+=nosuch"]).failed(1);
+}
+
+#[test]
+fn an_address_may_have_a_connection_limit_of_its_own_at_run_time() {
+    let broker = Server::start(&[]);
+    // The limit does not hold for the socket in the directory.
+    broker.read(&["configs", "set", "broker", "max.connections.per.ip.overrides=127.0.0.1:0"]).succeeded();
+    eventually_blocking("connections are refused", || {
+        broker.run(&["topics", "list", "--timeout", "300ms"]).code == Some(1)
+    });
+    broker.read(&["configs", "unset", "broker", "max.connections.per.ip.overrides"]).succeeded();
+    broker.run(&["topics", "list"]).succeeded();
 }
