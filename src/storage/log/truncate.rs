@@ -9,6 +9,7 @@ use klamm_types::Offset;
 
 use super::Log;
 use crate::error::StorageError;
+use crate::log_files::Suffix;
 
 impl Log {
     /// The log end offset after a truncation to `offset`, rounded down to a batch boundary. An end offset inside a
@@ -47,6 +48,12 @@ impl Log {
         self.forget_interruptions_from(offset);
         self.remove_segments(slot + 1..self.segments.len(), now_ms)?;
         self.segments[slot].truncate_to(&self.location, offset, now_ms)?;
+        if !self.options.is_replicated {
+            // Its recovery would take a mix of old and new sectors for damage, and keep the batches after it.
+            let path = self.location.file(self.segments[slot].base, Suffix::Log);
+            let file = self.segments[slot].log_file(&self.location)?;
+            file.sync().map_err(StorageError::io("sync", &path))?;
+        }
         self.is_modified = true;
         self.set_end_offset(offset);
         self.has_unstored_epochs |= self.epochs.truncate_from_end(offset);
@@ -76,6 +83,8 @@ impl Log {
         let segment = crate::segment::Segment::create(&self.location, offset, jitter_ms, None, now_ms)?;
         self.segments.push(segment);
         self.dir_changes += 1;
+        // A segment that came back after a crash would meet the epochs of the new log.
+        self.sync_dir()?;
         self.producers.reset(&self.location, offset)?;
         self.unsynced_snapshots.clear();
         self.log_end_offset = offset;

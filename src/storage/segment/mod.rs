@@ -145,7 +145,7 @@ impl Segment {
         if self.sealed { Access::Read } else { Access::Write }
     }
 
-    pub(super) fn log_file(&self, location: &LogLocation) -> Result<&Arc<dyn DiskFile>, StorageError> {
+    pub(crate) fn log_file(&self, location: &LogLocation) -> Result<&Arc<dyn DiskFile>, StorageError> {
         if let Some(file) = self.log.get() {
             return Ok(file);
         }
