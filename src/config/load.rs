@@ -53,7 +53,8 @@ impl BrokerConfig {
         let mut listen = layers.listen;
         let has_tls = layers.tls.is_some();
         let has_users = !layers.users.is_empty();
-        if (has_tls || has_users) && listen.is_empty() && !fixed.contains_key("listeners") {
+        let is_dedicated = layers.quorum.is_some() && is_controller_only(&fixed);
+        if (has_tls || has_users) && listen.is_empty() && !fixed.contains_key("listeners") && !is_dedicated {
             listen.push(DEFAULT_ADDRESS.to_owned());
         }
         if let Some(certificates) = &layers.tls {
@@ -204,9 +205,7 @@ fn add_flags(
 ) -> Result<(), ConfigError> {
     if let Some(quorum) = quorum {
         let node_id = fixed.get("node.id").or_else(|| fixed.get("broker.id")).and_then(|id| id.parse().ok());
-        let is_dedicated = fixed.get("process.roles").is_some_and(|roles| roles.trim() == "controller")
-            && listen.is_empty()
-            && !fixed.contains_key("listeners");
+        let is_dedicated = is_controller_only(fixed) && listen.is_empty() && !fixed.contains_key("listeners");
         let listeners = fixed.get("listeners").cloned().unwrap_or_else(|| default_text("listeners"));
         fixed.extend(quorum::from_flag(quorum, node_id, &listeners, is_dedicated)?);
     }
@@ -217,6 +216,10 @@ fn add_flags(
         fixed.entry("broker.id".to_owned()).or_insert(node);
     }
     Ok(())
+}
+
+fn is_controller_only(fixed: &BTreeMap<String, String>) -> bool {
+    fixed.get("process.roles").is_some_and(|roles| roles.trim() == "controller")
 }
 
 fn unknown_key(name: &str) -> ConfigError {

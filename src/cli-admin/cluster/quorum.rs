@@ -9,10 +9,12 @@ use klamm_client::admin::{Quorum, QuorumMember, VoterEndpoint};
 use klamm_types::{Uuid, print_duration};
 use serde_json::json;
 
+const SILENCE_MS_MAX: i64 = 10_000;
+
 /// Show the controller quorum: leader, voters, observers and their lag.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit code 4: a voter's lag exceeds --fail-above.
+Exit code 4: with --fail-above, a voter's lag exceeds it, or a voter has not fetched for 10s.
 
 Examples:
   klamm cluster quorum
@@ -108,11 +110,16 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let now_ms = cluster.options().clock.now_ms();
         let mut table =
             Table::new([">NODE", "ROLE", "ADDRESS", "DIRECTORY", ">END", ">LAG", ">FETCHED", ">CAUGHT UP"]);
+        let latest_fetch_ms = quorum.voters().filter_map(|voter| voter.last_fetch_ms).max();
         let mut is_behind = false;
         for member in &quorum.nodes {
             let lag = quorum.lag(member);
             let is_voter = member.role != "observer";
-            is_behind |= is_voter && args.fail_above.is_some_and(|most| lag.is_none_or(|lag| lag > most));
+            // A dead voter of an idle quorum falls behind only slowly.
+            let is_silent = member.role == "voter"
+                && member.last_fetch_ms < latest_fetch_ms.map(|ms| ms - SILENCE_MS_MAX);
+            is_behind |=
+                is_voter && args.fail_above.is_some_and(|most| is_silent || lag.is_none_or(|lag| lag > most));
             if args.json {
                 output.json(&as_json(&quorum, member))?;
                 continue;

@@ -44,6 +44,8 @@ pub struct Decoder {
     runtime: Handle,
     options: DecodingArgs,
     has_conditions: bool,
+    /// Whether a group commits the offsets of the records that are skipped.
+    pub is_in_group: bool,
     /// By topic, because an id is unique only within a context, and the topic's subject selects the context.
     known: HashMap<String, TopicSchemas>,
 }
@@ -155,7 +157,7 @@ fn is_equal(one: &Json, other: &Json) -> bool {
 impl Decoder {
     /// Registry requests run on `runtime`. `has_conditions` says whether records will be tested with `--where`.
     pub fn new(registry: Registry, runtime: Handle, options: DecodingArgs, has_conditions: bool) -> Self {
-        Self { registry, runtime, options, has_conditions, known: HashMap::new() }
+        Self { registry, runtime, options, has_conditions, is_in_group: false, known: HashMap::new() }
     }
 
     /// Fails if a schema cannot be fetched or the data does not match it.
@@ -197,7 +199,9 @@ impl Decoder {
         let schema = match self.schema(topic, side, id, may_be_plain) {
             Ok(Some(schema)) => schema,
             Ok(None) => return Ok(None),
-            Err(error) if is_unknown_id(&error) && self.is_right_registry(topic, side) => {
+            Err(error)
+                if is_unknown_id(&error) && (!self.is_in_group || self.is_right_registry(topic, side)) =>
+            {
                 return Err(error.context(format!("schema {id}")));
             }
             Err(error) => return Err(error.context(Unavailable(id))),

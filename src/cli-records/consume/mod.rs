@@ -153,7 +153,10 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         let auditor = Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)?;
         sink.tally = auditor.as_ref().map(Auditor::tally);
         let outcome = match group {
-            Some(group) => group::run(args, group, config, sink, output),
+            Some(group) => {
+                sink.decoder.iter_mut().for_each(Decoder::join_group);
+                group::run(args, group, config, sink, output)
+            }
             None => assigned::run(args, files, config, sink, output),
         };
         // Write the audit counts even if consuming failed.

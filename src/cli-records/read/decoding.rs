@@ -16,6 +16,10 @@ impl Decoder {
         Self { schemas: Some(schemas), decodes_internal: false }
     }
 
+    pub(crate) fn join_group(&mut self) {
+        self.schemas.iter_mut().for_each(|schemas| schemas.is_in_group = true);
+    }
+
     /// Makes `decoder` decode internal topics too. One of `topics` must be such a topic, or a pattern.
     pub(crate) fn with_internal_topics(decoder: Option<Self>, topics: &[String]) -> anyhow::Result<Self> {
         if !topics.iter().any(|topic| topic.starts_with('^') || InternalTopic::named(topic).is_some()) {

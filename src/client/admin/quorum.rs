@@ -7,6 +7,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
 use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
 use klamm_protocol::messages::describe_quorum_response::ReplicaState;
+use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
 use klamm_types::{Uuid, print_duration, task};
 
@@ -87,7 +88,7 @@ impl Cluster {
     }
 
     /// Fails unless a majority of the voters follows a leader now. Otherwise a broker's metadata may be of any age. Passes
-    /// if the cluster has no quorum, or does not describe it to this user.
+    /// if the cluster has no quorum. For a user who may not describe it, any answer of the active controller counts.
     pub async fn check_quorum(&self) -> Result<(), ClientError> {
         // The wait for a broker that does not respond begins now, and so adds nothing to the wait for the quorum.
         for id in self.latest().brokers.keys().copied() {
@@ -108,7 +109,20 @@ impl Cluster {
     }
 
     async fn until_majority_follows(&self) -> Result<(), ClientError> {
-        let before = self.quorum().await?;
+        let before = match self.quorum().await {
+            Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+                // The broker forwards this request, and it is the controller that denies it.
+                let request =
+                    ListPartitionReassignmentsRequest { topics: Some(Vec::new()), ..Default::default() };
+                let response = self.any(&request).await?;
+                return Ok(BrokerError::check(
+                    response.error_code,
+                    String::new,
+                    response.error_message.as_deref(),
+                )?);
+            }
+            described => described?,
+        };
         let mut now = before.clone();
         while now.voters_idle_since(&before).len() * 2 >= now.voters().count().max(1) {
             self.clock().wait(FETCH_POLL_INTERVAL).await;

@@ -67,7 +67,13 @@ impl Cluster {
     /// within [`ClientOptions::bootstrap_timeout`].
     pub async fn connect(bootstrap: Bootstrap, options: ClientOptions) -> Result<Self, ClientError> {
         if let Some(login) = &options.login {
-            login.prepare(&options.clock).await;
+            tokio::select! {
+                () = login.prepare(&options.clock) => {}
+                () = options.clock.wait(options.api_timeout) => {
+                    let why = "no token has come from the token endpoint or command".to_owned();
+                    return Err(ClientError::NoBroker { bootstrap: bootstrap.to_string(), why, after: options.api_timeout });
+                }
+            }
         }
         let inner = Inner {
             bootstrap,

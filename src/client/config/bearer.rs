@@ -69,7 +69,7 @@ enum Address {
 
 impl Address {
     fn parse(url: &str) -> Result<Self, String> {
-        match url.strip_prefix("file://") {
+        match url.strip_prefix("file://").or_else(|| url.strip_prefix("file:")) {
             Some(path) if path.starts_with('/') => Ok(Self::File(path.into())),
             _ => url
                 .parse()
@@ -109,7 +109,9 @@ impl BearerOptions {
     /// A warning if the client's secret would cross the network in clear text.
     pub(super) fn exposure(&self, line: Option<&Entry>) -> Option<String> {
         let url: Url = self.text(URL, line).filter(|_| !self.texts.contains_key(COMMAND))?.parse().ok()?;
-        (!url.is_safe()).then(|| format!("the client secret is sent to {url} without encryption; use https"))
+        (!url.is_safe()).then(|| {
+            format!("the client secret is sent to {} without encryption; use https", url.without_query())
+        })
     }
 
     /// `None` if nothing says where tokens come from. `of_brokers` is trusted for the endpoint too, besides the system's
@@ -144,6 +146,7 @@ impl BearerOptions {
             client_id: required(CLIENT_ID)?.to_owned(),
             client_secret: Secret::new(required(CLIENT_SECRET)?),
             scope: self.text(SCOPE, line).filter(|scope| !scope.is_empty()).map(str::to_owned),
+            audience: line.and_then(|line| line.option("oauth.audience")).map(|it| it.reveal().to_owned()),
             encodes_credentials: self.encodes_credentials,
             tls: if url.has_tls { self.tls(line, of_brokers)? } else { Vec::new() },
             url,

@@ -347,7 +347,7 @@ fn all_properties() -> impl Iterator<Item = &'static (&'static [&'static str], P
 
 /// Whether a property's value must not appear in messages.
 fn is_secret(name: &str) -> bool {
-    ["password", "passphrase", "secret", "jaas.config", "keystore.key", "key.pem"]
+    ["password", "passphrase", "secret", "jaas.config", "keystore.key", "key.pem", "token.endpoint.url"]
         .iter()
         .any(|word| name.contains(word))
 }

@@ -65,6 +65,11 @@ impl Url {
         self.has_tls || self.host.eq_ignore_ascii_case("localhost") || self.host.parse().is_ok_and(is_local)
     }
 
+    /// For messages, because a query may hold a secret.
+    pub fn without_query(&self) -> Self {
+        Self { path: self.path.split('?').next().unwrap_or_default().to_owned(), ..self.clone() }
+    }
+
     /// The value of the `Host` header.
     pub(super) fn authority(&self) -> String {
         let host = if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };

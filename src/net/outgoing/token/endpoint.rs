@@ -20,6 +20,7 @@ pub struct TokenEndpoint {
     pub client_id: String,
     pub client_secret: Secret,
     pub scope: Option<String>,
+    pub audience: Option<String>,
     /// `sasl.oauthbearer.header.urlencode`. RFC 6749 requires it, but some providers do not decode the header.
     pub encodes_credentials: bool,
     /// For `https`: each has its own trusted authorities, and they are tried in turn.
@@ -47,7 +48,7 @@ impl TokenEndpoint {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let response = runtime.map_err(HttpError::Io).and_then(|runtime| runtime.block_on(self.send()));
         let HttpResponse { status, body, .. } = response.map_err(|error| {
-            let why = format!("the token endpoint {} does not answer: {error}", self.url);
+            let why = format!("the token endpoint {} does not answer: {error}", self.url.without_query());
             if is_of_tls(&error) {
                 TokenError::lasting(format!(
                     "{why}; https.ca.location names the authority of its certificate"
@@ -58,7 +59,10 @@ impl TokenEndpoint {
         })?;
         if !(200..300).contains(&status) {
             let reason = refusal(&body, &self.client_secret).map(|it| format!(": {it}")).unwrap_or_default();
-            let why = format!("the token endpoint {} responded with status {status}{reason}", self.url);
+            let why = format!(
+                "the token endpoint {} responded with status {status}{reason}",
+                self.url.without_query()
+            );
             return Err(TokenError { why, is_transient: status >= 500 || matches!(status, 408 | 429) });
         }
         let IssuedToken { token, lifetime_ms } = IssuedToken::of_json(&body)
@@ -78,6 +82,9 @@ impl TokenEndpoint {
             // Other clients send the scope as it is, so it may be encoded already.
             let kept: &[u8] = if self.encodes_credentials { b"" } else { b"%+" };
             let _ = write!(body, "&scope={}", form_encoded(scope, kept));
+        }
+        if let Some(audience) = &self.audience {
+            let _ = write!(body, "&audience={}", form_encoded(audience, b""));
         }
         let fields = [
             ("Accept", "application/json"),

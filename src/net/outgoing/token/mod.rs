@@ -72,7 +72,7 @@ impl fmt::Display for TokenSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.origin {
             TokenOrigin::Endpoint(endpoint) => {
-                write!(f, "a token of {} from {}", endpoint.client_id, endpoint.url)
+                write!(f, "a token of {} from {}", endpoint.client_id, endpoint.url.without_query())
             }
             TokenOrigin::Command(_) => f.write_str("the token command"),
         }

@@ -3,7 +3,7 @@
 use nix::sys::signal::Signal;
 
 use crate::support::nodes::Nodes;
-use crate::support::{CommandOutput, Process, Server, klamm};
+use crate::support::{CommandOutput, Process, Server, eventually_blocking, klamm, run};
 
 const CHECKS: [&str; 6] = [
     "cluster nodes --fail-if-fenced",
@@ -96,4 +96,26 @@ async fn a_quorum_leader_that_was_removed_stops_without_a_timeout() {
     let output = nodes.stop(nodes.index_of(id));
     output.succeeded();
     assert!(!output.err.contains("timed out"), "{}", output.err);
+}
+
+#[tokio::test]
+async fn a_silent_controller_is_found_and_so_is_a_dead_quorum_by_a_user_without_rights() {
+    let mut nodes = Nodes::none();
+    for (id, role) in [(1, "controller"), (2, "controller"), (3, "controller"), (4, "broker")] {
+        let index = nodes.add_by_file(id, role);
+        nodes.set(index, "authorizer.class.name", klamm_config::STANDARD_AUTHORIZER);
+        nodes.set(index, "allow.everyone.if.no.acl.found", "true");
+    }
+    nodes.start_all();
+    let broker = address(&nodes, 3);
+    let code = |line: &str| run(klamm().args(line.split(' ')).args(["-b", &broker])).code;
+    let leader = nodes.index_of(nodes.describe(3).await.leader_id);
+    nodes.kill((leader + 1) % 3);
+    eventually_blocking("the voter is missed", || code("cluster quorum --fail-above 100000") == Some(4));
+
+    assert_eq!(code("acls allow ANONYMOUS cluster-action cluster"), Some(0));
+    eventually_blocking("the quorum is hidden", || code("cluster quorum") == Some(1));
+    assert_eq!(code("groups lag --fail-above 0 --timeout 30s"), Some(0));
+    nodes.kill(leader);
+    assert_eq!(code("groups lag --fail-above 0 --timeout 2s"), Some(1));
 }

@@ -53,6 +53,11 @@ fn a_record_that_cannot_be_decoded_does_not_hide_the_later_ones() {
     let output = shell.consumed(&["t"]);
     assert_eq!((output.code, output.out.as_str()), (Some(1), "2\n"));
     assert!(output.err.contains("offset 0") && output.err.contains("offset 1"), "{}", output.err);
+
+    // Only a group stops where the registry may be the wrong one.
+    shell.produce(&["other"], "\0\0\0\0\x63\x02\n\0\0\0\0\x01\x04\n").succeeded();
+    assert_eq!(shell.consumed(&["other"]).out, "2\n");
+    assert_eq!(shell.consumed(&["other", "-g", "g"]).out, "");
 }
 
 #[test]

@@ -192,9 +192,11 @@ fn a_token_command_prints_a_token_or_json_and_does_not_take_stdin() {
     for (command, words) in [
         ("echo not logged in >&2; exit 7", "not logged in"),
         ("true", "printed no token"),
+        (&format!("$(echo {token})"), "[hidden]"),
+        ("exec sleep 30", "no token has come"),
         (&format!("echo {token}x"), "invalid_token"),
     ] {
-        let message = run(&mut with("topics list", command)).failed(1);
+        let message = run(&mut with("topics list --timeout 5s", command)).failed(1);
         assert!(message.contains(words) && !message.contains(&token), "{message}");
     }
 }

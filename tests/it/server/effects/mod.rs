@@ -128,3 +128,16 @@ fn a_broker_warns_at_its_start_and_when_such_a_key_is_set() {
     broker.run(&["configs", "set", "broker", "num.io.threads=12"]).succeeded();
     broker.wait_for_log("num.io.threads");
 }
+
+#[test]
+fn a_dedicated_controller_stays_one_with_users() {
+    let layers = Layers {
+        flags: vec![("process.roles".to_owned(), "controller".to_owned())],
+        node: Some(1),
+        quorum: Some("1@127.0.0.1:9093,2@127.0.0.1:9193".to_owned()),
+        users: vec!["anna".to_owned()],
+        dirs: vec!["data".into()],
+        ..Layers::default()
+    };
+    assert!(!BrokerConfig::load(layers).unwrap().0.quorum.unwrap().is_broker);
+}
