@@ -200,7 +200,9 @@ fn detect(flaw: Flaw, invariant: &str) {
         flaw,
         Flaw::AsksOnce | Flaw::IgnoresBrokerEpochs | Flaw::MarksFailedStarts | Flaw::MixesReplicaStates
     );
-    let how = Run { steps: number("KLAMM_STEPS", STEPS_TO_FIND), flaw: Some(flaw), is_pursued, kinds: &[] };
+    // It takes three changes of the leader within one fetch.
+    let steps = if matches!(flaw, Flaw::AsksOnce) { 10_000 } else { STEPS_TO_FIND };
+    let how = Run { steps: number("KLAMM_STEPS", steps), flaw: Some(flaw), is_pursued, kinds: &[] };
     let config = config();
     assert_detected(flaw, invariant, SEEDS_TO_FIND, |seed| one(seed, &config, how, false));
 }
