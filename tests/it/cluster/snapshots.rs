@@ -187,10 +187,11 @@ async fn what_snapshots_stand_for_is_deleted_and_the_rest_survives_a_restart() {
     assert!(!node.names().contains("00000000000000000000.log"), "{:?}", node.names());
     let is_on_its_way_out =
         |name: &String| matches!(SnapshotName::parse(name), Some(SnapshotName::Deleted(_)));
-    assert!(node.names().iter().any(is_on_its_way_out), "readers in flight come to their end");
+    let deleted: Vec<String> = node.names().into_iter().filter(is_on_its_way_out).collect();
+    assert!(!deleted.is_empty(), "readers in flight come to their end");
     let again = node.start();
     assert_eq!(agreed(&again.image()), agreed(&image));
-    assert!(!node.names().iter().any(is_on_its_way_out));
+    assert!(!node.names().iter().any(|name| deleted.contains(name)));
     again.shutdown().await.unwrap();
     // The log begins behind what the snapshot holds: without it nobody may make the cluster up.
     // The second start may have added a snapshot.

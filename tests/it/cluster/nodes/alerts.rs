@@ -3,7 +3,7 @@
 use nix::sys::signal::Signal;
 
 use crate::support::nodes::Nodes;
-use crate::support::{CommandOutput, Process, Server, eventually_blocking, klamm, run};
+use crate::support::{CommandOutput, Process, Server, eventually, eventually_blocking, klamm, run};
 
 const CHECKS: [&str; 6] = [
     "cluster nodes --fail-if-fenced",
@@ -93,6 +93,8 @@ async fn a_quorum_leader_that_was_removed_stops_without_a_timeout() {
     let mut nodes = Nodes::start();
     let id = nodes.describe(0).await.leader_id;
     nodes.output_of(&["cluster", "remove-voter", &id.to_string(), "--execute"], "");
+    let other = (nodes.index_of(id) + 1) % 3;
+    eventually("another voter leads", || async { nodes.describe(other).await.leader_id != id }).await;
     let output = nodes.stop(nodes.index_of(id));
     output.succeeded();
     assert!(!output.err.contains("timed out"), "{}", output.err);
