@@ -57,6 +57,8 @@ struct Poller {
     cluster: Option<Cluster>,
     /// The nodes that have been voters during this wait, with the time when each was last seen as one.
     voters: BTreeMap<i32, Duration>,
+    /// Whether a quorum of two, which fails the command, first gets time to regain its third voter.
+    awaits_third_voter: bool,
 }
 
 /// The result of one poll.
@@ -75,7 +77,8 @@ impl Poller {
         };
         let mut snapshot = Snapshot::take(cluster).await?;
         if let Some(quorum) = &snapshot.quorum {
-            let replaced = being_replaced(quorum, &mut self.voters, cluster.clock().elapsed());
+            let replaced =
+                being_replaced(quorum, &mut self.voters, self.awaits_third_voter, cluster.clock().elapsed());
             snapshot.blockers.extend(replaced);
         }
         if !snapshot.blockers.is_empty() {
@@ -98,18 +101,30 @@ impl Poller {
 }
 
 /// The leader replaces a voter's lost directory in two steps, between which the node is only an observer. It lists the
-/// old directory as an observer too.
-fn being_replaced(quorum: &Quorum, voters: &mut BTreeMap<i32, Duration>, now: Duration) -> Vec<Blocker> {
+/// old directory as an observer too, but only if that has ever fetched from it. So beside two voters, any observer may
+/// be the third.
+fn being_replaced(
+    quorum: &Quorum,
+    voters: &mut BTreeMap<i32, Duration>,
+    awaits_third_voter: bool,
+    now: Duration,
+) -> Vec<Blocker> {
+    let lacks_voter = awaits_third_voter && quorum.voters().count() == 2;
     voters.extend(quorum.voters().map(|voter| (voter.id, now)));
     let mut observers = BTreeSet::new();
     for node in quorum.nodes.iter().filter(|node| quorum.role(node.id) == Some("observer")) {
-        if !observers.insert(node.id) {
+        if !observers.insert(node.id) || lacks_voter {
             voters.entry(node.id).or_insert(now);
         }
     }
     observers.retain(|id| voters.get(id).is_some_and(|seen| now - *seen < REPLACEMENT_TIMEOUT));
-    let blocker =
-        |id| Blocker::new(format_args!("voter {id}"), "its directory is being replaced", "keep it running");
+    let blocker = |id| {
+        Blocker::new(
+            format_args!("voter {id}"),
+            "it may be about to replace its lost directory",
+            "keep it running",
+        )
+    };
     observers.into_iter().map(blocker).collect()
 }
 
@@ -126,7 +141,9 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     options.limit(request_timeout);
     block_on(0, async {
         let clock = options.clock.clone();
-        let mut poller = Poller { bootstrap, options, cluster: None, voters: BTreeMap::new() };
+        let awaits_third_voter = !args.allow_downtime && timeout > REPLACEMENT_TIMEOUT;
+        let mut poller =
+            Poller { bootstrap, options, cluster: None, voters: BTreeMap::new(), awaits_third_voter };
         let start = clock.elapsed();
         let bar = output.progress_lines().add(Output::bar_of("{spinner} {elapsed} {wide_msg}", ""));
         bar.enable_steady_tick(POLL_INTERVAL);
@@ -224,10 +241,19 @@ mod tests {
         let between =
             quorum(&[(1, "leader"), (2, "voter"), (3, "observer"), (3, "observer"), (4, "observer")]);
         let mut voters = BTreeMap::new();
-        let blockers = being_replaced(&between, &mut voters, Duration::ZERO);
+        let blockers = being_replaced(&between, &mut voters, false, Duration::ZERO);
         assert_eq!(blockers.iter().map(|it| it.subject.as_str()).collect::<Vec<_>>(), ["voter 3"]);
-        assert!(being_replaced(&between, &mut voters, REPLACEMENT_TIMEOUT).is_empty());
+        assert!(being_replaced(&between, &mut voters, false, REPLACEMENT_TIMEOUT).is_empty());
         let after = quorum(&[(1, "leader"), (2, "voter"), (3, "voter"), (3, "observer"), (3, "observer")]);
-        assert!(being_replaced(&after, &mut BTreeMap::new(), Duration::ZERO).is_empty());
+        assert!(being_replaced(&after, &mut BTreeMap::new(), true, Duration::ZERO).is_empty());
+    }
+
+    #[test]
+    fn a_new_leader_that_never_heard_of_the_old_directory_is_waited_for_too() {
+        let between = quorum(&[(1, "leader"), (2, "voter"), (3, "observer")]);
+        let mut voters = BTreeMap::new();
+        assert!(being_replaced(&between, &mut voters, false, Duration::ZERO).is_empty());
+        assert_eq!(being_replaced(&between, &mut voters, true, Duration::ZERO).len(), 1);
+        assert!(being_replaced(&between, &mut voters, true, REPLACEMENT_TIMEOUT).is_empty());
     }
 }
