@@ -5,6 +5,7 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -142,19 +143,18 @@ pub async fn interrupted() -> anyhow::Result<()> {
     Ok(())
 }
 
-static IS_SIGNALLED: AtomicBool = AtomicBool::new(false);
+static IS_SIGNALLED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
-/// Whether a termination signal has been received, even if the command no longer waits for one.
-pub(crate) fn is_signalled() -> bool {
+/// Whether a termination signal has been received, even if the command no longer waits for one. The handler
+/// itself sets it, so it is true before [`Signals::next`] resolves.
+pub fn is_signalled() -> bool {
     IS_SIGNALLED.load(Ordering::Relaxed)
 }
 
 fn handle(kind: SignalKind) -> io::Result<Signal> {
-    let mut noted = signal(kind)?;
-    tokio::spawn(async move {
-        noted.recv().await.inspect(|()| IS_SIGNALLED.store(true, Ordering::Relaxed));
-    });
-    signal(kind)
+    let signal = signal(kind)?;
+    signal_hook::flag::register(kind.as_raw_value(), Arc::clone(&IS_SIGNALLED))?;
+    Ok(signal)
 }
 
 /// Handlers for the termination signals. Once installed, these signals no longer kill the process.

@@ -299,6 +299,9 @@ impl Run<'_> {
                     break;
                 }
             }
+            if self.is_cut_short(source) {
+                break;
+            }
             is_begun = is_begun || self.begin_input(source)?;
             if is_begun && source.may_have_record(searched, self.feed.splitter.terminator()) {
                 self.now_ms = self.clock.now_ms();
@@ -313,6 +316,16 @@ impl Run<'_> {
             self.end_if_due()?;
         }
         Ok(())
+    }
+
+    /// Whether the input has ended after a signal. Ctrl-C also kills the writer of a pipe, so its last record may be
+    /// incomplete, and its end is no reason to commit.
+    fn is_cut_short(&self, source: &Source) -> bool {
+        let (_, has_ended) = source.bytes();
+        if has_ended {
+            self.runtime.block_on(self.interrupt.catch_up());
+        }
+        has_ended && self.interrupt.ends_input()
     }
 
     /// [`Source::fill`]. Its error says how far the input was read.

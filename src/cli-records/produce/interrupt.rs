@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use klamm_cli_base::exit::{Exit, Signals};
+use klamm_cli_base::exit::{Exit, Signals, is_signalled};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_types::Clock;
@@ -68,6 +68,13 @@ impl Interrupt {
     /// Whether to stop reading.
     pub(super) fn ends_input(&self) -> bool {
         self.is_set() || self.ends_input.load(Ordering::Relaxed)
+    }
+
+    /// Resolves once a signal that has already arrived is counted.
+    pub(super) async fn catch_up(&self) {
+        while is_signalled() && !self.ends_input() {
+            self.notify.notified().await;
+        }
     }
 
     /// Resolves once `count` signals have been received.

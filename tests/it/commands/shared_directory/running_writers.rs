@@ -29,6 +29,20 @@ fn every_signal_sends_what_was_read_and_aborts_a_transaction() {
 }
 
 #[test]
+fn an_input_that_ends_with_the_signal_commits_no_transaction_and_sends_no_partial_line() {
+    for signal in [Signal::SIGTERM, Signal::SIGHUP, Signal::SIGINT] {
+        for (flags, kept) in [("", lines(1..=3)), (" --transactional-id whole", String::new())] {
+            let dir = Dir::new();
+            let mut writer = dir.start(&format!("produce t --tee{flags}"));
+            writer.write("1\n2\n3\npart");
+            writer.lines(3);
+            writer.stop_with(signal).failed(130);
+            assert_eq!(dir.output_of("consume t -e", ""), kept, "{signal}");
+        }
+    }
+}
+
+#[test]
 fn the_two_signals_of_a_supervisor_are_one_request_to_stop() {
     for flags in ["", " --transactional-id parts --commit-every 100"] {
         let dir = Dir::new();
