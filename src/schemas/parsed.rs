@@ -22,9 +22,23 @@ pub struct Referenced<'a> {
     pub needs: Vec<usize>,
     /// Whether the schema that is being read names it.
     pub is_direct: bool,
+    /// What the registry has stored of [`protobuf::Document::groups`].
+    pub groups: Option<Vec<String>>,
 }
 
 impl Parsed {
+    /// Adds the Protobuf groups that are stored beside its text, and beside those of its references.
+    #[must_use]
+    pub fn with_groups(self, own: Option<Vec<String>>, references: &[Referenced<'_>]) -> Self {
+        if let Self::Protobuf(document) = &self {
+            let files = references.iter().map(|it| (it.name, it.groups.clone())).chain([("", own)]);
+            document.declare_groups(
+                files.filter_map(|(name, groups)| Some((name.to_owned(), groups?))).collect(),
+            );
+        }
+        self
+    }
+
     /// `references` are all schemas that `text` needs, in dependency order. A new schema is validated more strictly
     /// than a stored one.
     pub fn read(

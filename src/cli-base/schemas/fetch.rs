@@ -86,6 +86,7 @@ impl Registry {
         let text = |value: &Value| value.get("schema").and_then(Value::as_str).unwrap_or_default().to_owned();
         let kind = response.get("schemaType").and_then(Value::as_str).map_or(Some(Kind::Avro), Kind::of_name);
         let kind = kind.context("unknown schema type")?;
+        let groups = |response: &Value| serde_json::from_value(response.get("groups")?.clone()).ok();
         let (found, direct) = self.with_references(response).await?;
         let texts: Vec<String> = found.iter().map(|it| text(&it.response)).collect();
         let references: Vec<_> = (found.iter().zip(&texts).enumerate())
@@ -94,18 +95,12 @@ impl Registry {
                 text,
                 needs: it.needs.clone(),
                 is_direct: direct.contains(&at),
+                groups: groups(&it.response),
             })
             .collect();
         let own = text(response);
         let parsed = on_deep_stack(|| Parsed::read(kind, &own, &references, false))??;
-        if let Parsed::Protobuf(document) = &parsed {
-            let files = found.iter().map(|it| (it.name.as_str(), &it.response)).chain([("", response)]);
-            let groups = |(name, response): (&str, &Value)| {
-                Some((name.to_owned(), serde_json::from_value(response.get("groups")?.clone()).ok()?))
-            };
-            document.declare_groups(files.filter_map(groups).collect());
-        }
-        Ok(parsed)
+        Ok(parsed.with_groups(groups(response), &references))
     }
 
     /// All references of a schema, each after those that it needs, and the positions of those that it names itself.

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use super::logical::DecimalType;
-use super::{Body, Document, Schema, Shape};
+use super::{Body, Document, Schema, Shape, logical};
 
 impl Document {
     /// The first field with such a union; empty if it is the whole schema.
@@ -23,10 +22,12 @@ impl Document {
             _ => return false,
         };
         let mut records = HashSet::new();
-        let mut strings = Vec::new();
+        let mut strings = 0;
+        let mut units = HashSet::new();
         for branch in branches {
             match &branch.shape {
-                Shape::String | Shape::Bytes => strings.push(&branch.properties),
+                Shape::String | Shape::Bytes => strings += 1,
+                Shape::Int | Shape::Long => drop(units.insert(logical::name(&branch.properties))),
                 Shape::Named(at) => match &self.types[*at].body {
                     Body::Record { fields, .. } => {
                         let names: BTreeSet<&String> = fields.iter().map(|field| &field.name).collect();
@@ -34,13 +35,14 @@ impl Document {
                             return true;
                         }
                     }
-                    Body::Fixed { .. } => strings.push(&self.types[*at].properties),
+                    Body::Fixed { .. } => strings += 1,
                     Body::Enum { .. } => {}
                 },
                 _ if self.is_ambiguous(branch) => return true,
                 _ => {}
             }
         }
-        strings.len() > 1 && strings.iter().any(|properties| DecimalType::of(properties).is_some())
+        let has_map = branches.iter().any(|branch| matches!(branch.shape, Shape::Map(_)));
+        strings > 1 || units.len() > 1 || (has_map && !records.is_empty())
     }
 }

@@ -279,7 +279,7 @@ impl Writer<'_> {
 
     /// The content of a `bytes`, or of a `fixed` before it is padded.
     fn binary(&mut self, properties: &Members, value: &Json) -> Result<Vec<u8>, String> {
-        if logical::is_big_decimal(properties) && !self.is_default {
+        if logical::is_big_decimal(properties) {
             return self.big_decimal(value).ok_or_else(|| "a decimal number".to_owned());
         }
         let Some(decimal) = DecimalType::of(properties).filter(|_| !self.is_default) else {
@@ -317,7 +317,7 @@ impl Writer<'_> {
         } else if DecimalType::of(&named.properties).is_some() && !self.is_default {
             logical::widened(&self.binary(&named.properties, value)?, size)
         } else {
-            self.binary(&named.properties, value).ok()
+            value.as_str().and_then(bytes_of)
         };
         let bytes = bytes.filter(|bytes| bytes.len() == size);
         self.bytes.extend(bytes.ok_or_else(|| format!("{} of {size} bytes", named.name))?);

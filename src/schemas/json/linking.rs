@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use super::references::{BASE, Resolver};
+use super::references::{BASE, Resolver, SchemaLocation};
 use super::{Document, Place, children};
 use crate::Invalid;
 use crate::exact::Json;
@@ -13,17 +13,24 @@ pub(super) fn document_address(document: usize) -> String {
     if document == 0 { BASE.to_owned() } else { format!("{BASE}document/{document}") }
 }
 
-/// The schema and its references. One that cannot be resolved stays, because it may name a meta-schema.
-pub(super) fn link(document: &Document) -> Result<Vec<Json>, Invalid> {
+pub(super) struct Linked {
+    /// The schema and its references.
+    pub(super) documents: Vec<Json>,
+    /// The nested resources with their addresses. The library finds only those below the keywords of a draft.
+    pub(super) resources: Vec<(String, SchemaLocation)>,
+}
+
+pub(super) fn link(document: &Document) -> Result<Linked, Invalid> {
     let all = || std::iter::once(&document.root).chain(document.references.iter().map(|(_, schema)| schema));
     let keeps_resources = all().any(|schema| depends_on_resources(schema, true));
-    let mut linker = Linker { resolver: Resolver::new(document), keeps_resources, document: 0 };
+    let mut linker =
+        Linker { resolver: Resolver::new(document), keeps_resources, document: 0, resources: Vec::new() };
     let mut linked = Vec::new();
     for (at, schema) in all().enumerate() {
         linker.document = at;
         linked.push(linker.linked(schema, Place::Schema, &mut String::new())?);
     }
-    Ok(linked)
+    Ok(Linked { documents: linked, resources: linker.resources })
 }
 
 /// Dynamic references depend on the resources that validation has passed, and a resource may have its own draft.
@@ -40,6 +47,7 @@ struct Linker<'a> {
     /// Otherwise no `$id` is left, and all pointers begin at a document.
     keeps_resources: bool,
     document: usize,
+    resources: Vec<(String, SchemaLocation)>,
 }
 
 impl Linker<'_> {
@@ -73,7 +81,8 @@ impl Linker<'_> {
             if members.get(key).is_some_and(|id| id.as_str().is_some()) {
                 match self.resource(self.document, path)? {
                     (address, start) if start == *path && !path.is_empty() => {
-                        members[key] = Json::String(address);
+                        members[key] = Json::String(address.clone());
+                        self.resources.push((address, (self.document, start)));
                     }
                     _ => drop(members.shift_remove(key)),
                 }
@@ -95,7 +104,9 @@ impl Linker<'_> {
 
     fn address(&mut self, target: &str, is_dynamic: bool, from: &str) -> Result<Option<String>, Invalid> {
         let Some(((document, path), _)) = self.resolver.resolve(target, self.document, from)? else {
-            return Ok(None);
+            // The library has the meta-schemas. Any other address fails even in an unused definition, and a pointer does not.
+            return Ok((!target.contains("://json-schema.org/"))
+                .then(|| format!("{BASE}#/$ref/{}", fragment_of(target))));
         };
         let (mut address, start) = self.resource(document, &path)?;
         address.push('#');
@@ -104,13 +115,18 @@ impl Linker<'_> {
         if let Some(anchor) = anchor.filter(|_| is_dynamic) {
             return Ok(Some(address + anchor));
         }
-        for byte in path[start.len()..].bytes() {
-            if byte.is_ascii_alphanumeric() || b"/$~_-.".contains(&byte) {
-                address.push(byte.into());
-            } else {
-                let _ = write!(address, "%{byte:02X}");
-            }
-        }
-        Ok(Some(address))
+        Ok(Some(address + &fragment_of(&path[start.len()..])))
     }
+}
+
+fn fragment_of(pointer: &str) -> String {
+    let mut fragment = String::new();
+    for byte in pointer.bytes() {
+        if byte.is_ascii_alphanumeric() || b"/$~_-.:".contains(&byte) {
+            fragment.push(byte.into());
+        } else {
+            let _ = write!(fragment, "%{byte:02X}");
+        }
+    }
+    fragment
 }

@@ -9,7 +9,7 @@ use klamm_json::Decimal;
 
 use super::instance::comparable;
 use super::references::{Resolver, SchemaLocation};
-use super::{Document, check, draft_of, escaped, is_modern, members};
+use super::{Document, check, draft_at, draft_of, escaped, is_modern, members};
 use crate::Invalid;
 use crate::exact::{Json, Members};
 
@@ -449,9 +449,16 @@ impl Loader<'_> {
     }
 
     fn reference(&mut self, target: &str, document: usize, path: &str) -> Result<usize, Invalid> {
-        let (location, value) = self.resolver.resolve(target, document, path)?.ok_or_else(|| {
-            Invalid::new(path, format!("there is no schema {target:?}; it may be missing in the references"))
-        })?;
+        let Some((location, value)) = self.resolver.resolve(target, document, path)? else {
+            // The validator has the meta-schema built in. Like the schemas of a conditional, it is not compared.
+            if draft_at(target) == Some(self.draft) {
+                return self.push(Node::Conditional);
+            }
+            return Err(Invalid::new(
+                path,
+                format!("there is no schema {target:?}; it may be missing in the references"),
+            ));
+        };
         if let Some(at) = self.known.get(&location) {
             return Ok(*at);
         }

@@ -109,13 +109,18 @@ fn stored_number(text: &str) -> Option<String> {
 
 /// The draft that a schema declares. The default is draft 7, as in other registries.
 fn draft_of(schema: &Json) -> Draft {
-    let address = schema.get("$schema").and_then(Json::as_str).unwrap_or_default().trim_end_matches('#');
-    match address.split_once("://json-schema.org/").map(|(_, path)| path) {
-        Some("draft-04/schema" | "schema") => Draft::Draft4,
-        Some("draft-06/schema") => Draft::Draft6,
-        Some("draft/2019-09/schema") => Draft::Draft201909,
-        Some("draft/2020-12/schema") => Draft::Draft202012,
-        _ => Draft::Draft7,
+    schema.get("$schema").and_then(Json::as_str).and_then(draft_at).unwrap_or(Draft::Draft7)
+}
+
+/// The draft whose meta-schema has this address.
+fn draft_at(address: &str) -> Option<Draft> {
+    match address.trim_end_matches('#').split_once("://json-schema.org/")?.1 {
+        "draft-04/schema" | "schema" => Some(Draft::Draft4),
+        "draft-06/schema" => Some(Draft::Draft6),
+        "draft-07/schema" => Some(Draft::Draft7),
+        "draft/2019-09/schema" => Some(Draft::Draft201909),
+        "draft/2020-12/schema" => Some(Draft::Draft202012),
+        _ => None,
     }
 }
 

@@ -182,13 +182,22 @@ impl<'a> Names<'a> {
             others.iter().map(move |other| (Scope::ReferencesOf(referrer), referrer, *other))
         });
         for (scope, referrer, other) in everywhere.chain(scoped) {
-            let name = documents[other].0;
+            let name = documents[other].0.trim_end_matches('#');
             let [of_referrer, of_root] = [referrer, 0].map(|at| names.resources[roots[at]].uri.as_ref());
             let uris = [of_referrer, of_root, base.as_ref()].map(|base| joined(base, name));
             let uris = uris.into_iter().flatten().map(|uri| uri.as_str().to_owned());
             for key in uris.chain([name.trim_start_matches("./").to_owned()]) {
                 spend(path_bytes, key.len())?;
                 names.by_name.entry((scope, key)).or_insert((other, String::new()));
+            }
+        }
+        // Two versions of a schema have one `$id`, and each referrer means its own.
+        for (referrer, others) in direct.iter().enumerate() {
+            for &other in others {
+                let Some(uri) = &names.resources[roots[other]].uri else { continue };
+                spend(path_bytes, uri.as_str().len())?;
+                let key = (Scope::ReferencesOf(referrer), uri.as_str().to_owned());
+                names.by_name.entry(key).or_insert((other, String::new()));
             }
         }
         for (id, location) in std::mem::take(&mut names.loose_ids) {
@@ -273,6 +282,8 @@ impl<'a> Names<'a> {
         let directory = base.uri.as_ref().and_then(|uri| Some(&uri.as_str()[..=uri.as_str().rfind('/')?]));
         let keys = [
             (Scope::Within(document), uri),
+            // The names of references are relative to the document, and a nested `$id` moves the base.
+            (Scope::ReferencesOf(document), uri.filter(|_| base.parent.is_some())),
             (Scope::ReferencesOf(document), literal),
             (Scope::ReferencesOf(document), uri),
             (Scope::Everywhere, uri),

@@ -109,3 +109,21 @@ fn an_enum_stands_for_a_const_except_in_one_of() {
         assert_eq!(found.is_empty(), is_compatible, "{reader}");
     }
 }
+
+#[test]
+fn bundles_and_references_validate_as_the_specification_says() {
+    let embedded = r##"{"items":{"$ref":"#/$defs/a"},"$defs":{"a":
+        {"$schema":"https://json-schema.org/draft/2020-12/schema","$id":"urn:a","type":"string"}}}"##;
+    let unused = r#"{"items":{"type":"string"},"definitions":{"unused":{"$ref":"gone.json"}}}"#;
+    let meta = r#"{"$ref":"http://json-schema.org/draft-07/schema#"}"#;
+    let date = [("date.json", r#"{"format":"date"}"#)];
+    for (schema, references, valid, invalid) in [
+        (embedded, &[][..], r#"["a"]"#, "[1]"),
+        (unused, &[], r#"["a"]"#, "[1]"),
+        (meta, &[], r#"{"minLength":1}"#, r#"{"minLength":"a"}"#),
+        (r#"{"$ref":"date.json"}"#, &date, r#""2026-01-02""#, r#""soon""#),
+    ] {
+        assert_eq!(check(schema, references, valid), Ok(()), "{schema}");
+        assert!(check(schema, references, invalid).is_err(), "{schema}");
+    }
+}

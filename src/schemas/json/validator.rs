@@ -38,7 +38,8 @@ pub struct Validator {
 impl Validator {
     /// Fails for an unresolved reference or an exceeded limit.
     pub fn of(document: &Document) -> Result<Self, Invalid> {
-        let all: Vec<Value> = linking::link(document)?.into_iter().map(standard::schema).collect();
+        let linked = linking::link(document)?;
+        let all: Vec<Value> = linked.documents.into_iter().map(standard::schema).collect();
         let root = &all[0];
         let mut patterns = HashSet::new();
         for schema in &all {
@@ -50,9 +51,12 @@ impl Validator {
         }
         let pattern_bytes = (PATTERNS_BYTES_MAX / patterns.len().max(1)).min(PATTERN_BYTES_MAX);
         let draft = draft_of(&document.root).detect(root);
-        let mut registry = Registry::new().add(BASE, draft.create_resource_ref(root)).map_err(invalid)?;
-        for (at, schema) in all.iter().enumerate().skip(1) {
-            registry = registry.add(linking::document_address(at), schema).map_err(invalid)?;
+        let mut registry = Registry::new();
+        let documents = (0..all.len()).map(|at| (linking::document_address(at), (at, String::new())));
+        for (address, (at, path)) in documents.chain(linked.resources) {
+            let Some(schema) = all[at].pointer(&path) else { continue };
+            let resource = draft.detect(&all[at]).detect(schema).create_resource_ref(schema);
+            registry = registry.add(address, resource).map_err(invalid)?;
         }
         let registry = registry.prepare().map_err(invalid)?;
         let graph = Graph::of(&registry, root, draft);

@@ -127,7 +127,11 @@ impl<'a> Check<'a> {
 
     /// Compares the messages that two scopes declare.
     fn messages(&mut self, original: (Id, &Declarations), update: (Id, &Declarations)) {
-        let remaining: HashSet<_> = update.1.messages.iter().map(|message| &message.name).collect();
+        let mut remaining: HashSet<_> = update.1.messages.iter().map(|message| &message.name).collect();
+        // The text of a descriptor has a message for each group of its source.
+        let symbols: &'a Symbols = self.update;
+        let fields = symbols[update.0].message.iter().flat_map(|message| message.all_fields());
+        remaining.extend(fields.filter(|field| field.group.is_some()).map(|field| &field.type_name));
         for one in original.1.messages.iter().filter(|message| message.map_entry().is_none()) {
             self.within(&one.name, |check| {
                 if remaining.contains(&one.name) {

@@ -36,7 +36,8 @@ impl State {
         for at in needed.collect(context, &schema.references)? {
             needed.found[at].is_direct = true;
         }
-        Parsed::read(schema.kind, &schema.text, &needed.found, is_new)
+        Ok(Parsed::read(schema.kind, &schema.text, &needed.found, is_new)?
+            .with_groups(schema.groups.clone(), &needed.found))
     }
 
     /// The references of all schemas, deleted ones included.
@@ -145,7 +146,13 @@ impl<'a> Collector<'a> {
             self.around.pop();
             self.seen.insert(key, self.found.len());
             positions.push(self.found.len());
-            self.found.push(Referenced { name, text: &schema.text, needs, is_direct: false });
+            self.found.push(Referenced {
+                name,
+                text: &schema.text,
+                needs,
+                is_direct: false,
+                groups: schema.groups.clone(),
+            });
         }
         Ok(positions)
     }

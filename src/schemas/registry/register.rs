@@ -222,7 +222,7 @@ impl<'a> Target<'a> {
             return Ok(id);
         }
         let same =
-            ids.with_guid(candidate.schema.guid()).find(|(_, it)| it.schema.stored == candidate.schema);
+            ids.with_guid(candidate.schema.guid()).find(|(_, it)| it.schema.stands_for(&candidate.schema));
         let deleted = || {
             let mut all = self.state.versions(self.subject, true).rev().map(|(_, version)| version);
             all.find(|it| it.is_deleted && it.schema.is_legacy && search.is_stored_as(&it.schema))

@@ -43,11 +43,16 @@ pub struct Stored {
     pub references: Vec<Reference>,
     pub metadata: Option<Value>,
     pub rule_set: Option<Value>,
-    /// The fields of a Protobuf descriptor that are groups, which its text does not show. Not part of its identity.
+    /// The fields of a Protobuf descriptor that are groups, which its text does not show. Not part of its GUID.
     pub groups: Option<Vec<String>>,
 }
 
 impl Stored {
+    /// Whether `sent` is this schema. Its text alone does not know the groups.
+    pub(super) fn stands_for(&self, sent: &Self) -> bool {
+        *self == Self { groups: sent.groups.clone().or_else(|| self.groups.clone()), ..sent.clone() }
+    }
+
     /// Identifies the schema in any registry.
     pub(super) fn guid(&self) -> Uuid {
         let mut hash = self.hash_of_text();

@@ -122,6 +122,21 @@ fn produce_resolves_the_references_that_the_registry_does() {
         accepted(&shell, "both", [r#"{"l":[1],"n":["a"]}"#, r#"{"l":["a"]}"#, r#"{"n":[1]}"#]),
         [true, false, false]
     );
+    // Each has its own version of one `$id`.
+    for kind in ["number", "string"] {
+        register(&format!("id-{kind}"), json!({"$id": "urn:m", "type": kind}), &[]);
+        register(
+            &format!("of-{kind}"),
+            json!({"items": {"$ref": "urn:m"}}),
+            &[("m.json", &format!("id-{kind}"))],
+        );
+    }
+    register(
+        "versions",
+        json!({"items": [{"$ref": "a"}, {"$ref": "b"}]}),
+        &[("a", "of-number"), ("b", "of-string")],
+    );
+    assert_eq!(accepted(&shell, "versions", [r#"[[1],["a"]]"#, "[[1],[1]]"]), [true, false]);
 }
 
 #[test]
@@ -137,5 +152,30 @@ fn a_group_of_a_descriptor_is_written_as_a_group() {
     let shell = Shell::start();
     shell.register("t-value", "a.proto", &base64::engine::general_purpose::STANDARD.encode(file), &[]);
     shell.produce(&["t", "--schema=t-value"], "{\"line\":[{\"n\":5}]}\n").succeeded();
-    assert_eq!(payloads(&shell, "t"), ["0013180514"]);
+    // The source is what a user registers if the groups of a stored text are unknown.
+    shell.register(
+        "t-value",
+        "a.proto",
+        "message M { repeated group Line = 2 { optional int32 n = 3; } }",
+        &[],
+    );
+    shell.produce(&["t", "--schema=t-value"], "{\"line\":[{\"n\":5}]}\n").succeeded();
+    assert_eq!(payloads(&shell, "t"), ["0013180514"; 2]);
+}
+
+#[test]
+fn a_default_of_a_big_decimal_is_a_number_and_a_fixed_is_none() {
+    let shell = Shell::start();
+    let fields = json!([
+        {"name": "a", "type": {"type": "bytes", "logicalType": "big-decimal"}, "default": "12.5"},
+        {"name": "b", "type": {"type": "fixed", "name": "F", "size": 1, "logicalType": "big-decimal"}},
+    ]);
+    shell.register(
+        "t-value",
+        "a.avsc",
+        &json!({"type": "record", "name": "R", "fields": fields}).to_string(),
+        &[],
+    );
+    shell.produce(&["t", "--schema=t-value"], r#"{"b":"x"}"#).succeeded();
+    assert_eq!(payloads(&shell, "t"), ["06027d0278"]);
 }
