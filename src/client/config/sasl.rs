@@ -84,6 +84,30 @@ pub(crate) const SASL_PROPERTIES: &[(&[&str], Property)] = &[
         ],
         Ignored(OWN_RENEWAL),
     ),
+    (
+        &[
+            "sasl.oauthbearer.allow.unverified.audience",
+            "sasl.oauthbearer.allow.unverified.issuer",
+            "sasl.oauthbearer.clock.skew.seconds",
+            "sasl.oauthbearer.expected.audience",
+            "sasl.oauthbearer.expected.issuer",
+            "sasl.oauthbearer.jwks.endpoint.refresh.ms",
+            "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
+            "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
+            "sasl.oauthbearer.jwks.endpoint.url",
+        ],
+        Ignored("only brokers verify tokens"),
+    ),
+    (
+        &[
+            "sasl.oauthbearer.assertion.file",
+            "sasl.oauthbearer.assertion.private.key.file",
+            "sasl.oauthbearer.assertion.algorithm",
+        ],
+        Property::Unsupported(
+            "klamm sends no assertions; sasl.oauthbearer.token.command can get a token with one",
+        ),
+    ),
 ];
 
 fn mechanism(text: &str) -> Result<Mechanism, String> {
@@ -104,12 +128,15 @@ fn text(text: &str) -> Result<Option<String>, String> {
     Ok((!text.is_empty()).then(|| text.to_owned()))
 }
 
-/// Parses a list of `KEY=VALUE`.
+/// Parses a list of `KEY=VALUE`. As in librdkafka, a backslash makes a separator part of a value.
 fn pairs(text: &str, separator: char) -> Result<Vec<(String, String)>, String> {
-    let entries = text.split(separator).map(str::trim).filter(|entry| !entry.is_empty());
+    let mut previous = separator;
+    let is_separator =
+        |character| std::mem::replace(&mut previous, character) != '\\' && character == separator;
+    let entries = text.split(is_separator).map(str::trim).filter(|entry| !entry.is_empty());
     let pair = |entry: &str| {
         let (key, value) = entry.split_once('=').ok_or_else(|| "expected KEY=VALUE".to_owned())?;
-        Ok((key.to_owned(), value.to_owned()))
+        Ok((key.to_owned(), value.replace(&format!("\\{separator}"), &separator.to_string())))
     };
     entries.map(pair).collect()
 }
@@ -288,6 +315,14 @@ mod tests {
         assert_eq!(bearer("sasl.jaas.config", line), Ok(Some(unsecured.clone())));
         let words = bearer("sasl.oauthbearer.config", "principal=anna lifeSeconds=60 extension_a=b");
         assert_eq!(words, Ok(Some(unsecured)));
+    }
+
+    #[test]
+    fn an_extension_may_have_an_escaped_comma() {
+        assert_eq!(
+            pairs(r"pools=a\,b, c=d", ',').unwrap(),
+            [("pools".into(), "a,b".into()), ("c".into(), "d".into())]
+        );
     }
 
     #[test]

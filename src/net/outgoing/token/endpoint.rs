@@ -43,8 +43,9 @@ fn form_encoded(text: &str, kept: &[u8]) -> String {
 }
 
 impl TokenEndpoint {
-    /// A token and its lifetime in milliseconds, which is 0 if it is unknown. Blocks.
-    pub(super) fn fetch(&self, now_ms: i64) -> Result<(Secret, i64), TokenError> {
+    /// A token and its lifetime in milliseconds, which is 0 if it is unknown. Blocks. An endpoint that `has_worked` is
+    /// taken to be under maintenance, unless it rejects the client.
+    pub(super) fn fetch(&self, now_ms: i64, has_worked: bool) -> Result<(Secret, i64), TokenError> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let response = runtime.map_err(HttpError::Io).and_then(|runtime| runtime.block_on(self.send()));
         let HttpResponse { status, body, .. } = response.map_err(|error| {
@@ -54,7 +55,7 @@ impl TokenEndpoint {
                     "{why}; https.ca.location names the authority of its certificate"
                 ))
             } else {
-                TokenError { why, is_transient: !matches!(error, HttpError::NotHttp) }
+                TokenError { why, is_transient: has_worked || !matches!(error, HttpError::NotHttp) }
             }
         })?;
         if !(200..300).contains(&status) {
@@ -63,12 +64,20 @@ impl TokenEndpoint {
                 "the token endpoint {} responded with status {status}{reason}",
                 self.url.without_query()
             );
-            return Err(TokenError { why, is_transient: status >= 500 || matches!(status, 408 | 429) });
+            let is_transient = match status {
+                400 | 401 | 403 => false,
+                408 | 429 | 500.. => true,
+                _ => has_worked,
+            };
+            return Err(TokenError { why, is_transient });
         }
-        let IssuedToken { token, lifetime_ms } = IssuedToken::of_json(&body)
-            .ok_or_else(|| TokenError::lasting("the response of the token endpoint has no access_token"))?;
-        // The claim also depends on this machine's clock.
-        let lifetime_ms = lifetime_ms.or_else(|| Some(jwt::expiry_ms(&token)? - now_ms));
+        let IssuedToken { token, lifetime_ms } = IssuedToken::of_json(&body).ok_or_else(|| TokenError {
+            why: "the response of the token endpoint has no access_token".to_owned(),
+            is_transient: has_worked,
+        })?;
+        // Brokers go by the claim. If that has passed already, this machine's clock is ahead.
+        let claimed_ms = jwt::expiry_ms(&token).map(|expiry_ms| expiry_ms - now_ms).filter(|ms| *ms > 0);
+        let lifetime_ms = lifetime_ms.into_iter().chain(claimed_ms).min();
         Ok((token, lifetime_ms.unwrap_or(0).max(0)))
     }
 

@@ -17,6 +17,8 @@ use tokio::sync::watch;
 
 /// A token is renewed after this part of its lifetime, which is before a connection reauthenticates.
 const RENEWAL_PERCENT: i64 = 80;
+/// While the provider is away. A broker's rejection is final, so the token must not expire on its way.
+const LAST_USE_PERCENT: i64 = 95;
 /// How long the result of a fetch is kept for a login that has stopped waiting and is tried again.
 const UNCLAIMED_MS_MAX: i64 = 10_000;
 
@@ -121,7 +123,7 @@ impl TokenSource {
                 self.has_succeeded.store(true, Ordering::Relaxed);
                 Ok(self.current.lock().insert(token).text.clone())
             }
-            Some(Err(error)) => within(100).ok_or(error),
+            Some(Err(error)) => within(LAST_USE_PERCENT).ok_or(error),
             None => Err(TokenError::lasting("cannot start a thread to fetch the token")),
         }
     }
@@ -145,12 +147,12 @@ impl TokenSource {
 
     fn fetch_blocking(&self, clock: &dyn Clock) -> Result<Token, TokenError> {
         let fetched_ms = clock.now_ms();
+        let has_worked = self.has_succeeded.load(Ordering::Relaxed);
         let (text, lifetime_ms) = match &self.origin {
-            TokenOrigin::Endpoint(endpoint) => endpoint.fetch(fetched_ms)?,
+            TokenOrigin::Endpoint(endpoint) => endpoint.fetch(fetched_ms, has_worked)?,
             TokenOrigin::Command(line) => {
                 // A command that has worked before has probably met an outage.
-                let is_transient = self.has_succeeded.load(Ordering::Relaxed);
-                (command::run(line).map_err(|why| TokenError { why, is_transient })?, 0)
+                (command::run(line).map_err(|why| TokenError { why, is_transient: has_worked })?, 0)
             }
         };
         Ok(Token { text, fetched_ms, lifetime_ms })

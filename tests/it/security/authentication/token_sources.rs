@@ -29,7 +29,8 @@ struct Provider {
     /// The bodies of the requests.
     requests: Vec<String>,
     tokens: Vec<String>,
-    is_down: bool,
+    /// The status of its responses during an outage.
+    outage: Option<u16>,
 }
 
 fn token(issuer: &Issuer, seconds: i64) -> String {
@@ -92,8 +93,8 @@ impl Cluster {
                 stream.by_ref().take(length.unwrap_or(0)).read_to_string(&mut body).unwrap();
                 let mut provider = shared.lock().unwrap();
                 provider.requests.push(body);
-                let (status, answer) = if provider.is_down {
-                    (503, json!({}))
+                let (status, answer) = if let Some(status) = provider.outage {
+                    (status, json!({}))
                 } else if head.iter().any(|line| line.ends_with(BASIC)) {
                     provider.tokens.push(token(&issuer, seconds));
                     (200, json!({ "access_token": provider.tokens.last(), "expires_in": seconds }))
@@ -153,6 +154,15 @@ fn client_credentials_are_read_by_the_names_of_java_and_of_librdkafka() {
 
 #[test]
 fn a_consumer_outlives_its_tokens_and_an_outage_of_the_provider() {
+    outlive(503, "503");
+}
+
+#[test]
+fn a_maintenance_page_is_an_outage() {
+    outlive(200, "no access_token");
+}
+
+fn outlive(status: u16, message: &str) {
     let cluster = Cluster::start();
     let (endpoint, provider) = cluster.provider(3);
     let (lasting, _) = cluster.provider(3_600);
@@ -168,9 +178,9 @@ fn a_consumer_outlives_its_tokens_and_an_outage_of_the_provider() {
         Process::start(&mut cluster.command("consume t -u", &format!("{endpoint}\n{}", credentials(SECRET))));
     assert_eq!(consumer.line(), "first");
     eventually_blocking("the token is renewed", || provider.lock().unwrap().tokens.len() >= 3);
-    provider.lock().unwrap().is_down = true;
-    consumer.wait_for_log("503");
-    provider.lock().unwrap().is_down = false;
+    provider.lock().unwrap().outage = Some(status);
+    consumer.wait_for_log(message);
+    provider.lock().unwrap().outage = None;
     produce("second\n");
     assert_eq!(consumer.line(), "second");
     let shown = consumer.stop_with(nix::sys::signal::Signal::SIGTERM).err + &cluster.broker.log();
