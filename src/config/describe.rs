@@ -124,12 +124,14 @@ impl BrokerConfig {
     /// The per-listener overrides.
     fn describe_listeners(&self) -> impl Iterator<Item = DescribedConfig> {
         let layers = self.layers();
-        let names: BTreeSet<&String> = layers.fixed.keys().chain(layers.broker.keys()).collect();
+        let names: BTreeSet<&String> =
+            layers.fixed.keys().chain(layers.cluster.keys()).chain(layers.broker.keys()).collect();
         names.into_iter().filter_map(|name| {
             let key = listener_key(name)?;
-            let synonyms = self.synonyms(name, &[name], key.is_sensitive());
+            let synonyms = self.synonyms(name, &[name, key.name], key.is_sensitive());
             let value = synonyms.first().and_then(|synonym| synonym.value.clone());
-            let config = described(key, value, synonyms, !key.is_dynamic());
+            // Kafka calls them all read-only, also those that can be changed.
+            let config = described(key, value, synonyms, true);
             Some(DescribedConfig { name: name.clone(), ..config })
         })
     }

@@ -126,9 +126,9 @@ fn check_entity(entity: &QuotaEntity) -> Result<bool, ApiError> {
         [] => Err(invalid("Invalid empty client quota entity")),
         [ADDRESS] => Ok(true),
         [CLIENT_ID | USER] | [CLIENT_ID, USER] => Ok(false),
-        types if types.contains(&ADDRESS) => {
-            Err(invalid("An ip quota entity cannot be combined with a user or a client id."))
-        }
+        types if types.contains(&ADDRESS) => Err(invalid(
+            "Invalid quota entity combination: an ip cannot be combined with a user or a client id.",
+        )),
         _ => Err(invalid("Invalid client quota entity: a type appears more than once.")),
     }
 }

@@ -403,10 +403,10 @@ fn check_broker_settings(
                 "These security configs can be dynamically updated only per-listener using the listener prefix: {name}"
             )));
         }
-        if is_for_listener && !key.is_per_listener() {
+        if is_for_listener && !key.is_per_listener() && !matches!(key.effect, Effect::NoEffect(_)) {
             return Err(invalid(format!("klamm does not support {} for a single listener yet", key.name)));
         }
-        if is_default && (is_for_listener || key.update == Update::PerBroker) {
+        if is_default && ((is_for_listener && is_security) || key.update == Update::PerBroker) {
             return Err(invalid(format!(
                 "Cannot update these configs at default cluster level, must update at a broker level: {name}"
             )));

@@ -67,7 +67,10 @@ fn filter(components: &[ComponentData]) -> Result<Vec<(&str, Name<'_>)>, ApiErro
         ));
     }
     if seen.contains("ip") && seen.len() > 1 {
-        return Err(invalid("entity type ip cannot be combined with user or client-id".to_owned()));
+        return Err(invalid(
+            "Invalid entity filter component combination: ip cannot be combined with user or client-id"
+                .to_owned(),
+        ));
     }
     Ok(filter)
 }

@@ -1,5 +1,6 @@
 //! Settings that act between nodes: on the kind of node where Kafka reads them, and after a change at run time.
 
+use klamm_metadata::MetadataRecord;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 
 use crate::support::in_process::{Client, name_of};
@@ -129,4 +130,45 @@ async fn metadata_of_version_0_leaves_out_a_replica_that_is_down() {
     let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
     let partition = Client::over(ours).call(0, &request).await.topics.remove(0).partitions.remove(0);
     assert_eq!((name_of(partition.error_code), partition.replica_nodes), ("REPLICA_NOT_AVAILABLE", vec![1]));
+}
+
+#[tokio::test]
+async fn a_broker_hands_over_before_it_stops_only_with_controlled_shutdown() {
+    for is_enabled in [true, false] {
+        let mut nodes = Nodes::none();
+        nodes.controllers.truncate(1);
+        let controller = nodes.add_by_file(1, "controller");
+        let [leader, other] = [2, 3].map(|id| nodes.add_by_file(id, "broker"));
+        nodes.set(leader, "controlled.shutdown.enable", &is_enabled.to_string());
+        nodes.start_all();
+        output(&nodes, "topics create t --replica-assignment 2:3");
+        nodes.partitions(other, "t", "both are in sync", |it| it.isr_nodes.len() == 2).await;
+        nodes.stop(leader).succeeded();
+        let begins_shutdown = |record: &MetadataRecord| matches!(record, MetadataRecord::BrokerRegistrationChange(change) if change.in_controlled_shutdown == 1);
+        assert_eq!(nodes.metadata_records(controller).iter().any(begins_shutdown), is_enabled);
+    }
+}
+
+#[tokio::test]
+async fn a_follower_waits_for_as_many_bytes_as_its_settings_say() {
+    let mut nodes = Nodes::none();
+    nodes.controllers.truncate(1);
+    nodes.add_by_file(1, "controller");
+    let [leader, eager, patient] = [2, 3, 4].map(|id| nodes.add_by_file(id, "broker"));
+    nodes.set(patient, "replica.fetch.min.bytes", "100000");
+    for key in ["replica.fetch.wait.max.ms", "replica.socket.timeout.ms", "replica.lag.time.max.ms"] {
+        nodes.set(patient, key, "600000");
+    }
+    nodes.start_all();
+    output(&nodes, "topics create t --replica-assignment 2:3:4");
+    let append_and_wait = |bytes: usize, follower: usize| {
+        nodes.output_of(&["produce", "t", "--acks", "1"], &"x".repeat(bytes));
+        eventually_blocking("it is copied", || size(&nodes, follower, "t-0") == size(&nodes, leader, "t-0"));
+    };
+    // The first fetches may be answered at once, for the high watermark.
+    eventually_blocking("the patient follower stays behind", || {
+        append_and_wait(1_000, eager);
+        size(&nodes, patient, "t-0") + 5_000 < size(&nodes, leader, "t-0")
+    });
+    append_and_wait(200_000, patient);
 }

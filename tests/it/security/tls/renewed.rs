@@ -26,6 +26,10 @@ struct World {
 
 impl World {
     async fn new() -> Self {
+        Self::with(&[]).await
+    }
+
+    async fn with(more: &[(&str, &str)]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let authority = Authority::new("authority");
         save(&directory, "node.pem", &authority.issue("node", HOSTS));
@@ -33,7 +37,8 @@ impl World {
             ("listeners", "SSL://127.0.0.1:0".to_owned()),
             ("ssl.keystore.location", directory.path().join("node.pem").display().to_string()),
         ];
-        let flags = settings.map(|(key, value)| (key.to_owned(), value)).to_vec();
+        let mut flags = settings.map(|(key, value)| (key.to_owned(), value)).to_vec();
+        flags.extend(more.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())));
         let layers = Layers { flags, dirs: vec![directory.path().join("data")], ..Layers::default() };
         let node = RunningNode::start(NodeOptions::new(BrokerConfig::load(layers).unwrap().0)).await.unwrap();
         let address = node.ready().listeners[0].to_string();
@@ -119,5 +124,28 @@ async fn a_listeners_keystore_changes_by_its_configuration() {
     assert!(world.shown().await == first);
     assert_eq!(alter(&mut client, KEY, &path("new.pem")).await, ("NONE", String::new()));
     assert!(world.shown().await != first);
+    world.node.shutdown().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_name_or_fewer_hosts_are_taken_if_the_settings_allow_it() {
+    for (key, name, hosts) in
+        [("ssl.allow.dn.changes", "other", HOSTS), ("ssl.allow.san.changes", "node", &HOSTS[..1])]
+    {
+        let world = World::with(&[(key, "true")]).await;
+        let first = world.shown().await;
+        save(&world.directory, "node.pem", &world.authority.issue(name, hosts));
+        assert!(world.node.renew_certificates(), "{key}");
+        assert!(world.shown().await != first, "{key}");
+        world.node.shutdown().await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_listener_offers_only_the_cipher_suites_of_its_settings() {
+    let world = World::with(&[("ssl.cipher.suites", "TLS_CHACHA20_POLY1305_SHA256")]).await;
+    let stream = connect(&client(&world.authority, &[&TLS13], None), &world.address).await.unwrap();
+    let suite = stream.get_ref().1.negotiated_cipher_suite().unwrap().suite();
+    assert_eq!(suite, rustls::CipherSuite::TLS13_CHACHA20_POLY1305_SHA256);
     world.node.shutdown().await.unwrap();
 }

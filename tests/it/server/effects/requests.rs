@@ -3,8 +3,10 @@
 use klamm_protocol::Records;
 use klamm_protocol::messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest;
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::get_telemetry_subscriptions_request::GetTelemetrySubscriptionsRequest;
+use klamm_protocol::messages::push_telemetry_request::PushTelemetryRequest;
 
-use crate::support::in_process::{TestBroker, batch};
+use crate::support::in_process::{TestBroker, batch, name_of};
 use crate::support::{Server, eventually_blocking};
 
 #[tokio::test]
@@ -60,4 +62,35 @@ fn an_address_may_have_a_connection_limit_of_its_own_at_run_time() {
     });
     broker.read(&["configs", "unset", "broker", "max.connections.per.ip.overrides"]).succeeded();
     broker.run(&["topics", "list"]).succeeded();
+}
+
+#[tokio::test]
+async fn client_metrics_stay_within_the_limit_of_the_broker() {
+    const CLIENT_METRICS: i8 = 16;
+    let broker =
+        TestBroker::with(1, &[("telemetry.max.bytes", "100"), ("klamm.metrics.listener", "127.0.0.1:0")])
+            .await;
+    let mut client = broker.connect();
+    assert_eq!(client.set(CLIENT_METRICS, "all", "metrics", "*").await, "NONE");
+    let granted = client.call(0, &GetTelemetrySubscriptionsRequest::default()).await;
+    assert_eq!(granted.telemetry_max_bytes, 100);
+    let push = PushTelemetryRequest {
+        client_instance_id: granted.client_instance_id,
+        subscription_id: granted.subscription_id,
+        metrics: vec![0; 101].into(),
+        ..Default::default()
+    };
+    assert_eq!(name_of(client.call(0, &push).await.error_code), "TELEMETRY_TOO_LARGE");
+}
+
+#[test]
+fn a_listener_may_have_a_connection_limit_for_the_whole_cluster() {
+    let broker = Server::start(&[]);
+    let settings =
+        ["listener.name.plaintext.max.connections=1", "listener.name.plaintext.num.network.threads=2"];
+    broker.read(&["configs", "set", "broker", settings[0], settings[1]]).succeeded();
+    let _only = std::net::TcpStream::connect(broker.address()).unwrap();
+    eventually_blocking("further connections wait", || {
+        broker.run(&["topics", "list", "--timeout", "2s"]).code == Some(1)
+    });
 }
