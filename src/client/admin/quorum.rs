@@ -96,12 +96,13 @@ impl Cluster {
             task::spawn(async move { drop(cluster.api_versions(id).await) });
         }
         let timeout = self.options().api_timeout;
+        let remaining = timeout.saturating_sub(self.take_bootstrap_time());
         let why = tokio::select! {
             outcome = self.until_majority_follows() => match outcome {
                 Err(error) if error.is_transient() => error.to_string(),
                 _ => return Ok(()),
             },
-            () = self.clock().wait(timeout) => format!("no majority has followed a leader within {}", print_duration(timeout)),
+            () = self.clock().wait(remaining) => format!("no majority has followed a leader within {}", print_duration(timeout)),
         };
         let message = Some(format!("{why}; check that a majority of the voters is running"));
         let about = "the state of the cluster is unknown".to_owned();

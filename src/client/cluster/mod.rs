@@ -60,6 +60,7 @@ struct Inner {
     any_connection: Slot,
     slots: Mutex<HashMap<(BrokerId, Channel), Slot>>,
     outages: Outages,
+    bootstrap_time: Mutex<Duration>,
 }
 
 impl Cluster {
@@ -83,10 +84,18 @@ impl Cluster {
             any_connection: Slot::default(),
             slots: Mutex::default(),
             outages: Outages::default(),
+            bootstrap_time: Mutex::default(),
         };
         let cluster = Self { inner: Arc::new(inner) };
+        let began = cluster.clock().elapsed();
         cluster.metadata(Topics::None).await?;
+        *cluster.inner.bootstrap_time.lock() = cluster.clock().elapsed() - began;
         Ok(cluster)
+    }
+
+    /// How long it took to find a broker; zero after the first call.
+    pub(crate) fn take_bootstrap_time(&self) -> Duration {
+        std::mem::take(&mut self.inner.bootstrap_time.lock())
     }
 
     pub fn options(&self) -> &ClientOptions {
