@@ -122,7 +122,7 @@ pub(super) struct ReplicaFetcher {
     leader_mismatches: HashMap<Key, u32>,
     /// The compacted partitions whose logs are being fetched again. A log is not `Sync` without a lock.
     refetches: HashMap<Key, Mutex<Refetch>>,
-    /// When the fetcher began to fill the logs of compacted partitions that were empty.
+    /// When the fetcher began to fill the logs that were empty.
     begun_ms: HashMap<Key, i64>,
     /// The leader is unreachable, and that has been logged.
     is_disconnected: bool,
@@ -462,11 +462,9 @@ impl ReplicaFetcher {
         sent: &FetchedData<'_>,
         now_ms: i64,
     ) -> Result<Option<Refetch>, StorageError> {
-        // The cleaner stays below the high watermark, and so behind every in-sync replica.
-        if requested.fetch_offset >= sent.high_watermark
-            || !partition.config().cleanup_policy.compact
-            || self.context.is_in_sync(partition)
-        {
+        // The cleaner stays below the high watermark, and so behind every in-sync replica. The topic's policy may have
+        // changed since it ran.
+        if requested.fetch_offset >= sent.high_watermark || self.context.is_in_sync(partition) {
             return Ok(None);
         }
         let key = key_of(partition);
