@@ -42,6 +42,8 @@ pub struct MirrorSource {
 pub struct RestorePoint {
     pub run: Option<u64>,
     pub until_ms: Option<i64>,
+    /// Zero if the directory is not a backup, or an older klamm has restored it.
+    pub directory_id: Uuid,
 }
 
 #[derive(Debug, Clone)]
@@ -491,6 +493,7 @@ fn with_source(
         source_topic: source.topic.as_str().into(),
         source_topic_id: source.topic_id,
         restored_run: source.restore.run.and_then(|run| i64::try_from(run).ok()).unwrap_or(-1),
+        restored_directory_id: source.restore.directory_id,
         restored_until_ms: source.restore.until_ms.unwrap_or(-1),
         ..request
     }
@@ -525,6 +528,7 @@ fn topic_of(topic: DescribedMirrorTopic) -> Result<MirrorTopic, ClientError> {
             topic_id: topic.source_topic_id,
             restore: RestorePoint {
                 run: u64::try_from(topic.restored_run).ok(),
+                directory_id: topic.restored_directory_id,
                 until_ms: Some(topic.restored_until_ms).filter(|ms| *ms >= 0),
             },
         },

@@ -238,6 +238,7 @@ fn begin_copying(state: &mut MirrorPartitionState, request: &AlterMirrorTopicReq
     state.source_topic = request.source_topic.detached();
     state.restored_run = request.restored_run;
     state.restored_until_ms = request.restored_until_ms;
+    state.restored_directory_id = request.restored_directory_id;
 }
 
 /// Whether the topic already is the copy that `request` describes.
@@ -472,6 +473,7 @@ fn described(topic: &Topic) -> DescribedMirrorTopic {
         source_topic_id: state.source_topic_id,
         restored_run: state.restored_run,
         restored_until_ms: state.restored_until_ms,
+        restored_directory_id: state.restored_directory_id,
         partitions: topic.partitions.iter().map(partition).collect(),
         ..Default::default()
     }

@@ -72,6 +72,8 @@ pub struct Topic {
     pub settings: Option<BTreeMap<String, String>>,
     /// Those of [`KAFKA_DEFAULTS`] that the topic takes from its brokers' configuration instead.
     pub inherited_settings: BTreeMap<String, String>,
+    /// By partition, the offset up to which the source has its records from another cluster.
+    pub mirrored_ends: BTreeMap<i32, i64>,
 }
 
 /// The settings that decide which records are kept or accepted, with Kafka's defaults. A copy would keep or accept other

@@ -51,6 +51,8 @@ pub enum PartitionEvent<'a> {
     Cut(Divergence),
     /// It is copied again from its start.
     Recopied(MissedTombstones),
+    /// Copying it from its start takes longer than the source keeps tombstones and markers.
+    SlowPass,
 }
 
 /// Offsets at which the copy has records that the source no longer has.

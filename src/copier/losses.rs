@@ -52,8 +52,7 @@ fn repaired(
     let kept = entries.iter().filter(|entry| entry.name.rsplit('.').next() == Some("kept"));
     let kept: BTreeSet<i64> = kept.filter_map(|entry| entry.name.split('.').next()?.parse().ok()).collect();
     // The copier also covers the end of a compacted log with an empty batch.
-    let is_compacted = topic.has_unread_settings
-        || topic.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+    let is_compacted = topic.has_unread_settings || topic.is_compacted() || topic.was_compacted;
     if is_compacted && kept.is_empty() {
         return Ok(Vec::new());
     }

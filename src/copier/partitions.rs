@@ -7,7 +7,7 @@ use klamm_client::Backoff;
 use klamm_types::{TopicName, TopicPartition};
 
 use super::fetcher::Ticket;
-use super::reading::{Plan, Progress};
+use super::reading::{Plan, Progress, TombstoneWatch};
 use super::{Bounds, Description, GroupOffset, PartitionReport, Position};
 
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(1) };
@@ -24,20 +24,16 @@ pub(super) enum State {
     Stopped(String),
 }
 
-/// Whether the copy can lack tombstones that the source has removed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Tombstones {
-    Watched,
-    /// It is being copied from its start.
-    IgnoredUntilComplete,
-}
-
 #[derive(Debug)]
 pub(super) struct Partition {
     pub(super) state: State,
     /// The source's bounds at the start of the round.
     pub(super) bounds: Option<Bounds>,
-    pub(super) tombstones: Tombstones,
+    /// As it was when the copy was last found empty.
+    first_pass: TombstoneWatch,
+    /// How often it has begun again since it last caught up.
+    pub(super) recopies: u32,
+    pub(super) has_warned_of_slow_pass: bool,
     /// The target's start, and its end.
     copied: Option<Bounds>,
     /// Whether the source has confirmed that it continues the copy.
@@ -65,7 +61,9 @@ impl Partition {
         Self {
             state: State::Waiting(Duration::ZERO),
             bounds: None,
-            tombstones: Tombstones::Watched,
+            first_pass: TombstoneWatch::default(),
+            recopies: 0,
+            has_warned_of_slow_pass: false,
             copied: None,
             is_verified: false,
             first_offset: None,
@@ -97,18 +95,19 @@ impl Partition {
         let is_new = self.is_emptied || (position.is_new && !self.has_appeared);
         let first_offset = *self.first_offset.get_or_insert(if is_new { bounds.start } else { 0 });
         if position.start >= position.end {
-            self.tombstones = Tombstones::IgnoredUntilComplete;
+            self.first_pass.complete_ms = now_ms;
+            self.first_pass.first_pass_end = i64::MAX;
         }
         self.is_emptied = false;
         self.is_verified = false;
         self.copied = Some(Bounds { start: position.start, end: position.end });
         self.last_timestamp_ms = position.last.map(|last| last.max_timestamp_ms).filter(|&ms| ms >= 0);
         self.complete_at_ms = self.complete_at_ms.max(position.complete_at_ms);
-        // A timestamp in the future does not tell when its batch was appended.
-        let appended_ms = self.last_timestamp_ms.filter(|&ms| ms <= now_ms);
-        let since_ms = self.complete_at_ms.max(position.begun_at_ms).max(appended_ms).unwrap_or(0);
-        let tombstones_since_ms = (self.tombstones == Tombstones::Watched).then_some(since_ms);
-        Plan { position, bounds, first_offset, tombstones_since_ms }
+        let mut tombstones = self.first_pass;
+        tombstones.complete_ms =
+            self.complete_at_ms.max(position.begun_at_ms).unwrap_or(0).max(tombstones.complete_ms);
+        tombstones.note_timestamp(self.last_timestamp_ms.unwrap_or(0), now_ms);
+        Plan { position, bounds, first_offset, tombstones }
     }
 
     /// The offset at which a cut empties the copy.
@@ -120,6 +119,7 @@ impl Partition {
         self.first_offset = None;
         self.complete_at_ms = None;
         self.is_emptied = true;
+        self.recopies += 1;
     }
 
     /// Stops reading, and forgets what the source has confirmed.
@@ -132,6 +132,7 @@ impl Partition {
     pub(super) fn advance(&mut self, progress: &Progress, follows_start: bool, now_ms: i64) {
         self.is_verified = true;
         self.source_end = Some(progress.source_end);
+        self.first_pass.note_source_end(progress.source_end);
         self.records += progress.records;
         self.last_timestamp_ms = progress.last_timestamp_ms.or(self.last_timestamp_ms);
         if let (Some(run), Some(copied)) = (&progress.run, &mut self.copied) {
@@ -144,7 +145,8 @@ impl Partition {
         let has_caught_up = self.copied.is_some_and(|copied| copied.end >= progress.source_end);
         if has_caught_up {
             self.complete_at_ms = Some(now_ms);
-            self.tombstones = Tombstones::Watched;
+            self.first_pass = TombstoneWatch::default();
+            self.recopies = 0;
         }
         // A read that only confirms the last batch does not show that writing works again.
         if has_caught_up || progress.run.is_some() {

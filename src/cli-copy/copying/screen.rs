@@ -188,6 +188,11 @@ fn message_of(event: PartitionEvent<'_>) -> (Level, String) {
         PartitionEvent::Resumed => (Level::Info, "copying again".to_owned()),
         PartitionEvent::Stopped(why) => (Level::Error, format!("stopped: {why}")),
         PartitionEvent::Cut(divergence) => (Level::Warning, format!("{divergence}, which are cut")),
+        PartitionEvent::SlowPass => (
+            Level::Warning,
+            "copying it takes longer than its delete.retention.ms, so if the source compacts it meanwhile, the copy may keep \
+             deleted keys and aborted records; check it with 'klamm verify --against'".to_owned(),
+        ),
         PartitionEvent::Recopied(cause) => (
             Level::Warning,
             format!(

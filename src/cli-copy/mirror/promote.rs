@@ -21,7 +21,7 @@ use klamm_types::{TopicName, TopicPartition, parse_duration, plural, print_durat
 use serde::Serialize;
 
 use super::readiness::{groups_of_target, stranded_groups};
-use super::starts::lost_starts;
+use super::starts::{later_starts, lost_starts};
 use super::status::{bounds, cell, partitions_of, report_errors, statuses};
 use super::{Clusters, copies, mirrors_in_source, unmirrored, warn_of_hidden_topics};
 use crate::copying::{self, exit_of, parse_pattern};
@@ -330,9 +330,20 @@ impl<'a> Promotion<'a> {
             return Ok(());
         }
         let copied = bounds(&self.target, &partitions).await;
-        let lost = lost_starts(&self.target, &copied, source, &bounds(source, &partitions).await).await;
+        let available = bounds(source, &partitions).await;
+        let lost = lost_starts(&self.target, &copied, source, &available).await;
         lost.iter().for_each(|(_, message)| output.error(message));
         anyhow::ensure!(lost.is_empty(), INCOMPLETE);
+        // The source may be a served backup, which applies no retention.
+        let expired: Vec<_> = later_starts(&copied, &available).collect();
+        for partitions in expired.chunk_by(|one, other| one.0.topic == other.0.topic) {
+            let count: i64 = partitions.iter().map(|(_, offsets)| offsets.end - offsets.start).sum();
+            output.warn(format_args!(
+                "the retention of topic {} has deleted {} that the source still has",
+                partitions[0].0.topic,
+                plural(count, "record")
+            ));
+        }
         Ok(())
     }
 

@@ -2,6 +2,8 @@
 //!
 //! Both clusters apply the topic's retention, each to its own segments, so a mirror may well start later than its source.
 
+use std::ops::Range;
+
 use klamm_client::admin::ConfigResource;
 use klamm_client::{ClientError, Cluster, IsolationLevel};
 use klamm_copier::cluster_target::settings::{self, Described};
@@ -9,7 +11,19 @@ use klamm_types::TopicPartition;
 
 use super::status::AllBounds;
 
-/// A message for one partition of each such topic.
+/// The partitions that start later than in the source, with the offsets in between.
+pub(super) fn later_starts<'a>(
+    copied: &'a AllBounds,
+    available: &'a AllBounds,
+) -> impl Iterator<Item = (&'a TopicPartition, Range<i64>)> {
+    available.iter().filter_map(|(partition, in_source)| {
+        let in_source = in_source.as_ref().ok()?;
+        let start = copied.get(partition)?.as_ref().ok()?.start;
+        (start.min(in_source.end) > in_source.start).then_some((partition, in_source.start..start))
+    })
+}
+
+/// A message for one partition of each topic whose retention in the source does not explain that.
 pub(super) async fn lost_starts(
     target: &Cluster,
     copied: &AllBounds,
@@ -17,14 +31,9 @@ pub(super) async fn lost_starts(
     available: &AllBounds,
 ) -> Vec<(TopicPartition, String)> {
     let mut lost: Vec<(TopicPartition, String)> = Vec::new();
-    for (partition, in_source) in available {
-        let Some((Ok(copy), Ok(in_source))) = copied.get(partition).map(|copy| (copy, in_source)) else {
-            continue;
-        };
-        let start = copy.start;
-        if start.min(in_source.end) <= in_source.start
-            || lost.last().is_some_and(|(it, _)| it.topic == partition.topic)
-        {
+    for (partition, deleted) in later_starts(copied, available) {
+        let start = deleted.end;
+        if lost.last().is_some_and(|(it, _)| it.topic == partition.topic) {
             continue;
         }
         // If it cannot be told, the records count as lost.
@@ -32,7 +41,7 @@ pub(super) async fn lost_starts(
             let message = format!(
                 "{partition} starts at offset {start}, but at {} in the source, which still keeps the records in between; \
                  delete the topic in the target, and mirror it again",
-                in_source.start
+                deleted.start
             );
             lost.push((partition.clone(), message));
         }
@@ -50,11 +59,14 @@ async fn has_expired(
     let resource = ConfigResource::topic(partition.topic.as_str());
     let in_source = settings::describe(source, &resource).await?;
     let limit = |of: &Described, key: &str| of.number(key).filter(|limit| *limit >= 0);
-    if !in_source.effective.get("cleanup.policy").is_some_and(|policy| policy.contains("delete")) {
+    let policy = in_source.effective.get("cleanup.policy").map_or("", String::as_str);
+    if !policy.contains("delete") {
         return Ok(false);
     }
     if let Some(bytes) = limit(&in_source, "retention.bytes")
         && limit(&settings::describe(target, &resource).await?, "retention.bytes") == Some(bytes)
+        // Deleting by size leaves at least the limit, unless the cleaner shrinks the rest.
+        && size_of(target, partition).await.is_none_or(|size| size >= bytes || (size > 0 && policy.contains("compact")))
     {
         return Ok(true);
     }
@@ -64,4 +76,12 @@ async fn has_expired(
         source.offsets_at(std::slice::from_ref(partition), horizon_ms, IsolationLevel::ReadUncommitted).await;
     let first_kept = found.into_values().next().transpose()?.and_then(|found| found.offset);
     Ok(first_kept.is_none_or(|first| first.0 >= offset))
+}
+
+/// The bytes of the leader's log. `None` if the client may not describe the cluster.
+async fn size_of(cluster: &Cluster, partition: &TopicPartition) -> Option<i64> {
+    let (leader, _) = cluster.leader(partition).await.ok()?;
+    let requested = [(partition.topic.to_string(), vec![partition.partition])].into();
+    let directories = cluster.log_dirs(leader, Some(&requested)).await.ok()?;
+    directories.iter().flat_map(|directory| &directory.replicas).map(|replica| replica.size_bytes).max()
 }

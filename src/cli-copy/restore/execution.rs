@@ -111,9 +111,7 @@ impl<'a> Execution<'a> {
             written.append(&mut finished);
         }
         self.warn_of_groups(&finished, Ordering::Less).await;
-        if !self.steps(Action::writes_records).is_empty() {
-            written.extend_from_slice(&self.plan.idle_groups);
-        }
+        finished.extend_from_slice(&self.plan.idle_groups);
         for (groups, existing) in [(written, Existing::Advance), (finished, Existing::Keep)] {
             let skipped = groups::commit(cluster, merged_groups(groups), existing).await;
             self.skip(skipped);

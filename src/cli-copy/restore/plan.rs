@@ -98,6 +98,7 @@ impl Plan {
             source_names: renamed.map(|stored| (stored.name().clone(), stored.source_name.clone())).collect(),
             restore: RestorePoint {
                 run: contents.run.map(|(number, _)| number),
+                directory_id: contents.backup_id,
                 until_ms: args.until.map(|until| until.time_ms),
             },
         };
@@ -126,6 +127,9 @@ impl Plan {
         };
         plan.choose_actions(topics).await?;
         plan.skip_foreign_schemas(args);
+        let keeps_offsets = plan.produce_reason.is_none();
+        plan.warnings
+            .extend(plan.steps.iter().filter_map(|step| retention::deleted_since(step, keeps_offsets)));
         plan.choose_settings().await?;
         plan.choose_access(args, &contents);
         plan.check_defects(args, contents.defects);
@@ -165,6 +169,7 @@ impl Plan {
             settings: self.options.settings.clone(),
             producing: ProducingTarget::new(cluster),
             until: self.until,
+            backup_id: self.options.restore.directory_id,
             verbatim,
         });
         let steps = concurrently(topics, |stored| {
@@ -196,6 +201,10 @@ impl Plan {
             let own = step.present.as_ref().map(|present| present.settings.clone()).unwrap_or_default();
             let mut chosen = step.inspection.unsuspended(own.clone());
             chosen.extend(self.options.settings.clone());
+            // A topic that the user has prepared keeps its settings, but those of a top-up may just be out of date.
+            let findings =
+                if step.action == Action::TopUp { &mut self.rejections } else { &mut self.warnings };
+            findings.extend(retention::stricter_settings(step, &chosen, &self.options.settings));
             step.settings.clone_from(&overridden);
             step.settings.extend(step.stored.topic.portable_settings());
             step.settings.extend(chosen.clone());

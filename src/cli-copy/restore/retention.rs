@@ -1,9 +1,10 @@
 //! Restored records keep their timestamps, so a topic's retention may delete them as soon as the restore ends.
 
+use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::kafka_default;
-use klamm_types::{ByteSize, duration_of_ms, print_duration};
+use klamm_types::{ByteSize, duration_of_ms, plural, print_duration};
 
-use super::plan::Step;
+use super::plan::{Action, Step};
 
 pub(super) const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";
@@ -51,4 +52,46 @@ pub(super) fn check(step: &mut Step, may_lift: bool, now_ms: i64) -> anyhow::Res
         ));
     }
     Ok(warnings)
+}
+
+/// A message for each setting of an existing topic by which it deletes what the source kept, unless the user has `given` it.
+pub(super) fn stricter_settings(step: &Step, present: &Settings, given: &Settings) -> Vec<String> {
+    let limit = |value: &str| value.parse::<u64>().unwrap_or(u64::MAX);
+    let stricter = |key: &str| {
+        let own = present.get(key).filter(|_| !given.contains_key(key))?;
+        let stored = step.stored.topic.setting(key)?;
+        let deletes_more = match key {
+            CLEANUP_POLICY => own.split(',').any(|policy| !stored.contains(policy.trim())),
+            _ => limit(own) < limit(stored),
+        };
+        deletes_more.then(|| {
+            format!(
+                "topic {} has {key}={own} in the target, which deletes more than the backup's {stored}; choose one with \
+                 '--config {key}=VALUE'",
+                step.stored.name()
+            )
+        })
+    };
+    [CLEANUP_POLICY, RETENTION_MS, RETENTION_BYTES].into_iter().filter_map(stricter).collect()
+}
+
+/// A warning if the target has deleted records of an earlier restore, which this one does not bring back.
+pub(super) fn deleted_since(step: &Step, keeps_offsets: bool) -> Option<String> {
+    let present = step
+        .present
+        .as_ref()
+        .filter(|_| matches!(step.action, Action::None | Action::TopUp | Action::Resume))?;
+    let mut count = 0;
+    for (number, (log, offsets)) in step.stored.logs.iter().zip(&present.offsets).enumerate() {
+        let first = if keeps_offsets { log.offsets.start.0 } else { step.inspection.base_of(number)? };
+        count += (offsets.start - first).min(log.offsets.end - log.offsets.start).max(0);
+    }
+    (count > 0).then(|| {
+        format!(
+            "the target has deleted {} of topic {} since it was restored; to get them back, restore it with '--as', or \
+             delete it in the target first",
+            plural(count, "record"),
+            step.stored.name()
+        )
+    })
 }

@@ -33,7 +33,7 @@ pub(super) struct Present {
     pub(super) id: Uuid,
     replication_factor: i16,
     /// By partition.
-    offsets: Vec<Range<i64>>,
+    pub(super) offsets: Vec<Range<i64>>,
     pub(super) settings: Settings,
     may_write: bool,
     /// `None` if the target does not tell, as Apache Kafka does not.
@@ -49,6 +49,7 @@ pub(super) struct TargetSnapshot {
     /// Those of `--config`.
     pub(super) settings: Settings,
     pub(super) until: Option<Until>,
+    pub(super) backup_id: Uuid,
     pub(super) verbatim: Option<Topics>,
     pub(super) producing: ProducingTarget,
 }
@@ -283,6 +284,17 @@ impl TargetSnapshot {
             && self.cluster_id.as_deref().unwrap_or_default() != mirror.source.cluster_id
         {
             return Ok(Err("it is a copy from another cluster than this backup's".to_owned()));
+        }
+        // Only one backup is known to have every tombstone and marker for the records that it had earlier.
+        let earlier_id = mirror.source.restore.directory_id;
+        let is_other =
+            if earlier_id.is_zero() { action == Action::TopUp } else { earlier_id != self.backup_id };
+        if is_other && stored.topic.setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+        {
+            return Ok(Err(
+                "it is compacted, and its records in the target are not known to be from this backup"
+                    .to_owned(),
+            ));
         }
         if action == Action::TopUp && cuts_to_reopen(&self.cluster, stored.name(), mirror).await?.is_none() {
             return Ok(Err(IS_IN_USE.to_owned()));

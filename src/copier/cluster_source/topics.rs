@@ -7,6 +7,7 @@ use std::time::Duration;
 use klamm_client::IsolationLevel::ReadUncommitted;
 use klamm_client::admin::{ConfigResource, Configs, EARLIEST, LATEST, Offsets};
 use klamm_client::denial::not_authorized_message;
+use klamm_client::mirror::Mirrors;
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, TopicMetadata, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
@@ -21,6 +22,7 @@ const FROM_BROKER: [ConfigSource; 3] = [
 ];
 /// How long an election may delay a description. The copier asks again for the partitions that are missing.
 const ELECTION_WAIT: Duration = Duration::from_secs(1);
+const CONTROLLER_WAIT: Duration = Duration::from_secs(2);
 
 pub(super) type Selected = Vec<(TopicName, Arc<TopicMetadata>)>;
 
@@ -82,6 +84,7 @@ pub(super) async fn with_settings(
             leader_epochs: metadata.partitions.iter().map(|partition| partition.leader_epoch.0).collect(),
             settings: None,
             inherited_settings: BTreeMap::new(),
+            mirrored_ends: BTreeMap::new(),
         };
         if let Some(configs) = described.get(name.as_str()) {
             // The topic has just been created or deleted, so the description is read again.
@@ -93,6 +96,24 @@ pub(super) async fn with_settings(
         topics.push(topic);
     }
     Ok(topics)
+}
+
+/// Apache Kafka has no mirrors, and a cluster that has lost its quorum is copied without the answer.
+pub(super) async fn add_mirrored_ends(cluster: &Cluster, topics: &mut [Topic]) {
+    let mirrors = Mirrors::new(cluster.clone());
+    let copies = tokio::select! {
+        copies = mirrors.describe(None) => copies.unwrap_or_default(),
+        () = cluster.clock().wait(CONTROLLER_WAIT) => return,
+    };
+    for copy in copies {
+        let Ok(at) = topics.binary_search_by(|topic| topic.name.as_str().cmp(&copy.name)) else { continue };
+        for (number, partition) in (0..).zip(&copy.partitions) {
+            let promoted_at = partition.promotions.last().map_or(0, |promotion| promotion.offset.0);
+            topics[at]
+                .mirrored_ends
+                .insert(number, if copy.state.is_read_only() { i64::MAX } else { promoted_at });
+        }
+    }
 }
 
 fn take_settings(cluster: &Cluster, topic: &mut Topic, configs: &Configs, skipped: &mut Vec<SkippedItem>) {

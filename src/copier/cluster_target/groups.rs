@@ -159,7 +159,7 @@ async fn present_offsets(
 }
 
 async fn copy_settings(cluster: &Cluster, group: &Group, existing: Existing) -> Vec<SkippedItem> {
-    if group.settings.is_empty() || existing == Existing::Keep {
+    if group.settings.is_empty() {
         return Vec::new();
     }
     let resource = &ConfigResource::group(&group.name);

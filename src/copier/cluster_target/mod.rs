@@ -25,6 +25,7 @@ use klamm_protocol::ErrorCode;
 use klamm_storage::backup::gap_batches;
 use klamm_types::{Boxed, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 pub use own_records::cuts_to_reopen;
+pub(crate) use own_records::has_holes;
 use replication::Replication;
 use settings::Settings;
 use topics::Copy;
@@ -242,6 +243,11 @@ impl ClusterTarget {
             batches,
             log_start_offset: Some(start).filter(|start| log.is_none_or(|log| log.start < *start)),
         }
+    }
+
+    /// Has all groups stored again, because a cut moves their offsets.
+    pub(crate) fn forget_groups(&mut self) {
+        self.groups.clear();
     }
 
     async fn cut_log(&mut self, cut: &Cut) -> Result<(), PartitionError> {

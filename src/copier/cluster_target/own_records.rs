@@ -1,4 +1,5 @@
-//! Finds out whether a topic of the target has records of its own, which a copy must not replace.
+//! Finds out whether a topic of the target has records of its own, which a copy must not replace, or which have replaced
+//! copied ones.
 
 use std::ops::Range;
 
@@ -8,7 +9,8 @@ use klamm_client::{
     Assignment, Cluster, ConsumeError, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel,
 };
 use klamm_record::{BatchRef, DecompressionLimits, Scratch, batches};
-use klamm_types::{Offset, TopicName, TopicPartition};
+use klamm_storage::gaps::lacks_records;
+use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::settings;
 use crate::PartitionError;
@@ -24,9 +26,7 @@ pub async fn cuts_to_reopen(
     if present.partitions.iter().all(|partition| partition.promotions.is_empty()) {
         return Ok(Some(cuts));
     }
-    let settings = settings::describe(cluster, &ConfigResource::topic(name.as_str())).await?;
-    let is_compacted =
-        settings.effective.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+    let is_compacted = is_compacted(cluster, name).await?;
     for ((partition, offsets), described) in
         offsets_of(cluster, name, present).await?.into_iter().zip(&present.partitions)
     {
@@ -43,7 +43,7 @@ pub async fn cuts_to_reopen(
         }
         let after = promoted_at.max(offsets.start)..offsets.end;
         let is_copied = |batch: &BatchRef<'_>| batch.header.leader_epoch < promotion.leader_epoch;
-        let first = find(cluster, &partition, present, after, |batch| {
+        let first = find(cluster, &partition, present.id, after, |batch| {
             (is_copied(batch) || !batch.header.is_control()).then(|| is_copied(batch))
         });
         match first.await? {
@@ -59,6 +59,30 @@ pub async fn cuts_to_reopen(
     Ok(Some(cuts))
 }
 
+async fn is_compacted(cluster: &Cluster, name: &TopicName) -> Result<bool, PartitionError> {
+    let settings = settings::describe(cluster, &ConfigResource::topic(name.as_str())).await?;
+    Ok(settings.effective.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")))
+}
+
+/// Whether a partition of a compacted topic lacks any of the records at `offsets`.
+pub(crate) async fn has_holes(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    topic_id: Uuid,
+    offsets: Range<i64>,
+) -> Result<bool, PartitionError> {
+    if !is_compacted(cluster, &partition.topic).await? {
+        return Ok(false);
+    }
+    let mut next = Offset(offsets.start);
+    let end = Offset(offsets.end);
+    let hole = find(cluster, partition, topic_id, offsets, |batch| {
+        let previous_end = std::mem::replace(&mut next, batch.header.next_offset());
+        (previous_end < end && lacks_records(&batch.header, previous_end)).then_some(())
+    });
+    Ok(hole.await?.is_some() || next < end)
+}
+
 /// Whether a schemas topic has anything but the NOOP records that a registry writes to find its end.
 pub(super) async fn has_schemas(
     cluster: &Cluster,
@@ -68,7 +92,7 @@ pub(super) async fn has_schemas(
     let mut scratch = Scratch::new();
     for (partition, offsets) in offsets_of(cluster, name, present).await? {
         let other = |batch: &BatchRef<'_>| (!has_only_noops(batch, &mut scratch)).then_some(());
-        if find(cluster, &partition, present, offsets, other).await?.is_some() {
+        if find(cluster, &partition, present.id, offsets, other).await?.is_some() {
             return Ok(true);
         }
     }
@@ -107,7 +131,7 @@ async fn offsets_of(
 async fn find<T>(
     cluster: &Cluster,
     partition: &TopicPartition,
-    present: &MirrorTopic,
+    topic_id: Uuid,
     offsets: Range<i64>,
     mut look: impl FnMut(&BatchRef<'_>) -> Option<T>,
 ) -> Result<Option<T>, PartitionError> {
@@ -116,7 +140,7 @@ async fn find<T>(
     }
     let assignment = Assignment {
         partition: partition.clone(),
-        topic_id: present.id,
+        topic_id,
         start: offsets.start,
         start_epoch: None,
         end: Some(offsets.end),

@@ -56,10 +56,12 @@ impl Slot {
             producer_id: producer.0,
             first_offset: first.0,
         });
-        let is_compacted =
-            topic.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+        let is_compacted = topic.is_compacted() || topic.was_compacted;
         let tombstones = (is_compacted && !self.is_empty()).then_some(DefectKind::LostTombstones);
-        markers.chain(tombstones).map(|kind| Defect { gap: gap.clone(), kind }).collect()
+        markers
+            .chain(tombstones)
+            .map(|kind| Defect { gap: gap.clone(), kind, complete_ms: self.complete_ms })
+            .collect()
     }
 
     /// Whether the offsets that the source has deleted before `run` can hold a marker for each open transaction.

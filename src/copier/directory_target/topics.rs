@@ -104,11 +104,13 @@ fn follow(copy: &mut lists::Topic, topic: &Topic) {
     let before_ms = before_ms.and_then(|value| value.parse().ok()).filter(|_| !is_new);
     let lowest_ms = before_ms.into_iter().chain(copy.earlier_delete_retention_ms).min();
     copy.earlier_delete_retention_ms = lowest_ms.filter(|&ms| ms < topic.delete_retention_ms());
+    let was_compacted = copy.was_compacted || copy.is_compacted();
     copy.has_unread_settings = topic.settings.is_none();
     if !copy.has_unread_settings {
         copy.settings.clear();
     }
     copy.settings.extend(topic.portable_settings());
+    copy.was_compacted = was_compacted && !copy.is_compacted();
 }
 
 fn partition_count(topic: &Topic) -> i32 {

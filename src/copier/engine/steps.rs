@@ -10,8 +10,11 @@ use crate::fetcher::{Delivery, Update};
 use crate::partitions::{Partition, State};
 use crate::reading::{Reading, Step};
 use crate::{
-    CopyError, Cut, CutCause, Divergence, Event, MissedTombstones, PartitionError, PartitionEvent, Run,
+    CopyError, Cut, CutCause, Divergence, Event, Gap, MissedTombstones, PartitionError, PartitionEvent, Run,
 };
+
+/// A copy that is slower than the source's cleaner would begin again forever, and keep every attempt.
+const RECOPIES_MAX: u32 = 3;
 
 impl Engine<'_> {
     /// Asks the target for the positions of the partitions whose pause is over, and reads from there.
@@ -76,7 +79,7 @@ impl Engine<'_> {
         for update in updates {
             if let Some((run, outcome)) = run_of(update).and_then(|_| written.next()) {
                 // A write that seems to have failed may have moved the end over the gap.
-                self.note_gap(run);
+                self.note_gap(run.gap.as_ref());
                 if let Err(error) = outcome {
                     self.fail(&update.partition, error);
                 }
@@ -88,8 +91,8 @@ impl Engine<'_> {
         Ok(())
     }
 
-    fn note_gap(&mut self, run: &Run) {
-        let Some(gap) = run.gap.as_ref().filter(|gap| !self.totals.gaps.contains(gap)) else { return };
+    fn note_gap(&mut self, gap: Option<&Gap>) {
+        let Some(gap) = gap.filter(|gap| !self.totals.gaps.contains(gap)) else { return };
         self.observer.event(Event::Gap(gap));
         self.totals.gaps.push(gap.clone());
     }
@@ -102,13 +105,19 @@ impl Engine<'_> {
                 let Some(partition) = self.partitions.all.get_mut(name) else { return };
                 let had_warned = partition.has_warned;
                 partition.advance(progress, self.options.follows_start, self.clock.now_ms());
+                if progress.is_slow_pass && !std::mem::replace(&mut partition.has_warned_of_slow_pass, true) {
+                    self.observer.event(Event::Partition(name, PartitionEvent::SlowPass));
+                }
                 if had_warned && !partition.has_warned {
                     self.observer.event(Event::Partition(name, PartitionEvent::Resumed));
                 }
             }
             Step::Diverged { cut, end } => self.diverge(cut, *end).await,
             Step::Recreated => self.start_anew(&name.topic).await,
-            Step::MissedTombstones { offset } => self.miss_tombstones(name, *offset).await,
+            Step::MissedTombstones { offset, gap } => {
+                self.note_gap(gap.as_ref());
+                self.miss_tombstones(name, *offset).await;
+            }
             Step::Failed(error) => self.fail(name, error.clone()),
         }
     }
@@ -150,6 +159,12 @@ impl Engine<'_> {
         let missed = MissedTombstones { offset };
         self.restart(name);
         let Some(partition) = self.partitions.all.get_mut(name) else { return };
+        if partition.recopies >= RECOPIES_MAX {
+            let why = format!(
+                "{missed}, also after {RECOPIES_MAX} new beginnings; raise delete.retention.ms in the source, or '--throttle'"
+            );
+            return self.fail(name, PartitionError::Permanent(why));
+        }
         let offset = partition.lowest_start();
         let cause = CutCause::Recopy;
         match self.target.cut(&Cut { partition: name.clone(), offset, leader_epoch: None, cause }).await {

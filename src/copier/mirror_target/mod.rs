@@ -13,8 +13,9 @@ use klamm_client::{Assignment, ClientError, Cluster};
 use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid, plural};
 use saved::{SaveDirectory, Saved};
 
+use crate::cluster_target::access::Scope;
 use crate::cluster_target::groups::{self, Existing};
-use crate::cluster_target::{ClusterTarget, TargetOptions, is_copy_of};
+use crate::cluster_target::{ClusterTarget, TargetOptions, has_holes, is_copy_of};
 use crate::{
     Bounds, Checkpoint, CopyError, Cut, CutCause, Description, Notice, PartitionError, Position, Prepared,
     ReopenedTransactions, Run, SkippedItem, SkippedKind, Target, Topic,
@@ -29,8 +30,11 @@ pub struct MirrorTarget {
     fail_back: FailBack,
     /// The offsets at which the partitions of demoted topics still have to be cut.
     uncut: BTreeMap<TopicPartition, i64>,
-    /// Whether the source has topics, and none of them follows it.
+    /// Whether none of the source's topics follows it.
     copies_nothing: bool,
+    scope: Scope,
+    /// Whether the whole cluster is mirrored, although the target had been promoted before the first round.
+    is_in_use: bool,
     /// The topics that had been promoted before the first round, while the source has further records.
     left_behind: Option<Vec<SkippedItem>>,
     on_notice: Box<dyn Fn(Notice) + Send + Sync>,
@@ -65,6 +69,8 @@ impl MirrorTarget {
         on_notice: impl Fn(Notice) + Send + Sync + 'static,
     ) -> Result<Self, ClientError> {
         Ok(Self {
+            scope: options.access,
+            is_in_use: false,
             inner: ClusterTarget::new(cluster.clone(), options).await?,
             mirrors: Mirrors::new(cluster.clone()),
             saved: SaveDirectory::new(save_to, cluster.clock().now_ms()),
@@ -86,8 +92,7 @@ impl MirrorTarget {
         self.demote().await?;
         let mut prepared = self.inner.prepare(description).await?;
         let present = describe(&self.mirrors, prepared.rejected.iter().map(|(name, _)| name)).await?;
-        self.copies_nothing =
-            !prepared.rejected.is_empty() && prepared.rejected.len() == description.topics.len();
+        self.copies_nothing = prepared.rejected.len() == description.topics.len();
         let mut left_behind = Vec::new();
         for (name, error) in std::mem::take(&mut prepared.rejected) {
             let Some((topic, present)) = description.topic(name.as_str()).zip(present.get(name.as_str()))
@@ -106,6 +111,16 @@ impl MirrorTarget {
             } else {
                 prepared.rejected.push((name, error));
             }
+        }
+        if let Some(name) =
+            prepared.promoted.first().filter(|_| self.left_behind.is_none() && self.scope == Scope::Cluster)
+        {
+            self.is_in_use = true;
+            let why = format!(
+                "topic {name} has been promoted, so the target keeps its own; with '--exclude' for the promoted topics they are copied"
+            );
+            let kinds = [SkippedKind::Acl, SkippedKind::Quota].into_iter().filter(|_| !self.copies_nothing);
+            left_behind.extend(kinds.map(|kind| SkippedItem::warning(kind, "", &why)));
         }
         prepared.skipped.extend_from_slice(self.left_behind.get_or_insert(left_behind));
         Ok(prepared)
@@ -192,13 +207,8 @@ impl MirrorTarget {
             }
             None => cut.offset,
         };
-        let id = self.inner.id_of(&cut.partition.topic);
-        let saved = self.save(&cut.partition, id, offset).await?;
-        self.inner.cut(&Cut { offset, ..cut.clone() }).await?;
-        match saved {
-            Some(saved) => self.save_reopened(&cut.partition, id, &saved).await,
-            None => Ok(()),
-        }
+        self.inner.forget_groups();
+        self.save_and_cut(&cut.partition, self.inner.id_of(&cut.partition.topic), offset).await
     }
 
     /// Where the target's epochs up to `leader_epoch` end, if later ones follow.
@@ -221,8 +231,30 @@ impl MirrorTarget {
         offset: i64,
     ) -> Result<(), PartitionError> {
         let Some(saved) = self.save(partition, id, offset).await? else { return Ok(()) };
+        if self.empty_if_compacted(partition, id, offset).await? {
+            return Ok(());
+        }
         self.mirrors.cut(partition, id, Offset(offset)).await?;
-        self.save_reopened(partition, id, &saved).await
+        self.save_reopened(partition, id, &saved).await?;
+        // The cleaner may have finished between the first look and the cut.
+        self.empty_if_compacted(partition, id, offset).await.map(drop)
+    }
+
+    /// The records from `offset` on may have replaced or aborted earlier ones, which the cleaner has then removed. Such a log
+    /// is saved and emptied, so that it is copied again. Returns whether it was.
+    async fn empty_if_compacted(
+        &self,
+        partition: &TopicPartition,
+        id: Uuid,
+        offset: i64,
+    ) -> Result<bool, PartitionError> {
+        let Some(log) = self.log(partition, id).await? else { return Ok(false) };
+        if !has_holes(&self.cluster, partition, id, log.start.0..offset.min(log.end.0)).await? {
+            return Ok(false);
+        }
+        self.save(partition, id, log.start.0).await?;
+        self.mirrors.cut(partition, id, log.start).await?;
+        Ok(true)
     }
 
     /// The leader responds once it rejects producers, and has committed all that it holds.
@@ -303,6 +335,11 @@ impl MirrorTarget {
         checkpoint.description.topics.retain(|topic| is_mirror(&topic.name));
         for group in &mut checkpoint.description.groups {
             group.offsets.retain(|offset| is_mirror(&offset.topic));
+        }
+        if self.is_in_use {
+            checkpoint.description.acls = None;
+            checkpoint.description.quotas = None;
+            checkpoint.description.groups.retain(|group| !group.offsets.is_empty());
         }
         self.inner.commit(&checkpoint).await
     }

@@ -102,7 +102,21 @@ pub(super) async fn compare(
             return Ok(contents);
         }
     }
-    Comparison::new(log, None, base).run(cluster, partition, offsets).await
+    from_any_base(base, |base| Comparison::new(log, None, base).run(cluster, partition, offsets.clone()))
+        .await
+}
+
+/// An unknown base is taken from the sequence numbers. But those restart in a top-up, whose base is usually 0.
+async fn from_any_base<F: Future<Output = Result<PartitionContents, CopyError>>>(
+    base: Option<i64>,
+    compare: impl Fn(Option<i64>) -> F,
+) -> Result<PartitionContents, CopyError> {
+    let contents = compare(base).await?;
+    if base.is_some() || contents.base == 0 || contents.other_at.is_none() {
+        return Ok(contents);
+    }
+    let from_zero = compare(Some(0)).await?;
+    Ok(if from_zero.equal > contents.equal { from_zero } else { contents })
 }
 
 /// Compares every record in `offsets`, and looks for those that the target lacks.
@@ -113,13 +127,12 @@ pub async fn compare_all(
     log: &StoredLog,
     is_compacted: bool,
 ) -> Result<PartitionContents, CopyError> {
-    let removed = Some(Removed { is_compacted, ..Removed::default() });
-    let comparison = Comparison {
-        removed,
-        start: offsets.start,
-        ..Comparison::new(log, None, (offsets.start == 0).then_some(0))
+    let compare = |base| {
+        let removed = Some(Removed { is_compacted, ..Removed::default() });
+        let comparison = Comparison { removed, start: offsets.start, ..Comparison::new(log, None, base) };
+        comparison.run(cluster, partition, offsets.clone())
     };
-    comparison.run(cluster, partition, offsets).await
+    from_any_base((offsets.start == 0).then_some(0), compare).await
 }
 
 impl<'a> Comparison<'a> {

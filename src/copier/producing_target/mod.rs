@@ -93,6 +93,11 @@ impl Inspection {
         }
     }
 
+    /// The offset at which the restored records of a partition begin.
+    pub fn base_of(&self, partition: usize) -> Option<i64> {
+        self.partitions.get(partition).map(|contents| contents.base)
+    }
+
     /// Whether an interrupted restore has left its notes, and its `--until`.
     pub fn interrupted(&self) -> Option<Option<i64>> {
         self.entries.values().next().map(|entry| entry.until_ms)

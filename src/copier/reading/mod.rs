@@ -1,10 +1,13 @@
 //! Turns what a source returns for one partition into runs, and decides whether it continues the target's log.
 
+mod tombstones;
+
 use bytes::Bytes;
 use klamm_record::{BatchError, BatchHeader, batches};
 use klamm_storage::gaps::lacks_records;
-use klamm_types::{Offset, TopicPartition, Uuid};
+use klamm_types::{TopicPartition, Uuid};
 
+pub(super) use self::tombstones::TombstoneWatch;
 use super::{
     Bounds, Cursor, Cut, CutCause, EpochEnd, Gap, LastBatch, Options, PartitionError, Position, Read, Run,
     Topic,
@@ -24,6 +27,8 @@ pub(super) enum Step {
     /// The source has compacted records from `offset` on, and it has had the time to remove tombstones too.
     MissedTombstones {
         offset: i64,
+        /// What the source has deleted before that, which a second copy would not notice.
+        gap: Option<Gap>,
     },
     Failed(PartitionError),
 }
@@ -34,6 +39,8 @@ pub(super) struct Progress {
     pub(super) run: Option<Run>,
     pub(super) records: u64,
     pub(super) last_timestamp_ms: Option<i64>,
+    /// See [`TombstoneWatch::is_slow_pass`].
+    pub(super) is_slow_pass: bool,
 }
 
 /// How a partition is to be read.
@@ -43,8 +50,7 @@ pub(super) struct Plan {
     pub(super) bounds: Bounds,
     /// The source's start when a new copy began. What was deleted before is not a gap.
     pub(super) first_offset: i64,
-    /// When the copy was last complete, if tombstones can have been missed since.
-    pub(super) tombstones_since_ms: Option<i64>,
+    pub(super) tombstones: TombstoneWatch,
 }
 
 #[derive(Debug)]
@@ -68,9 +74,8 @@ pub(super) struct Reading {
     reported_end: Option<i64>,
     may_be_compacted: bool,
     follows_start: bool,
-    /// The topic's `delete.retention.ms`, if the source removes its tombstones.
-    tombstone_retention_ms: Option<i64>,
-    tombstones_since_ms: Option<i64>,
+    tombstones: TombstoneWatch,
+    is_slow_pass: bool,
 }
 
 /// The new batches in a read.
@@ -87,10 +92,13 @@ struct Accepted {
 
 impl Reading {
     pub(super) fn new(partition: TopicPartition, topic: &Topic, plan: Plan, options: &Options) -> Self {
-        let Plan { position, bounds, first_offset, tombstones_since_ms } = plan;
+        let Plan { position, bounds, first_offset, mut tombstones } = plan;
         let is_compacted = topic.setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
         let retention_ms =
             topic.delete_retention_ms().min(position.earlier_delete_retention_ms.unwrap_or(i64::MAX));
+        // Only compaction leaves holes, whatever the topic's policy is now.
+        tombstones.retention_ms = options.source_compacts.then_some(retention_ms);
+        tombstones.mirrored_end = topic.mirrored_ends.get(&partition.partition).copied().unwrap_or(0);
         Self {
             partition,
             topic_id: topic.id,
@@ -106,9 +114,8 @@ impl Reading {
             reported_end: None,
             may_be_compacted: is_compacted || topic.settings.is_none(),
             follows_start: options.follows_start,
-            // Only compaction leaves holes, whatever the topic's policy is now.
-            tombstone_retention_ms: options.source_compacts.then_some(retention_ms),
-            tombstones_since_ms,
+            tombstones,
+            is_slow_pass: false,
         }
     }
 
@@ -154,8 +161,10 @@ impl Reading {
         match read {
             Read::Batches { bytes, bounds } => self.take_batches(&bytes, bounds, now_ms).unwrap_or_else(Some),
             Read::Hole { next, bounds } => {
-                if self.may_miss_tombstones(now_ms) && next > self.offset {
-                    return Some(Step::MissedTombstones { offset: self.offset });
+                if next > self.offset
+                    && let Some(step) = self.check_hole(self.offset..next, now_ms)
+                {
+                    return Some(step);
                 }
                 self.offset = self.offset.max(next);
                 self.is_verified = true;
@@ -193,7 +202,7 @@ impl Reading {
         }
         let step = self.progress(bytes, &accepted, bounds);
         if self.end >= bounds.end {
-            self.tombstones_since_ms = Some(now_ms);
+            self.tombstones.complete_ms = now_ms;
         }
         Ok(step)
     }
@@ -224,8 +233,12 @@ impl Reading {
                 accepted.has_passed_until = true;
                 break;
             }
-            if lacks_records(&header, Offset(next)) && self.may_miss_tombstones(now_ms) {
-                return Err(Step::MissedTombstones { offset: next });
+            let hole_end =
+                if lacks_records(&header, header.base_offset) { header.next_offset().0 } else { base };
+            if hole_end > next
+                && let Some(step) = self.check_hole(next..hole_end, now_ms)
+            {
+                return Err(step);
             }
             if base < accepted.last.map_or(self.end, |last| last.next_offset) || header.last_offset_delta < 0
             {
@@ -238,12 +251,7 @@ impl Reading {
             accepted.last = Some(LastBatch::from(&header));
             accepted.leader_epoch = accepted.leader_epoch.max(Some(header.leader_epoch.0));
             accepted.records += u64::try_from(header.record_count).unwrap_or(0);
-            // The records after this batch were appended after it.
-            if let Some(since_ms) =
-                self.tombstones_since_ms.as_mut().filter(|_| header.max_timestamp_ms <= now_ms)
-            {
-                *since_ms = header.max_timestamp_ms.max(*since_ms);
-            }
+            self.tombstones.note_timestamp(header.max_timestamp_ms, now_ms);
         }
         Ok(accepted)
     }
@@ -252,9 +260,23 @@ impl Reading {
         self.is_verified && self.until.is_some_and(|until| offset >= until)
     }
 
-    fn may_miss_tombstones(&self, now_ms: i64) -> bool {
-        let both = self.tombstones_since_ms.zip(self.tombstone_retention_ms);
-        both.is_some_and(|(since_ms, retention_ms)| now_ms.saturating_sub(since_ms) > retention_ms)
+    /// The step that ends the reading, if tombstones or markers may have been in `hole`.
+    fn check_hole(&mut self, hole: std::ops::Range<i64>, now_ms: i64) -> Option<Step> {
+        self.is_slow_pass |= self.tombstones.is_slow_pass(hole.end, now_ms);
+        let step = || Step::MissedTombstones { offset: hole.start, gap: self.gap_before(hole.start) };
+        self.tombstones.may_have_missed(hole.end, now_ms).then(step)
+    }
+
+    /// What the source has deleted between the end of the copy and `offset`.
+    fn gap_before(&self, offset: i64) -> Option<Gap> {
+        let from = self.end.max(self.first_offset);
+        let to = self.deleted_to.min(offset);
+        (from < to).then(|| Gap {
+            topic: self.partition.topic.clone(),
+            partition: self.partition.partition,
+            from,
+            to,
+        })
     }
 
     /// Compares the source's first batch from `last.base_offset` on with `last`. Compaction changes a batch's CRC or
@@ -281,6 +303,7 @@ impl Reading {
     }
 
     fn progress(&mut self, bytes: &Bytes, accepted: &Accepted, bounds: Bounds) -> Option<Step> {
+        self.tombstones.note_source_end(bounds.end);
         let stop = self.until.unwrap_or(bounds.end);
         // A batch may begin before the source's start, so the end jumps only if no batch is to be copied.
         let next = match accepted.last {
@@ -293,8 +316,6 @@ impl Reading {
         if !has_moved && self.reported_end == Some(bounds.end) {
             return None;
         }
-        let missing =
-            self.end.max(self.first_offset)..self.deleted_to.min(accepted.first_offset.unwrap_or(next));
         let run = has_moved.then(|| Run {
             partition: self.partition.clone(),
             from: self.end,
@@ -302,12 +323,7 @@ impl Reading {
             next,
             leader_epoch: accepted.leader_epoch,
             source_start,
-            gap: (!missing.is_empty()).then(|| Gap {
-                topic: self.partition.topic.clone(),
-                partition: self.partition.partition,
-                from: missing.start,
-                to: missing.end,
-            }),
+            gap: self.gap_before(accepted.first_offset.unwrap_or(next)),
             purged: None,
         });
         self.start = self.start.max(source_start);
@@ -321,6 +337,7 @@ impl Reading {
             run,
             records: accepted.records,
             last_timestamp_ms,
+            is_slow_pass: self.is_slow_pass,
         }))
     }
 }

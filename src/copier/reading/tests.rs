@@ -30,9 +30,10 @@ fn reading(topic_id: Option<Uuid>, last: Option<&[u8]>, bounds: Bounds) -> Readi
         leader_epochs: Vec::new(),
         settings: Some(BTreeMap::new()),
         inherited_settings: BTreeMap::new(),
+        mirrored_ends: BTreeMap::new(),
     };
     let first_offset = if last.is_none() { bounds.start } else { 0 };
-    let plan = Plan { position, bounds, first_offset, tombstones_since_ms: None };
+    let plan = Plan { position, bounds, first_offset, tombstones: TombstoneWatch::default() };
     Reading::new(TopicPartition::new(topic.name.clone(), 0), &topic, plan, &Options::default())
 }
 

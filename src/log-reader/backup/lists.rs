@@ -64,6 +64,9 @@ pub struct Topic {
     /// Whether the last run could not read the settings, so that `settings` keep every record.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_settings: bool,
+    /// Whether it is no longer compacted. To empty such a topic, operators change its policy for a while.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_compacted: bool,
     /// The `delete.retention.ms` that the source had before it raised it, until a run has copied the topic to its end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_delete_retention_ms: Option<i64>,
@@ -81,6 +84,10 @@ pub struct Topic {
 }
 
 impl Topic {
+    pub fn is_compacted(&self) -> bool {
+        self.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
+
     /// Whether the source still had it, under this name, in the last run.
     pub fn is_current(&self) -> bool {
         self.superseded.is_none() && self.deleted_ms.is_none()
@@ -104,6 +111,9 @@ pub struct Defect {
     pub gap: Gap,
     #[serde(flatten)]
     pub kind: DefectKind,
+    /// The time of the last run before the gap that had copied the partition to its end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_ms: Option<i64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

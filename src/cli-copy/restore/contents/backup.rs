@@ -34,8 +34,8 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     let chosen = choice.run.map(|number| kept_run(backup, number)).transpose()?;
     let run = chosen.as_ref().unwrap_or(&last_run);
     let catalog = chosen.as_ref().map_or(&backup.catalog, |run| &run.catalog);
-    let starts =
-        DirectoryReader::open(RealDisk::new(), directory.path())?.checkpoint(LOG_START_OFFSET_FILE)?;
+    let files = DirectoryReader::open(RealDisk::new(), directory.path())?;
+    let starts = files.checkpoint(LOG_START_OFFSET_FILE)?;
     let reader = Reader { directory, backup, choice, catalog, run, starts, groups: groups_of(run) };
     let is_note = |item: &String| ["user ", "users "].iter().any(|noun| item.starts_with(noun));
     let (notes, warnings) = run.skipped.iter().cloned().partition::<Vec<_>, _>(is_note);
@@ -47,6 +47,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         topics: Vec::new(),
         acls: catalog.acls.clone(),
         quotas: catalog.quotas.clone(),
+        backup_id: files.meta_properties()?.and_then(|meta| meta.directory_id).unwrap_or_default(),
         defects: Vec::new(),
         idle_groups: idle
             .map(|(name, settings)| Group {
@@ -282,7 +283,9 @@ impl Reader<'_> {
                     lost.iter().map(|lost| format!("in the backup, {}", losses::describe(&partition, lost))),
                 );
                 let is_restored = |it: &&lists::Defect| {
-                    it.gap.partition == partition.partition && offsets.contains(&Offset(it.gap.start))
+                    it.gap.partition == partition.partition
+                        && offsets.contains(&Offset(it.gap.start))
+                        && log.until_ms().is_none_or(|until_ms| it.complete_ms < Some(until_ms))
                 };
                 let defects = holder.defects.iter().filter(is_restored);
                 found.extend(
@@ -321,6 +324,7 @@ impl Reader<'_> {
                 leader_epochs: vec![self.catalog.leader_epoch; logs.len()],
                 settings: (!is_unread).then(|| listed.settings.clone()),
                 inherited_settings: BTreeMap::new(),
+                mirrored_ends: BTreeMap::new(),
             },
             source_name: name.clone(),
             logs,

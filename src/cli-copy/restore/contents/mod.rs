@@ -14,7 +14,7 @@ use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Sel
 use klamm_log_reader::backup::Backup;
 use klamm_storage::backup::Stage;
 use klamm_storage::{RealDisk, StorageError};
-use klamm_types::{TopicName, plural};
+use klamm_types::{TopicName, Uuid, plural};
 
 /// Which part of the directory is restored.
 #[derive(Debug, Clone, Copy)]
@@ -43,6 +43,8 @@ pub struct Contents {
     pub run: Option<(u64, i64)>,
     /// Sorted by name.
     pub topics: Vec<StoredTopic>,
+    /// The directory's ID; zero unless it is a backup.
+    pub backup_id: Uuid,
     pub acls: Vec<Acl>,
     pub quotas: Vec<Quota>,
     /// The groups that have settings, but no offsets in any topic.

@@ -97,6 +97,7 @@ fn topic_of(directory: &Directory, name: &TopicName, view: &TopicView) -> anyhow
             leader_epochs: view.partitions.iter().map(|it| it.leader_epoch.unwrap_or(-1)).collect(),
             settings: Some(own.unwrap_or_default()),
             inherited_settings: inherited_settings(directory),
+            mirrored_ends: BTreeMap::new(),
         },
         source_name: name.clone(),
         logs: (0..count).map(log).collect::<anyhow::Result<_>>()?,

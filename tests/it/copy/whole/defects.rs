@@ -200,3 +200,94 @@ fn a_second_copy_that_was_interrupted_is_named() {
     backup.run(&source, "").succeeded();
     assert!(!backup.status("").succeeded().contains("copied again"));
 }
+
+#[test]
+fn a_fail_back_brings_back_the_keys_that_the_cut_records_had_replaced() {
+    let [source, standby] = [broker(""), broker("")];
+    at(&source, &format!("topics create t {FORGETFUL}")).succeeded();
+    produce(&source, "t -K :", "alice:100 bob:5");
+    mirror(&source, &standby, "run --once").succeeded();
+    at(&standby, "mirror promote --force --execute").succeeded();
+    produce(&standby, "t -K :", "alice:drill");
+    compact(&standby, 0);
+    let saved = tempfile::tempdir().unwrap();
+    mirror(
+        &source,
+        &standby,
+        &format!("run --fail-back --once --execute --save-to {}", saved.path().display()),
+    )
+    .succeeded();
+    assert_eq!(values(&standby, "t"), "100 5");
+}
+
+#[test]
+fn a_tombstone_that_expires_during_the_first_copy_has_the_partition_copied_again() {
+    let source = broker("");
+    at(&source, &format!("topics create t {FORGETFUL}")).succeeded();
+    produce(&source, "t -K :", "bob:5");
+    for key in 0..8 {
+        produce(&source, "t -K :", &format!("{key}:{}", "x".repeat(600_000)));
+    }
+    let backup = Backup::new();
+    let line = format!("backup {} --follow --throttle 1MiB -b {}", backup.path().display(), source.address());
+    let mut running = Process::start(&mut command(&line));
+    let segment = backup.path().join("t-0/00000000000000000000.log");
+    eventually_blocking("the first record is copied", || segment.metadata().is_ok_and(|it| it.len() > 0));
+    running.suspend(Signal::SIGSTOP);
+    produce(&source, "t -K : -Z", "bob:");
+    compact(&source, 0);
+    running.signal(Signal::SIGCONT);
+    running.wait_for_log("copied again");
+    running.stop_with(Signal::SIGTERM);
+    backup.run(&source, "").succeeded();
+    assert!(!backup.values("t -f %k\\n").contains("bob"));
+}
+
+#[test]
+fn a_backup_of_a_standby_notices_what_the_mirror_had_missed() {
+    let [source, standby] = [broker(""), broker("")];
+    let saved = tempfile::tempdir().unwrap();
+    let copy =
+        || mirror(&source, &standby, &format!("run --once --save-to {}", saved.path().display())).succeeded();
+    let keep_tombstones =
+        |time: &str| at(&source, &format!("configs set topic:t delete.retention.ms={time}")).succeeded();
+    at(&source, &format!("topics create t {FORGETFUL}")).succeeded();
+    keep_tombstones("1d");
+    produce(&source, "t -K : --timestamp -2d", "bob:5");
+    copy();
+    // This stands for the two days in which the mirror did not run.
+    keep_tombstones("1");
+    produce(&source, "t -K : -Z", "bob:");
+    compact(&source, 0);
+    keep_tombstones("1d");
+    let backup = Backup::of(&standby);
+    copy();
+    assert!(backup.run(&standby, "").failed(0).contains("copied again"));
+    assert_eq!(backup.values("t"), "");
+}
+
+#[test]
+fn a_second_copy_does_not_hide_a_gap() {
+    let source = broker("");
+    at(&source, &format!("topics create t {}", FORGETFUL.replace("=compact", "=compact,delete"))).succeeded();
+    produce(&source, "t -K :", "a:1");
+    let backup = Backup::of(&source);
+    produce(&source, "t -K :", "lost:2");
+    compact(&source, 0);
+    at(&source, "offsets trim t:0=2 --execute").succeeded();
+    assert!(backup.run(&source, "").failed(3).contains("copied again"));
+}
+
+#[test]
+fn a_gap_in_a_topic_that_was_compacted_is_a_defect_from_the_run_before_it_on() {
+    let [source, target] = [broker("--topic t:1,cleanup.policy=compact"), broker("")];
+    produce(&source, "t -K : --timestamp -2h", "bob:5");
+    let backup = Backup::of(&source);
+    produce(&source, "t -K : -Z", "bob:");
+    at(&source, "configs set topic:t cleanup.policy=delete").succeeded();
+    at(&source, "offsets trim t:0=end --execute").succeeded();
+    backup.run(&source, "").failed(3);
+    assert!(backup.restore(&target, "").failed(1).contains("deleted keys may have values"));
+    backup.restore(&target, "--until -1h").succeeded();
+    assert_eq!(values(&target, "t"), "5");
+}

@@ -159,3 +159,38 @@ fn a_top_up_moves_the_groups_of_topics_without_new_records() {
         assert_eq!(values(&target, "idle -g app"), "c");
     }
 }
+
+#[test]
+fn a_compacted_topic_is_topped_up_only_from_its_own_backup_and_with_its_policy() {
+    let [source, target] = [broker("--topic t:1,cleanup.policy=compact"), broker("")];
+    produce(&source, "t -K :", "k:a");
+    let backup = Backup::of(&source);
+    backup.restore(&target, "").succeeded();
+    produce(&source, "t -K :", "k:b");
+    assert!(Backup::of(&source).restore(&target, "").failed(1).contains("not known to be from this backup"));
+    backup.run(&source, "").succeeded();
+    backup.restore(&target, "").succeeded();
+
+    at(&source, "configs set topic:t cleanup.policy=delete").succeeded();
+    produce(&source, "t -K :", "k:c");
+    backup.run(&source, "").succeeded();
+    assert!(backup.restore(&target, "").failed(1).contains("'--config cleanup.policy=VALUE'"));
+    backup.restore(&target, "--config cleanup.policy=delete").succeeded();
+    assert_eq!([values(&target, "t"), setting(&target, "topic:t", "cleanup.policy")], ["a b c", "delete"]);
+}
+
+#[test]
+fn a_repeated_restore_names_what_the_target_has_deleted_since() {
+    for flags in ["", "--produce"] {
+        let [source, target] = [broker(""), broker("")];
+        let backup = Backup::new();
+        for words in ["a b", "c d"] {
+            produce(&source, "t", words);
+            backup.run(&source, "").succeeded();
+            backup.restore(&target, flags).succeeded();
+        }
+        at(&target, "offsets trim t:0=3 --execute").succeeded();
+        backup.compare(&target, "--overlap").succeeded();
+        assert!(backup.restore(&target, flags).failed(0).contains("has deleted 3 records of topic t"));
+    }
+}

@@ -67,6 +67,7 @@ fn a_copy_whose_settings_cannot_be_read_keeps_everything_and_fails() {
 #[test]
 fn a_mirror_that_has_deleted_what_its_source_keeps_is_not_promoted() {
     let [source, standby] = [broker("--set log.retention.check.interval.ms=3600000"), broker("")];
+    at(&source, "topics create kept --config retention.bytes=1000000").succeeded();
     produce(&source, "kept --timestamp -2d", "a");
     produce(&source, "expired --timestamp -8d", "b");
     mirror(&source, &standby, "run --once").succeeded();
@@ -79,6 +80,9 @@ fn a_mirror_that_has_deleted_what_its_source_keeps_is_not_promoted() {
         let messages = mirror(&source, &standby, line).failed(1);
         assert!(messages.contains("kept-0 starts at offset 1, but at 0 in the source"), "{messages}");
     }
+    assert!(
+        mirror(&source, &standby, "promote expired --execute").failed(0).contains("has deleted 1 record")
+    );
 }
 
 #[test]
@@ -126,4 +130,25 @@ fn a_mirror_of_all_topics_leaves_out_those_that_go_the_other_way() {
     // Neither direction can be told from a slip, so neither copies quotas.
     mirror(&standby, &main, "run --once").succeeded();
     assert!(!at(&main, "quotas list").succeeded().contains("eve"));
+}
+
+#[test]
+fn neither_an_empty_standby_nor_a_former_source_overwrites_the_quotas_of_production() {
+    let [main, standby] = [broker(""), broker("")];
+    let set_quota =
+        |broker, rate: u32| at(broker, &format!("quotas set user:eve consumer_byte_rate={rate}")).succeeded();
+    let quotas = |broker| at(broker, "quotas list --json").succeeded();
+    produce(&main, "t", "a");
+    set_quota(&main, 5000);
+    set_quota(&standby, 1000);
+    let swapped = format!("mirror run --json --from {} -b {}", standby.address(), main.address());
+    Process::start(&mut command(&swapped)).line();
+    assert!(quotas(&main).contains("5000"));
+
+    mirror(&main, &standby, "run --once").succeeded();
+    mirror(&main, &standby, "promote --execute").succeeded();
+    set_quota(&standby, 7000);
+    produce(&main, "new", "b");
+    assert!(mirror(&main, &standby, "run --once").failed(0).contains("the target keeps its own"));
+    assert!(quotas(&standby).contains("7000"));
 }

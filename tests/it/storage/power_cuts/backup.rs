@@ -112,6 +112,7 @@ impl Source {
             leader_epochs: vec![0],
             settings: Some(BTreeMap::from([("retention.ms".to_owned(), "1".to_owned())])),
             inherited_settings: BTreeMap::new(),
+            mirrored_ends: BTreeMap::new(),
         });
         let offsets = self.committed.iter().map(|&(topic, offset)| GroupOffset {
             is_mirrored: false,
