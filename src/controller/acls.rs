@@ -13,7 +13,7 @@ use klamm_protocol::messages::delete_acls_response::{
 };
 use klamm_protocol::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
 use klamm_protocol::{ApiError, ErrorCode, Str};
-use klamm_security::authorization::acl::{CLUSTER_NAME, PatternType, Permission};
+use klamm_security::authorization::acl::{CLUSTER_NAME, PatternType, Permission, WireFilter};
 use klamm_security::authorization::{Acl, AclFilter, Operation, ResourceType, check_range};
 use klamm_types::Uuid;
 
@@ -166,15 +166,15 @@ pub(super) fn delete(context: &mut Context<'_>, request: &DeleteAclsRequest) -> 
 }
 
 fn find<'a>(acls: &'a Acls, requested: &DeleteAclsFilter) -> Result<Vec<(Uuid, Acl<'a>)>, ApiError> {
-    let filter = AclFilter::from_wire(
-        (
-            requested.resource_type_filter,
-            requested.resource_name_filter.as_deref(),
-            requested.pattern_type_filter,
-        ),
-        (requested.principal_filter.as_deref(), requested.host_filter.as_deref()),
-        (requested.operation, requested.permission_type),
-    );
+    let filter = AclFilter::from_wire(WireFilter {
+        resource_type: requested.resource_type_filter,
+        resource_name: requested.resource_name_filter.as_deref(),
+        pattern: requested.pattern_type_filter,
+        principal: requested.principal_filter.as_deref(),
+        host: requested.host_filter.as_deref(),
+        operation: requested.operation,
+        permission: requested.permission_type,
+    });
     let filter = filter.map_err(|error| invalid(error.to_string()))?;
     Ok(acls.iter().filter(|(_, acl)| filter.matches(acl)).collect())
 }

@@ -56,15 +56,15 @@ impl From<Acl<'_>> for AclBinding {
 impl Cluster {
     /// Fails with SECURITY_DISABLED if the cluster has no authorizer.
     pub async fn describe_acls(&self, filter: &AclFilter<'_>) -> Result<Vec<AclBinding>, ClientError> {
-        let ((resource_type, name, pattern), (principal, host), (operation, permission)) = filter.to_wire();
+        let filter = filter.to_wire();
         let request = DescribeAclsRequest {
-            resource_type_filter: resource_type,
-            resource_name_filter: name.map(Into::into),
-            pattern_type_filter: pattern,
-            principal_filter: principal.map(Into::into),
-            host_filter: host.map(Into::into),
-            operation,
-            permission_type: permission,
+            resource_type_filter: filter.resource_type,
+            resource_name_filter: filter.resource_name.map(Into::into),
+            pattern_type_filter: filter.pattern,
+            principal_filter: filter.principal.map(Into::into),
+            host_filter: filter.host.map(Into::into),
+            operation: filter.operation,
+            permission_type: filter.permission,
             ..Default::default()
         };
         let response = self.any(&request).await?;

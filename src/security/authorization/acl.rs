@@ -190,6 +190,18 @@ pub struct UnknownId {
     pub id: i8,
 }
 
+/// An [`AclFilter`] as requests have it.
+#[derive(Debug, Clone, Copy)]
+pub struct WireFilter<'a> {
+    pub resource_type: i8,
+    pub resource_name: Option<&'a str>,
+    pub pattern: i8,
+    pub principal: Option<&'a str>,
+    pub host: Option<&'a str>,
+    pub operation: i8,
+    pub permission: i8,
+}
+
 /// Decodes one field of a filter; `None` for ANY.
 fn requested<T>(what: &'static str, id: i8, from_id: fn(i8) -> Option<T>) -> Result<Option<T>, UnknownId> {
     match id {
@@ -210,13 +222,9 @@ impl<'a> AclFilter<'a> {
         permission: None,
     };
 
-    /// Decodes a request's filter: resource type, name and pattern type; principal and host; operation and permission
-    /// type.
-    pub fn from_wire(
-        (resource_type, resource_name, pattern): (i8, Option<&'a str>, i8),
-        (principal, host): (Option<&'a str>, Option<&'a str>),
-        (operation, permission): (i8, i8),
-    ) -> Result<Self, UnknownId> {
+    pub fn from_wire(wire: WireFilter<'a>) -> Result<Self, UnknownId> {
+        let WireFilter { resource_type, resource_name, pattern, principal, host, operation, permission } =
+            wire;
         let pattern = match pattern {
             FILTER_MATCH => PatternFilter::Matching,
             id => requested("pattern type", id, PatternType::from_id)?
@@ -234,21 +242,21 @@ impl<'a> AclFilter<'a> {
     }
 
     /// The inverse of [`AclFilter::from_wire`].
-    #[allow(clippy::type_complexity, reason = "the same as from_wire takes")]
-    pub fn to_wire(&self) -> ((i8, Option<&'a str>, i8), (Option<&'a str>, Option<&'a str>), (i8, i8)) {
+    pub fn to_wire(&self) -> WireFilter<'a> {
         let pattern = match self.pattern {
             PatternFilter::Either => FILTER_ANY,
             PatternFilter::Matching => FILTER_MATCH,
             PatternFilter::Only(pattern) => pattern.id(),
         };
-        (
-            (self.resource_type.map_or(FILTER_ANY, ResourceType::id), self.resource_name, pattern),
-            (self.principal, self.host),
-            (
-                self.operation.map_or(FILTER_ANY, Operation::id),
-                self.permission.map_or(FILTER_ANY, Permission::id),
-            ),
-        )
+        WireFilter {
+            resource_type: self.resource_type.map_or(FILTER_ANY, ResourceType::id),
+            resource_name: self.resource_name,
+            pattern,
+            principal: self.principal,
+            host: self.host,
+            operation: self.operation.map_or(FILTER_ANY, Operation::id),
+            permission: self.permission.map_or(FILTER_ANY, Permission::id),
+        }
     }
 
     /// Matches only this ACL.
@@ -304,8 +312,18 @@ mod tests {
         permission: Permission::Allow,
     };
 
+    const OPEN_FILTER: WireFilter<'_> = WireFilter {
+        resource_type: 1,
+        resource_name: None,
+        pattern: 1,
+        principal: None,
+        host: None,
+        operation: 1,
+        permission: 1,
+    };
+
     fn named(name: Option<&str>, pattern: i8) -> AclFilter<'_> {
-        AclFilter::from_wire((1, name, pattern), (None, None), (1, 1)).unwrap()
+        AclFilter::from_wire(WireFilter { resource_name: name, pattern, ..OPEN_FILTER }).unwrap()
     }
 
     #[test]
@@ -347,8 +365,7 @@ mod tests {
             AclFilter::exactly(&ACL),
             AclFilter { pattern: PatternFilter::Matching, resource_name: Some("orders"), ..AclFilter::EVERY },
         ] {
-            let (resource, who, what) = filter.to_wire();
-            assert_eq!(AclFilter::from_wire(resource, who, what), Ok(filter));
+            assert_eq!(AclFilter::from_wire(filter.to_wire()), Ok(filter));
         }
         let others = [
             Acl { host: "10.0.0.1", ..ACL },
@@ -364,8 +381,13 @@ mod tests {
         for (resource, pattern, operation, permission) in
             [(0, 1, 1, 1), (1, 0, 1, 1), (1, 5, 1, 1), (8, 1, 1, 1), (1, 1, 16, 1), (1, 1, 1, 4)]
         {
-            let filter =
-                AclFilter::from_wire((resource, None, pattern), (None, None), (operation, permission));
+            let filter = AclFilter::from_wire(WireFilter {
+                resource_type: resource,
+                pattern,
+                operation,
+                permission,
+                ..OPEN_FILTER
+            });
             assert!(filter.is_err(), "{filter:?}");
         }
     }

@@ -8,6 +8,7 @@ use klamm_protocol::messages::describe_acls_response::{
     AclDescription, DescribeAclsResource, DescribeAclsResponse,
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_security::authorization::acl::WireFilter;
 use klamm_security::authorization::{Acl, AclFilter};
 
 use super::decided::ControllerAccess;
@@ -18,11 +19,15 @@ pub(crate) fn describe<S: ControllerAccess>(service: &S, call: &Call) -> Result<
     if service.authorizer().is_none() {
         return Ok(rejected(call, ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker."));
     }
-    let filter = AclFilter::from_wire(
-        (request.resource_type_filter, request.resource_name_filter.as_deref(), request.pattern_type_filter),
-        (request.principal_filter.as_deref(), request.host_filter.as_deref()),
-        (request.operation, request.permission_type),
-    );
+    let filter = AclFilter::from_wire(WireFilter {
+        resource_type: request.resource_type_filter,
+        resource_name: request.resource_name_filter.as_deref(),
+        pattern: request.pattern_type_filter,
+        principal: request.principal_filter.as_deref(),
+        host: request.host_filter.as_deref(),
+        operation: request.operation,
+        permission: request.permission_type,
+    });
     let filter = match filter {
         Ok(filter) => filter,
         Err(error) => return Ok(rejected(call, ErrorCode::InvalidRequest, error.to_string())),
