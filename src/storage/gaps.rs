@@ -137,7 +137,8 @@ impl<'a> GapDetector<'a> {
     pub fn judge(&mut self, gap: &Range<Offset>) -> Result<GapVerdict, StorageError> {
         // Retention has overtaken the reader.
         let Some(&segment) = self.logs.range(..=gap.start).next_back() else { return Ok(EXPLAINED) };
-        if self.is_being_cleaned {
+        let is_never_cleaned = self.state.policy == CleanupPolicy::Delete && !self.state.is_compacted();
+        if self.is_being_cleaned && !(is_never_cleaned && self.state.directory == State::Clean) {
             return Ok(ALL_EXPLAINED);
         }
         let is_inside = self.logs.range(gap.start.next()..).next().is_none_or(|next| *next > gap.end);
@@ -164,9 +165,10 @@ impl<'a> GapDetector<'a> {
             return Ok(GapVerdict::Explained { until });
         }
         // The cleaner's checkpoint is written after its segments.
-        let may_have_crashed = self.state.is_compacted() && self.state.directory == State::Unclean;
+        let may_be_outdated =
+            self.state.is_compacted() && matches!(self.state.directory, State::Unclean | State::Running);
         let is_undecided = self.state.policy == CleanupPolicy::Unknown && signs > 0;
-        Ok(lost(if may_have_crashed || is_undecided { DamageKind::Possible } else { DamageKind::Missing }))
+        Ok(lost(if may_be_outdated || is_undecided { DamageKind::Possible } else { DamageKind::Missing }))
     }
 
     /// A segment in the gap whose time index shows that it had records.
@@ -190,12 +192,10 @@ impl<'a> GapDetector<'a> {
         Ok(None)
     }
 
-    /// The cleaner point limits the gaps only of a stopped, single node: a follower replicates its leader's.
+    /// The cleaner point limits the gaps only of a single node: a follower replicates its leader's.
     fn is_beyond_cleaner_point(&self, gap: &Range<Offset>) -> bool {
         let CompactionState { cleaner_point, directory, is_single_node, .. } = self.state;
-        is_single_node
-            && matches!(directory, State::Clean | State::Unclean)
-            && cleaner_point.is_none_or(|point| point < gap.end)
+        is_single_node && directory != State::Copy && cleaner_point.is_none_or(|point| point < gap.end)
     }
 
     /// A backup sets the cleaner point of a compacted log to 0.

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_storage::gaps::shows_compaction;
+use klamm_storage::gaps::{is_filler, shows_compaction};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::producer_snapshot::{self, SnapshotEntry};
 use klamm_storage::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
@@ -193,12 +193,16 @@ impl LogReader {
         Ok(fits(self.segment_end(*previous)?.next) && self.differ_at_base(previous, segment)?)
     }
 
-    /// Whether both segments have the base offset of the later one, in different batches.
+    /// Whether both segments have the base offset of the later one, in different batches. An empty batch from recovery
+    /// does not count, because the earlier file may have been restored since.
     fn differ_at_base(&self, earlier: &SegmentFile, later: &SegmentFile) -> Result<bool, StorageError> {
         let header =
             |segment| Ok::<_, StorageError>(self.header_at(segment, later.base)?.and_then(|it| it.header));
         Ok(header(earlier)?.zip(header(later)?).is_some_and(|(one, other)| {
-            other.base_offset == later.base && one.base_offset <= later.base && one.crc != other.crc
+            other.base_offset == later.base
+                && one.base_offset <= later.base
+                && one.crc != other.crc
+                && !is_filler(&other)
         }))
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_coordinator::transactions::{Request, Response};
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
 use klamm_protocol::{ErrorCode, Str};
-use klamm_storage::StorageError;
+use klamm_storage::{Checkpoint, StorageError};
 use klamm_types::Boxed;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
@@ -92,6 +92,8 @@ fn flush_all(core: &Core) -> Result<(), StorageError> {
     let flushed = partitions.iter().try_for_each(|partition| partition.flush());
     core.failures.check_if_changed();
     flushed?;
+    // Otherwise recovery after a kill would take damage to these records for a torn write, and reuse their offsets.
+    housekeeping::checkpoint(core, Checkpoint::RecoveryPoint);
     // Logs in a failed directory are skipped without an error above.
     let failure = core.directories.all().iter().find_map(|directory| directory.health().failure());
     failure.map_or(Ok(()), |offline| Err(offline.clone().into()))

@@ -274,7 +274,7 @@ fn flush_if_due(partition: &Partition, now_ms: i64) {
     }
 }
 
-fn checkpoint(core: &Core, kind: Checkpoint) {
+pub(crate) fn checkpoint(core: &Core, kind: Checkpoint) {
     if core.partitions.context().take_touched(kind) {
         core.partitions.with_checkpoints(None, |points| core.directories.write_checkpoint(kind, &points));
     }

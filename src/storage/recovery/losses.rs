@@ -194,9 +194,11 @@ fn skips_lost_offsets(loader: &LogLoader<'_>, loaded: &LoadedLog) -> bool {
     end.max(loaded.log_start_offset) < hints.recovery_point && is_plausible && loader.is_sole_log()
 }
 
-/// Whether recovery truncated a partial batch from the last segment.
-fn has_torn_tail(loaded: &LoadedLog) -> bool {
-    loaded.recovered.bytes_truncated > 0 && loaded.recovered.segments_dropped == 0
+/// Whether recovery truncated a partial batch from the last segment, and no synced batch is known to have followed it.
+fn has_torn_tail(loaded: &LoadedLog, synced: Offset) -> bool {
+    loaded.torn_end.is_none_or(|end| end >= synced)
+        && loaded.recovered.bytes_truncated > 0
+        && loaded.recovered.segments_dropped == 0
 }
 
 /// Ends a recovered log so that later records are read correctly.
@@ -218,7 +220,7 @@ pub(super) fn complete_end(
         return roll_with(loader, loaded, end..end, &markers);
     }
     let markers = transactions::lost_markers(loader, loaded)?;
-    let is_filled = has_torn_tail(loaded) && markers.unknown.is_empty();
+    let is_filled = has_torn_tail(loaded, synced) && markers.unknown.is_empty();
     log_missing_end(loader, loaded, files, is_filled);
     if is_filled {
         return roll_with(loader, loaded, end..synced, &markers.proven);

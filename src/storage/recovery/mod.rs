@@ -96,6 +96,8 @@ pub(super) struct LoadedLog {
     pub(super) losses: KnownLosses,
     /// The entries that the last recovered segment's transaction index had beyond its last batch.
     lost_aborts: Vec<AbortedTransaction>,
+    /// The offset after the batch at which the last recovered segment was truncated, if known.
+    torn_end: Option<Offset>,
 }
 
 pub(super) fn load(
@@ -136,6 +138,7 @@ pub(super) fn load(
         mirror: files.has_mirror.then(|| MirrorCheckpoint::load(location)).transpose()?,
         losses: KnownLosses::default(),
         lost_aborts: Vec::new(),
+        torn_end: None,
     };
     loaded.producers.set_forget_offset(loaded.mirror.map_or(Offset::UNKNOWN, |it| it.producers_from));
     let outcomes = OnceCell::new();
@@ -369,6 +372,7 @@ impl LogLoader<'_> {
         recovered.bytes_truncated += found.bytes_truncated;
         loaded.log_end_offset = found.next_offset;
         loaded.lost_aborts = found.lost_aborts;
+        loaded.torn_end = found.torn_end;
         Ok(found.error)
     }
 

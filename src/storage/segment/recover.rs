@@ -53,6 +53,8 @@ impl RecoveryRules {
 pub(crate) struct RecoveredSegment {
     pub(crate) next_offset: Offset,
     pub(crate) bytes_truncated: u64,
+    /// The offset after the first truncated batch, if its header tells.
+    pub(crate) torn_end: Option<Offset>,
     pub(crate) error: Option<String>,
     /// The entries of the old transaction index whose markers would follow the last batch.
     pub(crate) lost_aborts: Vec<AbortedTransaction>,
@@ -117,6 +119,7 @@ impl Segment {
             return Ok(RecoveredSegment {
                 next_offset: self.base,
                 bytes_truncated: 0,
+                torn_end: None,
                 error: None,
                 lost_aborts,
             });
@@ -155,6 +158,7 @@ impl Segment {
         );
         self.transactions = OnceCell::from(self.replace_transaction_index(location, aborted)?);
         let bytes_truncated = self.size - position;
+        let torn_end = self.claimed_end(location, position, next_offset)?;
         if bytes_truncated > 0 {
             self.size = position;
             let path = location.file(self.base, Suffix::Log);
@@ -163,7 +167,23 @@ impl Segment {
         self.largest = Cell::new(Some(marks.largest));
         self.offset_index = OnceCell::from(offsets);
         self.time_index = OnceCell::from(times);
-        Ok(RecoveredSegment { next_offset, bytes_truncated, error, lost_aborts: old_aborted })
+        Ok(RecoveredSegment { next_offset, bytes_truncated, torn_end, error, lost_aborts: old_aborted })
+    }
+
+    /// Where the invalid batch at `position` would end, if it begins with the offset `expected`.
+    fn claimed_end(
+        &self,
+        location: &LogLocation,
+        position: u64,
+        expected: Offset,
+    ) -> Result<Option<Offset>, StorageError> {
+        // A header, up to its last offset delta.
+        let mut start = [0; 27];
+        let read = self.log_file(location)?.read_at(&mut start, position);
+        let filled = read.map_err(|error| self.read_error(location, error))?;
+        let is_header = filled == start.len() && start.starts_with(&expected.0.to_be_bytes());
+        let delta = start.last_chunk().filter(|_| is_header).map(|bytes| i32::from_be_bytes(*bytes));
+        Ok(delta.map(|delta| expected.next() + i64::from(delta)))
     }
 
     fn replace_transaction_index(

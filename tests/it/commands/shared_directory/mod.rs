@@ -5,6 +5,7 @@ mod defaults;
 mod failures;
 mod housekeeping;
 mod links;
+mod losses;
 mod renames;
 mod running_writers;
 mod stress;

@@ -154,3 +154,37 @@ fn a_repair_names_a_broken_link_and_leaves_its_directory() {
     );
     assert!(path.is_symlink() && files_of(&directory) == before);
 }
+
+/// The topic `t` with one batch for each of four records.
+fn four_batches(configs: &str) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    on(dir.path(), format!("topics create t {configs}").trim_end(), "").succeeded();
+    for number in 1..=4 {
+        on(dir.path(), "produce t -K:", &format!("k{number}:v{number}\n")).succeeded();
+    }
+    dir
+}
+
+#[test]
+fn a_truncated_segment_is_reported_unless_only_its_last_batch_is_torn_and_can_be_put_back() {
+    for (removed_bytes, code) in [(180, 3), (5, 0)] {
+        let dir = four_batches("");
+        let file = dir.path().join(segment(0, "log"));
+        let saved = fs::read(&file).unwrap();
+        fs::write(&file, &saved[..saved.len() - removed_bytes]).unwrap();
+        assert!(on(dir.path(), "produce t", "new\n").err.contains("missing"));
+        assert_eq!(on(dir.path(), "consume t -e", "").code, Some(code));
+        fs::write(&file, saved).unwrap();
+        assert_eq!(on(dir.path(), "consume t -e", "").succeeded(), "v1\nv2\nv3\nv4\nnew\n");
+    }
+}
+
+#[test]
+fn a_stray_file_of_the_cleaner_excuses_no_gap_in_a_log_that_is_not_compacted() {
+    let dir = four_batches("--config segment.ms=1");
+    for suffix in ["log", "index", "timeindex"] {
+        fs::remove_file(dir.path().join(format!("t-0/{:020}.{suffix}", 1))).unwrap();
+    }
+    fs::write(dir.path().join(segment(0, "log.cleaned")), "").unwrap();
+    assert!(on(dir.path(), "consume t -e", "").failed(3).contains("missing"));
+}
