@@ -110,6 +110,9 @@ impl Defaults<'_> {
 
     /// What `serve` records.
     fn of_serve(&self, config: &BrokerConfig, known: &RecordedDefaults) -> RecordedDefaults {
+        // The user may have forgotten `--config`. A missing retention is harmless, since commands then apply none.
+        let missing = known.missing_from(&self.effective(config));
+        let may_be_mistaken = missing.iter().any(|setting| !setting.starts_with("log.retention."));
         RecordedDefaults {
             settings: config.settings_to_record(),
             has_builtin_retention: if self.is_foreign {
@@ -117,7 +120,7 @@ impl Defaults<'_> {
             } else {
                 known.has_builtin_retention
             },
-            is_complete: !self.is_foreign || self.is_backup || config.has_file(),
+            is_complete: !may_be_mistaken && (!self.is_foreign || self.is_backup || config.has_file()),
         }
     }
 

@@ -217,3 +217,15 @@ fn defaults_from_before_a_run_of_kafka_are_not_applied() {
     }
     assert!(!records.is_empty() && dir.output_of("consume trimmed -e", "") == records);
 }
+
+#[test]
+fn commands_do_not_apply_the_defaults_of_a_start_that_lacked_its_settings() {
+    let dir = Dir::new();
+    let mut server = dir.serve("--set log.cleanup.policy=compact");
+    dir.output_of("topics create state --config retention.ms=1d", "");
+    dir.output_of("produce state -k key --timestamp -3d", "kept\n");
+    server.stop_with(Signal::SIGTERM);
+    dir.serve("--set log.initial.task.delay.ms=3600000").stop_with(Signal::SIGTERM);
+    assert!(write_elsewhere(&dir).contains("commands apply no retention or compaction to state"));
+    assert_eq!(versions(&dir), 1);
+}
