@@ -53,6 +53,8 @@ pub enum PartitionEvent<'a> {
     Recopied(MissedTombstones),
     /// Copying it from its start takes longer than the source keeps tombstones and markers.
     SlowPass,
+    /// The source skips records from this offset on, although its topic is not compacted.
+    UnexplainedHole(i64),
 }
 
 /// Offsets at which the copy has records that the source no longer has.

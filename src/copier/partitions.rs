@@ -34,6 +34,7 @@ pub(super) struct Partition {
     /// How often it has begun again since it last caught up.
     pub(super) recopies: u32,
     pub(super) has_warned_of_slow_pass: bool,
+    pub(super) has_warned_of_hole: bool,
     /// The target's start, and its end.
     copied: Option<Bounds>,
     /// Whether the source has confirmed that it continues the copy.
@@ -64,6 +65,7 @@ impl Partition {
             first_pass: TombstoneWatch::default(),
             recopies: 0,
             has_warned_of_slow_pass: false,
+            has_warned_of_hole: false,
             copied: None,
             is_verified: false,
             first_offset: None,

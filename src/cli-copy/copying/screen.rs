@@ -193,6 +193,14 @@ fn message_of(event: PartitionEvent<'_>) -> (Level, String) {
             "copying it takes longer than its delete.retention.ms, so if the source compacts it meanwhile, the copy may keep \
              deleted keys and aborted records; check it with 'klamm verify --against'".to_owned(),
         ),
+        PartitionEvent::UnexplainedHole(offset) => (
+            Level::Warning,
+            format!(
+                "records are missing in the source at offset {offset}. Unless the topic was compacted earlier, they are lost, \
+                 and a transaction whose marker was among them may end differently in the copy; run 'klamm verify' on the \
+                 source's log directory, and copy the topic again after a repair"
+            ),
+        ),
         PartitionEvent::Recopied(cause) => (
             Level::Warning,
             format!(

@@ -108,6 +108,11 @@ impl Engine<'_> {
                 if progress.is_slow_pass && !std::mem::replace(&mut partition.has_warned_of_slow_pass, true) {
                     self.observer.event(Event::Partition(name, PartitionEvent::SlowPass));
                 }
+                if let Some(offset) = progress.unexplained_hole
+                    && !std::mem::replace(&mut partition.has_warned_of_hole, true)
+                {
+                    self.observer.event(Event::Partition(name, PartitionEvent::UnexplainedHole(offset)));
+                }
                 if had_warned && !partition.has_warned {
                     self.observer.event(Event::Partition(name, PartitionEvent::Resumed));
                 }

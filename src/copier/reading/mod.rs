@@ -41,6 +41,8 @@ pub(super) struct Progress {
     pub(super) last_timestamp_ms: Option<i64>,
     /// See [`TombstoneWatch::is_slow_pass`].
     pub(super) is_slow_pass: bool,
+    /// The first offset that the source skipped although its topic is not compacted.
+    pub(super) unexplained_hole: Option<i64>,
 }
 
 /// How a partition is to be read.
@@ -76,6 +78,9 @@ pub(super) struct Reading {
     follows_start: bool,
     tombstones: TombstoneWatch,
     is_slow_pass: bool,
+    /// Whether every offset between the source's start and end should have a batch.
+    is_contiguous: bool,
+    unexplained_hole: Option<i64>,
 }
 
 /// The new batches in a read.
@@ -94,6 +99,7 @@ impl Reading {
     pub(super) fn new(partition: TopicPartition, topic: &Topic, plan: Plan, options: &Options) -> Self {
         let Plan { position, bounds, first_offset, mut tombstones } = plan;
         let is_compacted = topic.setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+        let may_be_compacted = is_compacted || topic.settings.is_none();
         let retention_ms =
             topic.delete_retention_ms().min(position.earlier_delete_retention_ms.unwrap_or(i64::MAX));
         // Only compaction leaves holes, whatever the topic's policy is now.
@@ -112,10 +118,13 @@ impl Reading {
             is_verified: position.last.is_none_or(|last| last.base_offset < bounds.start),
             is_continued: false,
             reported_end: None,
-            may_be_compacted: is_compacted || topic.settings.is_none(),
+            may_be_compacted,
             follows_start: options.follows_start,
             tombstones,
             is_slow_pass: false,
+            // A backup reports its own losses.
+            is_contiguous: options.source_compacts && !may_be_compacted,
+            unexplained_hole: None,
         }
     }
 
@@ -263,6 +272,9 @@ impl Reading {
     /// The step that ends the reading, if tombstones or markers may have been in `hole`.
     fn check_hole(&mut self, hole: std::ops::Range<i64>, now_ms: i64) -> Option<Step> {
         self.is_slow_pass |= self.tombstones.is_slow_pass(hole.end, now_ms);
+        if self.is_contiguous {
+            self.unexplained_hole.get_or_insert(hole.start);
+        }
         let step = || Step::MissedTombstones { offset: hole.start, gap: self.gap_before(hole.start) };
         self.tombstones.may_have_missed(hole.end, now_ms).then(step)
     }
@@ -338,6 +350,7 @@ impl Reading {
             records: accepted.records,
             last_timestamp_ms,
             is_slow_pass: self.is_slow_pass,
+            unexplained_hole: self.unexplained_hole,
         }))
     }
 }

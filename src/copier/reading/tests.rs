@@ -122,3 +122,12 @@ fn overlapping_batches_are_rejected() {
             .contains("out of order")
     );
 }
+
+#[test]
+fn a_hole_is_reported_only_where_compaction_does_not_explain_it() {
+    for (is_contiguous, expected) in [(true, Some(2)), (false, None)] {
+        let mut reading = Reading { is_contiguous, ..reading(None, None, Bounds { start: 0, end: 6 }) };
+        let step = take(&mut reading, &[&batch(0, 0, "ab"), &batch(5, 0, "c")], 6);
+        assert!(matches!(&step, Some(Step::Progress(it)) if it.unexplained_hole == expected), "{step:?}");
+    }
+}
