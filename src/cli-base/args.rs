@@ -24,7 +24,7 @@ use crate::providers;
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
 
 /// A shorter `--timeout`, as for `verify --against` without waiting for a mirror, would give up on a healthy broker.
-const UNRESPONSIVE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+pub const UNRESPONSIVE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// Help heading of the connection flags.
 pub const CONNECTION_HEADING: &str = "Connection";

@@ -239,6 +239,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         every: args.commit_every,
         timeout: config.producer.transaction_timeout(),
         delivery_timeout: config.producer.delivery_timeout,
+        begin_timeout: config.producer.leader_timeout,
     });
     let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
     let tally = auditor.as_ref().map(Auditor::tally);

@@ -5,7 +5,9 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::anyhow;
+use klamm_cli_base::args::UNRESPONSIVE_TIMEOUT_MIN;
 use klamm_cli_base::denial::explain;
+use klamm_cli_base::exit::Exit;
 use klamm_client::admin::LogDir;
 use klamm_client::{Bootstrap, Cluster, TransactionError};
 use klamm_protocol::ErrorCode;
@@ -57,6 +59,8 @@ pub(super) struct TransactionOptions {
     pub(super) timeout: Duration,
     /// `delivery.timeout.ms`.
     pub(super) delivery_timeout: Duration,
+    /// `--timeout`, if given. It limits the wait for the first transaction.
+    pub(super) begin_timeout: Option<Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -81,13 +85,21 @@ impl TransactionState {
 impl Run<'_> {
     /// Begins a transaction, if the producer is transactional.
     pub(super) fn begin(&mut self) -> anyhow::Result<()> {
-        if self.feed.commits.is_some() {
+        if let Some(commits) = self.feed.commits {
             let is_directory = matches!(self.cluster.bootstrap(), Bootstrap::Dial(_));
+            let limit = commits.begin_timeout.filter(|_| !is_directory && self.open.committed == 0);
+            let timeout = limit.unwrap_or_default().max(UNRESPONSIVE_TIMEOUT_MIN);
             let begun = self.runtime.block_on(async {
                 tokio::select! {
                     biased;
                     begun = self.producer.begin() => Ok(begun),
                     () = full_disk(&self.cluster), if is_directory => Err(anyhow!(DISK_FULL)),
+                    () = self.interrupt.reached(1), if self.open.committed == 0 => Err(Exit::Interrupted.into()),
+                    () = self.clock.wait(timeout), if limit.is_some() => Err(anyhow!(
+                        "the transaction coordinator has not begun a transaction within {} (--timeout); check the \
+                         cluster with 'klamm check'",
+                        print_duration(timeout)
+                    )),
                 }
             })?;
             begun.map_err(|error| self.explain(error))?;
