@@ -51,7 +51,9 @@ pub use config::{
     OffsetReset, ProducerOptions,
 };
 pub use connection_check::{ConnectionCheck, FailedStep, PassedStep, ReachedBroker, Step};
-pub use consumer::{Assignment, ConsumeError, Consumer, ConsumerEvent, Fetched, ReadState, up_convert};
+pub use consumer::{
+    Assignment, ConsumeError, Consumer, ConsumerEvent, Fetched, ReadState, TransactionWait, up_convert,
+};
 pub use controller::ControllerResponse;
 pub use coordinator::{Coordinator, group_coordinator_at};
 pub use error::{BrokerError, ClientError};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, up_convert};
+use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, TransactionWait, up_convert};
 use klamm_log_reader::{LogCursor, LogReader, LogTransactions, TransactionOutcome};
 use klamm_record::{BatchHeader, batches};
 use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
@@ -27,7 +27,7 @@ pub struct PartitionReader {
     read_bytes: usize,
     transactions: LogTransactions,
     /// The open transaction at which the last read stopped.
-    blocked: Option<Blocked>,
+    transaction_wait: TransactionWait,
     /// What has been left out so far.
     skipped: SkippedOffsets,
     stage: Stage,
@@ -37,16 +37,6 @@ pub struct PartitionReader {
     is_of_whole_topic: bool,
     /// Whether a corrupt batch is a notice instead of the end of the partition.
     skips_corrupt: bool,
-}
-
-/// How long a transaction may hold up a following reader before that is worth a warning, if its writer may be alive.
-const TRANSACTION_PATIENCE_MS: i64 = 30_000;
-
-#[derive(Debug, Clone, Copy)]
-struct Blocked {
-    offset: Offset,
-    since_ms: i64,
-    has_warned: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,7 +76,7 @@ impl PartitionReader {
             position: assignment.start,
             read_bytes,
             assignment,
-            blocked: None,
+            transaction_wait: TransactionWait::default(),
             skipped: SkippedOffsets::default(),
             stage: Stage::Opened,
             notices: VecDeque::new(),
@@ -359,16 +349,11 @@ impl PartitionReader {
     fn note_open_transaction(&mut self, header: &BatchHeader) {
         let offset = header.base_offset;
         let now_ms = SystemClock::new().now_ms();
-        let first_seen = Blocked { offset, since_ms: now_ms, has_warned: false };
-        let mut blocked = self.blocked.filter(|blocked| blocked.offset == offset).unwrap_or(first_seen);
-        let is_stuck =
-            || now_ms - blocked.since_ms >= TRANSACTION_PATIENCE_MS || !self.log.is_in_use().unwrap_or(true);
-        if !blocked.has_warned && (self.assignment.end.is_some() || is_stuck()) {
-            blocked.has_warned = true;
+        let is_futile = || self.assignment.end.is_some() || !self.log.is_in_use().unwrap_or(true);
+        if self.transaction_wait.is_due(offset.0, now_ms, is_futile) {
             let text = open_transaction(offset.0, &directory_flag(self.directory.path()));
             self.notices.push_back(Finding::new(Severity::Warning, text));
         }
-        self.blocked = Some(blocked);
     }
 
     /// Whether the partition directory is gone or belongs to a recreated topic.

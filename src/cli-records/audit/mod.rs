@@ -144,7 +144,10 @@ async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -
         match event {
             ConsumerEvent::Data(fetched) => invalid += take(&mut ledger, &fetched)?,
             // A read with an end offset is never restarted or delayed.
-            ConsumerEvent::Ended(_) | ConsumerEvent::TopicRecreated { .. } | ConsumerEvent::Delayed(..) => {}
+            ConsumerEvent::Ended(_)
+            | ConsumerEvent::TopicRecreated { .. }
+            | ConsumerEvent::Delayed(..)
+            | ConsumerEvent::Blocked(..) => {}
             ConsumerEvent::PositionReset { partition, from, to } => output.warn(format_args!(
                 "{partition}: the counts at offsets {from}-{} are already deleted",
                 to.saturating_sub(1)

@@ -173,7 +173,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             );
             let work = Processor {
                 plan,
-                notices: Notices::new(&config.client, Some(&args.group)),
+                notices: Notices::new(&config.client, Some(&args.group), args.connection.target_flag()),
                 clock: Arc::clone(&cluster.options().clock),
                 config,
                 cluster,

@@ -14,7 +14,6 @@ use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::format::input::{Splitter, Take};
 use klamm_cli_base::format::seconds_warning;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::transactions::hidden;
 use klamm_client::{
     Backoff, ClientConfig, ClientError, Cluster, Committed, Consumer, ConsumerEvent, Group, Membership,
     MembershipEvent, NewRecord, Producer, Subscription, TopicHandle, TransactionError,
@@ -278,7 +277,7 @@ impl Processor<'_> {
                 self.state.has_warned = false;
                 for start in starts {
                     if let Some(offset) = start.hidden_from {
-                        self.output.warn(hidden::warning(&start.partition, offset, &self.plan.target));
+                        self.notices.hidden(&start.partition, offset, self.output);
                     }
                     self.state.assigned.add(start);
                 }

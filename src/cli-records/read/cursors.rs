@@ -41,6 +41,7 @@ impl Cursors {
                 self.0.insert(partition, None);
             }
             ConsumerEvent::Delayed(..)
+            | ConsumerEvent::Blocked(..)
             | ConsumerEvent::Warning(..)
             | ConsumerEvent::Damage(..)
             | ConsumerEvent::Failure(..) => {}

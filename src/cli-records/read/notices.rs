@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::transactions::hidden;
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, ClientOptions, ConsumeError, ConsumerEvent, Fetched};
 use klamm_protocol::ErrorCode;
@@ -18,6 +19,8 @@ pub(crate) struct Notices {
     /// Identifies the principal in authorization errors.
     client: ClientOptions,
     group: Option<String>,
+    /// The `-b` or `-d` flag for suggested commands.
+    target: String,
     /// Topics that have been reported as deleted.
     gone: BTreeSet<TopicName>,
     /// Partitions that have reported the current outage of all brokers.
@@ -27,10 +30,11 @@ pub(crate) struct Notices {
 }
 
 impl Notices {
-    pub(crate) fn new(client: &ClientOptions, group: Option<&str>) -> Self {
+    pub(crate) fn new(client: &ClientOptions, group: Option<&str>, target: String) -> Self {
         Self {
             client: client.clone(),
             group: group.map(str::to_owned),
+            target,
             gone: BTreeSet::new(),
             unreachable: BTreeSet::new(),
             has_failed: false,
@@ -54,6 +58,7 @@ impl Notices {
                 self.recreated(partition, *topic_id, output);
             }
             ConsumerEvent::Delayed(partition, error) => self.delayed(partition, error, output),
+            ConsumerEvent::Blocked(partition, offset) => self.hidden(partition, *offset, output),
             ConsumerEvent::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
             ConsumerEvent::Damage(partition, text) => {
                 self.has_damage = true;
@@ -65,6 +70,11 @@ impl Notices {
             }
             ConsumerEvent::Failed(partition, error) => self.failed(partition, error, output),
         }
+    }
+
+    /// Reports that an open transaction hides the records from `offset` on.
+    pub(crate) fn hidden(&self, partition: &TopicPartition, offset: i64, output: &mut Output) {
+        output.warn(hidden::warning(partition, offset, &self.target));
     }
 
     /// Records a failure that the caller has already printed.

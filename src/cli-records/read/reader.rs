@@ -9,7 +9,6 @@ use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::transactions::hidden;
 use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched};
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition};
 
@@ -34,8 +33,6 @@ pub(crate) struct Reader<'a> {
     idle_since: Duration,
     /// Partitions that were offline at startup and are not read.
     pub(super) skipped: Vec<TopicPartition>,
-    /// The flag that selects the same source for another command.
-    target: String,
 }
 
 pub(super) enum Next {
@@ -62,7 +59,7 @@ impl Reader<'_> {
         let clock: Arc<dyn Clock> = SystemClock::new();
         let runtime = Runtime::new(2)?;
         let _inside = runtime.enter();
-        let notices = Notices::new(&config.client, None);
+        let notices = Notices::new(&config.client, None, connection.target_flag());
         let source = match connection.target()? {
             Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
             Target::Dir(dir) => {
@@ -81,7 +78,6 @@ impl Reader<'_> {
             idle_since: clock.elapsed(),
             clock,
             skipped: Vec::new(),
-            target: connection.target_flag(),
         };
         let outcome = work(&mut reader);
         let flushed = reader.output.flush_all();
@@ -144,7 +140,7 @@ impl Reader<'_> {
 
     fn warn_of_hidden(&mut self, spans: &[Span], range: &Range) {
         for span in spans.iter().filter(|span| span.has_hidden_records && range.may_reach(span.latest)) {
-            self.output.warn(hidden::warning(&span.partition, span.latest, &self.target));
+            self.notices.hidden(&span.partition, span.latest, self.output);
         }
     }
 

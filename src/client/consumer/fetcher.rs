@@ -233,6 +233,11 @@ async fn handle_partition(
         IsolationLevel::ReadCommitted if data.last_stable_offset >= 0 => data.last_stable_offset,
         _ => data.high_watermark,
     };
+    if (shown..data.high_watermark).contains(&state.position)
+        && state.transaction_wait.is_due(shown, context.cluster.clock().now_ms(), || false)
+    {
+        emit(context, ConsumerEvent::Blocked(state.assignment.partition.clone(), shown)).await?;
+    }
     let (fetched, damage) = take_batches(context, &mut state, data);
     let is_empty_fetch = fetched.is_none() && is_response_empty;
     if let Some(fetched) = fetched {

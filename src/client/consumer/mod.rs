@@ -19,6 +19,7 @@ mod router;
 mod skipping;
 #[cfg(test)]
 mod tests;
+mod transaction_wait;
 mod validation;
 
 use std::time::Duration;
@@ -30,6 +31,7 @@ use klamm_types::{TopicPartition, Uuid, print_duration, task};
 pub use legacy::up_convert;
 use thiserror::Error;
 use tokio::sync::mpsc;
+pub use transaction_wait::TransactionWait;
 
 use crate::cluster::Cluster;
 use crate::config::ConsumerOptions;
@@ -73,6 +75,8 @@ pub enum ConsumerEvent {
     },
     /// A partition is temporarily unreadable and is being retried. Sent only with [`ConsumerOptions::retries_forever`].
     Delayed(TopicPartition, ClientError),
+    /// An open transaction has long hidden the records from this offset on.
+    Blocked(TopicPartition, i64),
     /// An anomaly in a log directory; reading continues.
     Warning(TopicPartition, String),
     /// Records in a log directory are corrupt or missing; reading continues after them.

@@ -7,6 +7,7 @@ use klamm_types::{BrokerId, Uuid};
 
 use super::Assignment;
 use super::epoch_history::EpochHistory;
+use super::transaction_wait::TransactionWait;
 use crate::error::ClientError;
 
 /// After this many consecutive failures, a lower leader epoch is no longer attributed to stale metadata.
@@ -46,6 +47,7 @@ pub(super) struct PartitionState {
     pub(super) bytes_max: i32,
     /// Consecutive responses that contained only part of a batch.
     pub(super) partial_responses: u32,
+    pub(super) transaction_wait: TransactionWait,
 }
 
 /// How a topic in the metadata relates to the one being read under the same name.
@@ -78,6 +80,7 @@ impl PartitionState {
             empty_since: Duration::ZERO,
             bytes_max,
             partial_responses: 0,
+            transaction_wait: TransactionWait::default(),
         }
     }
 

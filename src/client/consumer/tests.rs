@@ -128,6 +128,7 @@ async fn read_assigned(
                 });
                 let _ = read.unwrap();
             }
+            ConsumerEvent::Blocked(_, offset) => events.push(format!("blocked at {offset}")),
             ConsumerEvent::Ended(_) => events.push("ended".to_owned()),
             ConsumerEvent::PositionReset { from, to, .. } => events.push(format!("{from}->{to}")),
             ConsumerEvent::TopicRecreated { topic_id, .. } => {

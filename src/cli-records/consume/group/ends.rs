@@ -44,7 +44,7 @@ impl Member<'_> {
         let partitions = self.positions.partitions();
         let isolation = self.config.consumer.isolation;
         for (partition, offset) in self.runtime.block_on(hidden::now(&self.cluster, &partitions, isolation)) {
-            self.output.warn(hidden::warning(&partition, offset, &self.target));
+            self.notices.hidden(&partition, offset, self.output);
         }
     }
 
@@ -57,7 +57,7 @@ impl Member<'_> {
         let written = self.runtime.block_on(HighWatermarks::of(&self.cluster, partitions, isolation));
         let ends = self.runtime.block_on(offsets::at(&self.cluster, partitions, LATEST, isolation))?;
         for (partition, offset) in written.hidden(&ends) {
-            self.output.warn(hidden::warning(&partition, offset, &self.target));
+            self.notices.hidden(&partition, offset, self.output);
         }
         Ok(ends)
     }

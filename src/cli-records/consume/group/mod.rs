@@ -97,7 +97,7 @@ fn run_member(
     let commit_from = clock.elapsed() + config.group.commit_interval;
     let mut member = Member {
         runtime,
-        notices: Notices::new(&config.client, Some(group.id())),
+        notices: Notices::new(&config.client, Some(group.id()), args.connection.target_flag()),
         retries_forever: session.retries_forever,
         cluster,
         group,
@@ -106,7 +106,6 @@ fn run_member(
         config,
         commit,
         ends: args.exit,
-        target: args.connection.target_flag(),
         idle: args.idle,
         idle_since: clock.elapsed(),
         positions: Positions::default(),
@@ -150,8 +149,6 @@ struct Member<'a> {
     config: ClientConfig,
     commit: CommitWhen,
     ends: bool,
-    /// The `-b` or `-d` flag, for the commands that messages suggest.
-    target: String,
     idle: Option<Duration>,
     /// When the last event arrived.
     idle_since: Duration,
@@ -184,7 +181,7 @@ impl Member<'_> {
             match next {
                 Next::Event(event) => self.handle_rebalance(event)?,
                 Next::ConsumerEvent(event) => {
-                    if !matches!(event, ConsumerEvent::Delayed(..)) {
+                    if !matches!(event, ConsumerEvent::Delayed(..) | ConsumerEvent::Blocked(..)) {
                         self.idle_since = self.clock.elapsed();
                     }
                     self.take(event, sink)?;
