@@ -166,7 +166,7 @@ impl Scope<'_> {
         match kind {
             _ if field.key.is_some() => writer.integer(5, Type::Message as i32),
             _ if field.group.is_some() || self.symbols.is_group(self.id, field) => {
-                writer.integer(5, Type::Group as i32)
+                writer.integer(5, Type::Group as i32);
             }
             Type::Message if target.is_none() => {}
             kind => writer.integer(5, kind as i32),
