@@ -81,7 +81,11 @@ async fn fetch(client: &mut Client, require_stable: bool) -> (i64, &'static str)
     };
     let request = OffsetFetchRequest { groups: vec![group], require_stable, ..OffsetFetchRequest::default() };
     let response = client.call(9, &request).await;
-    let partition = &response.groups[0].topics[0].partitions[0];
+    let group = &response.groups[0];
+    if group.error_code != 0 {
+        return (-1, name_of(group.error_code));
+    }
+    let partition = &group.topics[0].partitions[0];
     (partition.committed_offset, name_of(partition.error_code))
 }
 
@@ -115,7 +119,7 @@ async fn pending_offsets_are_still_pending_after_a_restart() {
     let mut client = broker.connect();
     find(&mut client).await;
     eventually("the coordinator is loaded", async || {
-        fetch(&mut client, true).await.1 != "COORDINATOR_LOAD_IN_PROGRESS"
+        !fetch(&mut client, true).await.1.contains("COORDINATOR")
     })
     .await;
     assert_eq!(fetch(&mut client, true).await, (-1, "UNSTABLE_OFFSET_COMMIT"));
