@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_net::outgoing::{Connection, ConnectionError, Pending};
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
+use klamm_protocol::mirror::mark;
+use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_types::{BrokerId, TopicPartition, Uuid};
 
 use crate::cluster::{Channel, Cluster};
@@ -54,12 +55,21 @@ pub struct FetchOptions<'a> {
     pub isolation: IsolationLevel,
     /// `client.rack`.
     pub rack: &'a str,
+    /// Asks a klamm broker to fail with CORRUPT_MESSAGE instead of skipping lost offsets that may have had a marker.
+    pub is_copier: bool,
 }
 
 impl FetchOptions<'_> {
     /// Reads up to the high watermark, and waits for at most `wait` if there is nothing.
     pub fn new(wait: Duration, bytes_max: i32) -> Self {
-        Self { wait, bytes_min: 1, bytes_max, isolation: IsolationLevel::ReadUncommitted, rack: "" }
+        Self {
+            wait,
+            bytes_min: 1,
+            bytes_max,
+            isolation: IsolationLevel::ReadUncommitted,
+            rack: "",
+            is_copier: false,
+        }
     }
 }
 
@@ -117,7 +127,9 @@ pub(crate) fn start(
         partitions: positions.iter().map(partition).collect(),
         ..Default::default()
     });
+    let is_klamm = || connection.versions().range(ApiKey::WriteMirrorRecords).is_some();
     let request = FetchRequest {
+        unknown_tags: mark(options.is_copier && is_klamm()),
         max_wait_ms: i32::try_from(options.wait.as_millis()).unwrap_or(i32::MAX),
         min_bytes: options.bytes_min,
         max_bytes: options.bytes_max,

@@ -11,7 +11,8 @@ pub const FAMILY: &str = "mirror";
 /// Far above Kafka's own tags, which count from 0.
 const MARK_TAG: u32 = 32_000;
 
-/// The tagged fields of an offset: an empty one if a mirror has written it. In an OffsetFetch request, it asks for the marks.
+/// The tagged fields of an offset: an empty one if a mirror has written it. In an OffsetFetch request, it asks for the marks;
+/// in a Fetch request, it identifies the copier.
 pub fn mark(is_mirrored: bool) -> UnknownTags {
     let mut tags = UnknownTags::default();
     if is_mirrored {

@@ -149,6 +149,7 @@ fn start_fetch<'a>(
         bytes_max: options.fetch_bytes_max,
         isolation: options.isolation,
         rack: &options.rack,
+        is_copier: false,
     };
     Ok(fetch::start(connection, &positions, options, context.cluster.options().request_timeout)?)
 }

@@ -104,7 +104,8 @@ impl ClusterSource {
                 }
             })
             .collect();
-        let results = self.cluster.fetch(broker, &positions, FetchOptions::new(limits.wait, bytes_max)).await;
+        let options = FetchOptions { is_copier: true, ..FetchOptions::new(limits.wait, bytes_max) };
+        let results = self.cluster.fetch(broker, &positions, options).await;
         let results = results.map_err(|error| error.about(format_args!("the source's broker {broker}")))?;
         self.take_results(&open, results, outcomes).await;
         Ok(())

@@ -10,6 +10,15 @@ use super::{Isolation, Partition, PartitionError, ReadOutcome, ReadSpec};
 use crate::divergence::{Relation, relation};
 
 impl Partition {
+    /// Like [`Partition::read`], but fails where a copy would give a transaction another outcome.
+    pub fn read_for_copier(&self, spec: &ReadSpec) -> Result<ReadOutcome, PartitionError> {
+        let outcome = self.read(spec)?;
+        if !outcome.is_empty() {
+            self.lock().log.check_no_lost_marker(spec.from)?;
+        }
+        Ok(outcome)
+    }
+
     /// Reads the records that a consumer may see. Followers serve this too, unless `spec.leader_only`.
     pub fn read(&self, spec: &ReadSpec) -> Result<ReadOutcome, PartitionError> {
         let end = match spec.isolation {

@@ -20,6 +20,7 @@ use klamm_protocol::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
     NodeEndpoint, PartitionData,
 };
+use klamm_protocol::mirror::is_marked;
 use klamm_protocol::{DecodeError, ErrorCode, Records, Str};
 use klamm_replication::fetch_session::{FetchContext, Reader};
 use klamm_replication::{
@@ -84,6 +85,8 @@ struct Fetch {
     /// One for each item of the context.
     found: Vec<Result<Arc<Partition>, ErrorCode>>,
     isolation: Isolation,
+    /// The client is `klamm backup` or `klamm mirror`.
+    is_copier: bool,
     /// The follower's broker id and broker epoch.
     replica: Option<(i32, i64)>,
     /// The consumer's rack, if a preferred read replica may be chosen.
@@ -139,6 +142,7 @@ impl Fetch {
             } else {
                 Isolation::Uncommitted
             },
+            is_copier: is_marked(&request.unknown_tags),
             replica,
             rack,
             max_bytes,
@@ -196,6 +200,7 @@ impl Fetch {
                 };
                 read_for_replica(broker, partition, spec, &fetch, count)
             }
+            None if self.is_copier => partition.read_for_copier(&spec),
             None => partition.read(&spec),
         };
         let mut outcome = read.map_err(|error| {

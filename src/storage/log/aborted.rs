@@ -186,6 +186,37 @@ impl Log {
         Ok(found)
     }
 
+    /// Checks that a read from `from` does not skip a loss that has interrupted a transaction. This log withholds its
+    /// records, but in a copy the producer's next marker would decide them.
+    ///
+    /// # Errors
+    /// An I/O error, or such a transaction, if it has a batch in the last [`SCAN_AHEAD_BYTES`] before the loss.
+    pub fn check_no_lost_marker(&self, from: Offset) -> Result<(), StorageError> {
+        if from < self.local_log_start_offset() || !self.is_before_loss(from)? {
+            return Ok(());
+        }
+        let slot = self.segment_slot(from);
+        if self.segments[slot].find(&self.location, from)?.is_some() {
+            return Ok(());
+        }
+        let mut first = slot;
+        let mut bytes = self.segments[slot].size;
+        while first > 0 && bytes < SCAN_AHEAD_BYTES {
+            first -= 1;
+            bytes += self.segments[first].size;
+        }
+        let is_open_at_loss = |it: &InterruptedTransaction| {
+            (self.log_start_offset.next()..=from).contains(&it.offsets.end)
+                && it.next_batch.is_none_or(|next| next > from)
+        };
+        if !self.examine_losses(self.segments[first].base, from)?.iter().any(is_open_at_loss) {
+            return Ok(());
+        }
+        let why = "a transaction's marker may be lost, so backups and mirrors stop here";
+        let lost = from..self.segments[slot + 1].base;
+        Err(Damage::new(DamageKind::Missing, &self.location.dir, lost, why).into())
+    }
+
     /// Called before the log is truncated to `offset`.
     pub(super) fn forget_interruptions_from(&mut self, offset: Offset) {
         self.aborts = AbortChecks::below(self.aborts.opened_at.min(offset));

@@ -86,6 +86,59 @@ fn a_gap_with_fewer_offsets_than_open_transactions_has_the_partition_copied_agai
     assert_eq!(backup.values("old.1.t --uncommitted"), "aborted committed");
 }
 
+/// A stopped broker's directory, in which `write` has given each batch of `t` a segment, without that of offset `lost`.
+fn directory_without_segment(lost: i64, write: impl FnOnce(&Server)) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let source = Server::at(dir.path(), &[]);
+    at(&source, "topics create t --config segment.ms=1").succeeded();
+    write(&source);
+    source.stop();
+    assert!(dir.path().join(format!("t-0/{lost:020}.log")).exists());
+    for file in std::fs::read_dir(dir.path().join("t-0")).unwrap().map(Result::unwrap) {
+        if file.file_name().to_str().unwrap().starts_with(&format!("{lost:020}.")) {
+            std::fs::remove_file(file.path()).unwrap();
+        }
+    }
+    dir
+}
+
+#[test]
+fn copies_stop_at_a_marker_that_the_source_has_lost_until_it_is_repaired() {
+    let dir = directory_without_segment(2, |source| {
+        produce(source, "t -K :", "k:kept");
+        open_transaction(source, "t", "x", "k:aborted").stop_with(Signal::SIGINT);
+        produce(source, "t -K : --transactional-id x", "k:later");
+        eventually_blocking("the commit is visible", || values(source, "t") == "kept later");
+    });
+    let source = Server::at(dir.path(), &[]);
+    let backup = Backup::new();
+    let target = broker("");
+    for _ in 0..2 {
+        assert!(backup.run(&source, "").failed(1).contains("offset 2"));
+        assert!(mirror(&source, &target, "run --once").failed(1).contains("offset 2"));
+        assert_eq!([backup.values("t"), values(&target, "t")], ["kept"; 2]);
+    }
+    source.stop();
+
+    run(command("verify --repair").arg(dir.path()));
+    let source = Server::at(dir.path(), &[]);
+    backup.run(&source, "").succeeded();
+    mirror(&source, &target, "run --once").succeeded();
+    assert_eq!([backup.values("t"), values(&target, "t")], ["kept later"; 2]);
+}
+
+#[test]
+fn a_backup_warns_of_a_lost_segment_that_interrupts_no_transaction_and_goes_on() {
+    let dir = directory_without_segment(1, |source| {
+        ["kept", "lost", "later"].into_iter().for_each(|value| produce(source, "t", value));
+    });
+    let backup = Backup::new();
+    assert!(
+        backup.run(&Server::at(dir.path(), &[]), "").failed(0).contains("missing in the source at offset 1")
+    );
+    assert_eq!(backup.values("t -o 2"), "later");
+}
+
 #[test]
 fn a_gap_in_a_compacted_topic_is_a_defect() {
     let source = broker("--topic t:1");
