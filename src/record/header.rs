@@ -1,6 +1,8 @@
 //! The 61-byte batch header: a typed view, the frame common to all message formats, and the two fields that a leader
 //! assigns outside the CRC.
 
+use std::ops::Range;
+
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::codec::Codec;
@@ -25,6 +27,7 @@ pub(super) const LEADER_EPOCH_AT: usize = 12;
 pub(super) const MAGIC_AT: usize = 16;
 pub(super) const CRC_AT: usize = 17;
 pub(super) const ATTRIBUTES_AT: usize = 21;
+const LAST_OFFSET_DELTA_AT: usize = 23;
 pub(super) const MAX_TIMESTAMP_AT: usize = 35;
 pub(super) const PRODUCER_ID_AT: usize = 43;
 
@@ -237,6 +240,13 @@ pub fn assign_offsets(batch: &mut [u8], base_offset: Offset, leader_epoch: Leade
     assert!(batch.len() >= BATCH_HEADER_SIZE, "offsets are assigned to whole batches");
     batch[0..8].copy_from_slice(&base_offset.0.to_be_bytes());
     batch[LEADER_EPOCH_AT..LEADER_EPOCH_AT + 4].copy_from_slice(&leader_epoch.0.to_be_bytes());
+}
+
+/// The offsets that a batch claims, if enough of its header remains in `start`. Nothing is validated.
+pub fn claimed_offsets(start: &[u8]) -> Option<Range<Offset>> {
+    let delta = i32::from_be_bytes(*start.get(LAST_OFFSET_DELTA_AT..)?.first_chunk()?);
+    let base = i64::from_be_bytes(array_at(start, 0));
+    Some(Offset(base)..Offset(base.checked_add(i64::from(delta) + 1)?))
 }
 
 /// Computes and stores the CRC of a complete batch.

@@ -62,7 +62,7 @@ pub use error::{BatchError, RecordErrorKind};
 pub use excerpt::{Excerpt, RecordPositions};
 pub use header::{
     BATCH_HEADER_SIZE, BatchFrame, BatchHeader, FRAME_SIZE, LOG_OVERHEAD, MAGIC, NO_SEQUENCE, NO_TIMESTAMP,
-    TimestampType, advance_sequence, assign_offsets,
+    TimestampType, advance_sequence, assign_offsets, claimed_offsets,
 };
 pub use legacy::{LegacyMessage, first_replicated};
 pub use not_before::{InvalidNotBefore, NOT_BEFORE_HEADER};

@@ -5,7 +5,7 @@ use std::cell::{Cell, OnceCell};
 use std::io::IoSlice;
 use std::ops::Range;
 
-use klamm_record::BatchRef;
+use klamm_record::{BATCH_HEADER_SIZE, BatchRef, claimed_offsets};
 use klamm_types::Offset;
 
 use super::Segment;
@@ -158,8 +158,9 @@ impl Segment {
         );
         self.transactions = OnceCell::from(self.replace_transaction_index(location, aborted)?);
         let bytes_truncated = self.size - position;
-        let torn_end = self.claimed_end(location, position, next_offset)?;
+        let mut torn_end = None;
         if bytes_truncated > 0 {
+            torn_end = self.claimed_end(location, position, next_offset)?;
             self.size = position;
             let path = location.file(self.base, Suffix::Log);
             self.log_file(location)?.set_len(position).map_err(StorageError::io("truncate", &path))?;
@@ -177,13 +178,10 @@ impl Segment {
         position: u64,
         expected: Offset,
     ) -> Result<Option<Offset>, StorageError> {
-        // A header, up to its last offset delta.
-        let mut start = [0; 27];
+        let mut start = [0; BATCH_HEADER_SIZE];
         let read = self.log_file(location)?.read_at(&mut start, position);
         let filled = read.map_err(|error| self.read_error(location, error))?;
-        let is_header = filled == start.len() && start.starts_with(&expected.0.to_be_bytes());
-        let delta = start.last_chunk().filter(|_| is_header).map(|bytes| i32::from_be_bytes(*bytes));
-        Ok(delta.map(|delta| expected.next() + i64::from(delta)))
+        Ok(claimed_offsets(&start[..filled]).filter(|offsets| offsets.start == expected).map(|it| it.end))
     }
 
     fn replace_transaction_index(
