@@ -1,7 +1,7 @@
 //! The warnings and errors that a consumer prints when a topic is deleted, a broker is unavailable or a partition
 //! cannot be read.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
@@ -25,6 +25,8 @@ pub(crate) struct Notices {
     gone: BTreeSet<TopicName>,
     /// Partitions that have reported the current outage of all brokers.
     unreachable: BTreeSet<TopicPartition>,
+    /// The offset of the open transaction that was last reported in each partition.
+    hidden_from: BTreeMap<TopicPartition, i64>,
     has_failed: bool,
     has_damage: bool,
 }
@@ -37,6 +39,7 @@ impl Notices {
             target,
             gone: BTreeSet::new(),
             unreachable: BTreeSet::new(),
+            hidden_from: BTreeMap::new(),
             has_failed: false,
             has_damage: false,
         }
@@ -73,8 +76,10 @@ impl Notices {
     }
 
     /// Reports that an open transaction hides the records from `offset` on.
-    pub(crate) fn hidden(&self, partition: &TopicPartition, offset: i64, output: &mut Output) {
-        output.warn(hidden::warning(partition, offset, &self.target));
+    pub(crate) fn hidden(&mut self, partition: &TopicPartition, offset: i64, output: &mut Output) {
+        if self.hidden_from.insert(partition.clone(), offset) != Some(offset) {
+            output.warn(hidden::warning(partition, offset, &self.target));
+        }
     }
 
     /// Records a failure that the caller has already printed.
