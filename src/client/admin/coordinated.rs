@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
-use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use klamm_protocol::messages::offset_fetch_request::OffsetFetchRequest;
 use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
 use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
 use klamm_protocol::messages::streams_group_describe_request::StreamsGroupDescribeRequest;
-use klamm_protocol::mirror::mark;
 use klamm_protocol::{ApiKey, ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition};
 
@@ -16,7 +15,7 @@ use super::ShareOffsets;
 use crate::cluster::{Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::membership::group::{
-    CommittedOffsets, FETCH_ALL_FROM, FETCH_SEVERAL_FROM, NAMES_UP_TO, committed_of,
+    CommittedOffsets, FETCH_SEVERAL_FROM, NAMES_UP_TO, OffsetQuery, committed_of,
 };
 
 /// The maximum number of groups in one request.
@@ -129,10 +128,12 @@ impl Cluster {
         let version = connection.version_of::<OffsetFetchRequest>(NAMES_UP_TO)?;
         let at_once = if version < FETCH_SEVERAL_FROM { 1 } else { GROUPS_MAX };
         let is_klamm = connection.versions().range(ApiKey::WriteMirrorRecords).is_some();
+        let query =
+            OffsetQuery { partitions: None, stable: false, ids: &BTreeMap::new(), asks_for_marks: is_klamm };
         // Pipeline the requests.
         let mut in_flight = Vec::new();
         for names in names.chunks(at_once) {
-            let request = offset_fetch(version, names, is_klamm);
+            let request = query.request(version, names);
             in_flight.push((names, connection.start(&request, version, self.options().request_timeout)?));
         }
         let mut found = Vec::new();
@@ -140,28 +141,11 @@ impl Cluster {
             for (name, response) in by_group(names, self.response(&connection, pending).await?) {
                 let code = response.groups.first().map_or(response.error_code, |group| group.error_code);
                 let checked = BrokerError::check(code, || format!("group {name}"), None);
-                found.push((name.to_string(), checked.map(|()| committed_of(&response, &BTreeMap::new()))));
+                found.push((name.to_string(), checked.map(|()| committed_of(&response, query.ids))));
             }
         }
         Ok(found)
     }
-}
-
-fn offset_fetch(version: i16, names: &[Str], asks_for_marks: bool) -> OffsetFetchRequest {
-    if version < FETCH_SEVERAL_FROM {
-        return OffsetFetchRequest {
-            group_id: names.first().cloned().unwrap_or_default(),
-            topics: (version < FETCH_ALL_FROM).then(Vec::new),
-            ..Default::default()
-        };
-    }
-    let group = |name: &Str| OffsetFetchRequestGroup {
-        group_id: name.clone(),
-        topics: None,
-        unknown_tags: mark(asks_for_marks),
-        ..Default::default()
-    };
-    OffsetFetchRequest { groups: names.iter().map(group).collect(), ..Default::default() }
 }
 
 /// Splits a multi-group response into one response for each group.

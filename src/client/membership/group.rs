@@ -29,7 +29,7 @@ pub(crate) const NAMES_UP_TO: i16 = 9;
 /// The first OffsetFetch version that takes several groups.
 pub(crate) const FETCH_SEVERAL_FROM: i16 = 8;
 /// The first OffsetFetch versions that support "all partitions" and `require_stable`.
-pub(crate) const FETCH_ALL_FROM: i16 = 2;
+const FETCH_ALL_FROM: i16 = 2;
 const FETCH_STABLE_FROM: i16 = 7;
 
 /// A committed offset, like Kafka's `OffsetAndMetadata`.
@@ -134,7 +134,8 @@ impl Group {
         stable: bool,
         ids: &TopicIds,
     ) -> Result<CommittedOffsets, ClientError> {
-        let request = |version| self.fetch_request(version, partitions, stable, ids);
+        let query = OffsetQuery { partitions, stable, ids, asks_for_marks: false };
+        let request = |version| query.request(version, &[self.id().into()]);
         let response = self.call(request, version_max(ids), first_fetch_error).await?;
         BrokerError::check(first_group_error(&response), || self.about(), None)?;
         Ok(committed_of(&response, ids))
@@ -154,45 +155,6 @@ impl Group {
             };
         }
         ids
-    }
-
-    fn fetch_request(
-        &self,
-        version: i16,
-        partitions: Option<&[TopicPartition]>,
-        stable: bool,
-        ids: &TopicIds,
-    ) -> OffsetFetchRequest {
-        let topics = partitions.map(by_topic);
-        let require_stable = stable && version >= FETCH_STABLE_FROM;
-        if version < FETCH_SEVERAL_FROM {
-            let topics = topics.map(|topics| {
-                let topic = |(name, partition_indexes)| OffsetFetchRequestTopic {
-                    name,
-                    partition_indexes,
-                    ..Default::default()
-                };
-                topics.into_iter().map(topic).collect()
-            });
-            let topics = topics.or((version < FETCH_ALL_FROM).then(Vec::new));
-            return OffsetFetchRequest {
-                group_id: self.id().into(),
-                topics,
-                require_stable,
-                ..Default::default()
-            };
-        }
-        let topics = topics.map(|topics| {
-            let topic = |(name, partition_indexes): (Str, _)| OffsetFetchRequestTopics {
-                topic_id: ids.get(&*name).copied().unwrap_or_default(),
-                name,
-                partition_indexes,
-                ..Default::default()
-            };
-            topics.into_iter().map(topic).collect()
-        });
-        let group = OffsetFetchRequestGroup { group_id: self.id().into(), topics, ..Default::default() };
-        OffsetFetchRequest { groups: vec![group], require_stable, ..Default::default() }
     }
 
     /// Commits `offsets` as the given member or, with the default identity, as an admin client, which an active group
@@ -267,6 +229,56 @@ impl Group {
 
 /// Topic ids by name.
 type TopicIds = BTreeMap<Box<str>, Uuid>;
+
+/// What an OffsetFetch request asks of each group.
+pub(crate) struct OffsetQuery<'a> {
+    /// `None` selects all.
+    pub(crate) partitions: Option<&'a [TopicPartition]>,
+    pub(crate) stable: bool,
+    pub(crate) ids: &'a TopicIds,
+    /// See [`Committed::is_mirrored`].
+    pub(crate) asks_for_marks: bool,
+}
+
+impl OffsetQuery<'_> {
+    /// Before [`FETCH_SEVERAL_FROM`], it has only the first of `groups`.
+    pub(crate) fn request(&self, version: i16, groups: &[Str]) -> OffsetFetchRequest {
+        let topics = self.partitions.map(by_topic);
+        let require_stable = self.stable && version >= FETCH_STABLE_FROM;
+        if version < FETCH_SEVERAL_FROM {
+            let topic = |(name, partition_indexes)| OffsetFetchRequestTopic {
+                name,
+                partition_indexes,
+                ..Default::default()
+            };
+            let topics = topics.map(|topics| topics.into_iter().map(topic).collect());
+            return OffsetFetchRequest {
+                group_id: groups.first().cloned().unwrap_or_default(),
+                topics: topics.or((version < FETCH_ALL_FROM).then(Vec::new)),
+                require_stable,
+                ..Default::default()
+            };
+        }
+        let topic = |(name, partition_indexes): (Str, _)| OffsetFetchRequestTopics {
+            topic_id: self.ids.get(&*name).copied().unwrap_or_default(),
+            name,
+            partition_indexes,
+            ..Default::default()
+        };
+        let topics: Option<Vec<_>> = topics.map(|topics| topics.into_iter().map(topic).collect());
+        let group = |name: &Str| OffsetFetchRequestGroup {
+            group_id: name.clone(),
+            topics: topics.clone(),
+            unknown_tags: mark(self.asks_for_marks),
+            ..Default::default()
+        };
+        OffsetFetchRequest {
+            groups: groups.iter().map(group).collect(),
+            require_stable,
+            ..Default::default()
+        }
+    }
+}
 
 fn commit_topics<'a>(
     offsets: impl Iterator<Item = (&'a TopicPartition, &'a Committed)>,
