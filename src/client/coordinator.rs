@@ -172,7 +172,7 @@ impl Coordinator {
     ) -> Result<T, ConnectionError> {
         let known = *self.known.lock();
         match known {
-            Some(broker) => self.cluster.await_response((broker, connection), response).await,
+            Some(broker) => self.cluster.await_response(broker, connection, response).await,
             None => response.await,
         }
     }

@@ -493,7 +493,8 @@ impl ProducerStateManager {
     pub(super) fn reload(
         &mut self,
         location: &LogLocation,
-        (start, end): (Offset, Offset),
+        start: Offset,
+        end: Offset,
         now_ms: i64,
         expiration_ms: i64,
     ) -> Result<(), StorageError> {

@@ -405,7 +405,8 @@ impl Cluster {
     /// waiting if the broker has been fenced: a paused or partitioned broker can stay silent for a long time.
     pub(crate) async fn await_response<T>(
         &self,
-        (broker, connection): (BrokerId, &Connection),
+        broker: BrokerId,
+        connection: &Connection,
         pending: impl Future<Output = Result<T, ConnectionError>>,
     ) -> Result<T, ConnectionError> {
         let mut pending = std::pin::pin!(pending);

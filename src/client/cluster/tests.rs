@@ -78,7 +78,7 @@ async fn the_wait_for_a_silent_broker_ends_when_it_is_fenced() {
     let connection = cluster.connection(BrokerId(1), Channel::Produce).await.unwrap();
     let other = cluster.connection(BrokerId(1), Channel::Requests).await.unwrap();
     let pending = connection.start(&ProduceRequest::default(), 9, Duration::from_secs(600)).unwrap();
-    let response = cluster.await_response((BrokerId(1), &connection), pending.response()).await;
+    let response = cluster.await_response(BrokerId(1), &connection, pending.response()).await;
     assert!(matches!(&response, Err(ConnectionError::Disconnected { .. })), "{response:?}");
     assert!(connection.broken().is_some() && other.broken().is_some());
     assert_eq!(cluster.latest().brokers.len(), 1);

@@ -75,7 +75,7 @@ pub(super) async fn run(
                 let cluster = &context.cluster;
                 let response = cluster.long_poll(&connection, pending, context.options.fetch_wait_max);
                 tokio::select! {
-                    data = cluster.await_response((broker, &connection), response) => data.map_err(ClientError::from),
+                    data = cluster.await_response(broker, &connection, response) => data.map_err(ClientError::from),
                     () = context.events.closed() => return,
                 }
             }

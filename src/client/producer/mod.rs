@@ -120,12 +120,12 @@ impl Producer {
         };
         let pool = Pool::default();
         let budget = Arc::new(Budget::new(options.buffer_bytes));
-        let shared = (pool.clone(), Arc::clone(&budget));
         let sender = Sender::new(
             cluster.clone(),
             options.clone(),
             rules.clone(),
-            shared,
+            pool.clone(),
+            Arc::clone(&budget),
             deliveries,
             events.downgrade(),
         );

@@ -55,14 +55,13 @@ impl Exchange {
     /// Sends the request. An error applies to the whole session.
     pub(super) async fn send(&self, cluster: &Cluster) -> Result<Response, ClientError> {
         let connection = cluster.connection(self.leader, Channel::Fetch).await?;
-        let to = (self.leader, &connection);
         let timeout = cluster.options().request_timeout;
         let version = connection.version_of::<ShareFetchRequest>(i16::MAX)?;
         let mut partitions = BTreeMap::new();
         let mut is_uncounted = false;
         let (code, message, lock_ms) = if let Some(fetch) = &self.fetch {
             let pending = connection.start(&self.share_fetch(fetch), version, timeout + fetch.wait)?;
-            let response = cluster.await_response(to, pending.response()).await?;
+            let response = cluster.await_response(self.leader, &connection, pending.response()).await?;
             for topic in response.responses {
                 for one in topic.partitions {
                     partitions.insert((topic.topic_id, one.partition_index), one);
@@ -71,7 +70,7 @@ impl Exchange {
             (response.error_code, response.error_message, response.acquisition_lock_timeout_ms)
         } else {
             let pending = connection.start(&self.share_acknowledge(), version, timeout)?;
-            let response = cluster.await_response(to, pending.response()).await?;
+            let response = cluster.await_response(self.leader, &connection, pending.response()).await?;
             is_uncounted = uncounted::is_in(&response.unknown_tags);
             for topic in response.responses {
                 for one in topic.partitions {

@@ -20,7 +20,7 @@ const MIN_ITEMS: Bound = ["MIN_ITEMS_ADDED", "MIN_ITEMS_INCREASED"];
 const MAX_CONTAINS: Bound = ["MAX_CONTAINS_ADDED", "MAX_CONTAINS_DECREASED"];
 const MIN_CONTAINS: Bound = ["MIN_CONTAINS_ADDED", "MIN_CONTAINS_INCREASED"];
 
-fn bounds((one, other): (Option<f64>, Option<f64>), path: &str, kinds: &Bound, changes: &mut Changes) {
+fn bounds(one: Option<f64>, other: Option<f64>, path: &str, kinds: &Bound, changes: &mut Changes) {
     let is_inward = |one: f64, other: f64| {
         if kinds[1].ends_with("_DECREASED") { other < one } else { other > one }
     };
@@ -32,8 +32,8 @@ fn bounds((one, other): (Option<f64>, Option<f64>), path: &str, kinds: &Bound, c
 }
 
 pub(super) fn texts(one: &Text, other: &Text, changes: &mut Changes) {
-    bounds((one.length_max, other.length_max), "maxLength", &MAX_LENGTH, changes);
-    bounds((one.length_min, other.length_min), "minLength", &MIN_LENGTH, changes);
+    bounds(one.length_max, other.length_max, "maxLength", &MAX_LENGTH, changes);
+    bounds(one.length_min, other.length_min, "minLength", &MIN_LENGTH, changes);
     match (&one.pattern, &other.pattern) {
         (None, Some(_)) => changes.add("pattern", "PATTERN_ADDED"),
         (Some(one), Some(other)) if one != other => changes.add("pattern", "PATTERN_CHANGED"),
@@ -42,12 +42,10 @@ pub(super) fn texts(one: &Text, other: &Text, changes: &mut Changes) {
 }
 
 pub(super) fn numbers(one: &Number, other: &Number, changes: &mut Changes) {
-    bounds((one.maximum, other.maximum), "maximum", &MAXIMUM, changes);
-    bounds((one.minimum, other.minimum), "minimum", &MINIMUM, changes);
-    let exclusive = (one.exclusive_maximum, other.exclusive_maximum);
-    bounds(exclusive, "exclusiveMaximum", &EXCLUSIVE_MAXIMUM, changes);
-    let exclusive = (one.exclusive_minimum, other.exclusive_minimum);
-    bounds(exclusive, "exclusiveMinimum", &EXCLUSIVE_MINIMUM, changes);
+    bounds(one.maximum, other.maximum, "maximum", &MAXIMUM, changes);
+    bounds(one.minimum, other.minimum, "minimum", &MINIMUM, changes);
+    bounds(one.exclusive_maximum, other.exclusive_maximum, "exclusiveMaximum", &EXCLUSIVE_MAXIMUM, changes);
+    bounds(one.exclusive_minimum, other.exclusive_minimum, "exclusiveMinimum", &EXCLUSIVE_MINIMUM, changes);
     match (&one.multiple_of, &other.multiple_of) {
         (None, Some(_)) => changes.add("multipleOf", "MULTIPLE_OF_ADDED"),
         (Some(one), Some(other)) if !one.is_multiple_of(other) => {
@@ -82,15 +80,15 @@ pub(super) fn objects(one: &Object, other: &Object, changes: &mut Changes) {
         };
         changes.add(&format!("dependencies/{name}"), kind);
     }
-    bounds((one.count_max, other.count_max), "maxProperties", &MAX_PROPERTIES, changes);
-    bounds((one.count_min, other.count_min), "minProperties", &MIN_PROPERTIES, changes);
+    bounds(one.count_max, other.count_max, "maxProperties", &MAX_PROPERTIES, changes);
+    bounds(one.count_min, other.count_min, "minProperties", &MIN_PROPERTIES, changes);
 }
 
 pub(super) fn arrays(one: &Array, other: &Array, changes: &mut Changes) {
-    bounds((one.count_max, other.count_max), "maxItems", &MAX_ITEMS, changes);
-    bounds((one.count_min, other.count_min), "minItems", &MIN_ITEMS, changes);
-    bounds((one.contains_max, other.contains_max), "maxContains", &MAX_CONTAINS, changes);
-    bounds((one.contains_min, other.contains_min), "minContains", &MIN_CONTAINS, changes);
+    bounds(one.count_max, other.count_max, "maxItems", &MAX_ITEMS, changes);
+    bounds(one.count_min, other.count_min, "minItems", &MIN_ITEMS, changes);
+    bounds(one.contains_max, other.contains_max, "maxContains", &MAX_CONTAINS, changes);
+    bounds(one.contains_min, other.contains_min, "minContains", &MIN_CONTAINS, changes);
     if other.is_unique && !one.is_unique {
         changes.add("uniqueItems", "UNIQUE_ITEMS_ADDED");
     }

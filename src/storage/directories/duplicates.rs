@@ -19,7 +19,8 @@ use crate::scan::{LOOKUP_WINDOW, Scanner};
 /// Returns `preferred`, unless `other` is the same log with more records. `topic_id` is the partition's current topic
 /// id.
 pub(super) fn resolve(
-    (preferred, other): (PlannedLog, PlannedLog),
+    preferred: PlannedLog,
+    other: PlannedLog,
     topic_id: Option<Uuid>,
     unique: Uuid,
     now_ms: i64,

@@ -241,8 +241,8 @@ impl LogDirectories {
                 }
                 Some(first) => {
                     let (topic_id, directory) = assigned(log.partition());
-                    let pair = self.by_preference(first, log, directory)?;
-                    kept.push(duplicates::resolve(pair, topic_id, new_id(), now_ms)?);
+                    let (preferred, other) = self.by_preference(first, log, directory)?;
+                    kept.push(duplicates::resolve(preferred, other, topic_id, new_id(), now_ms)?);
                 }
             }
         }

@@ -107,8 +107,9 @@ impl Log {
     /// Rebuilds the producer state from the remaining log, so that the retry of a truncated batch is not treated as a
     /// duplicate (Redpanda #5355).
     fn reload_producers(&mut self, now_ms: i64) -> Result<(), StorageError> {
-        let range = (self.log_start_offset, self.log_end_offset);
-        self.producers.reload(&self.location, range, now_ms, self.options.producer_id_expiration_ms)?;
+        let start = self.log_start_offset;
+        let end = self.log_end_offset;
+        self.producers.reload(&self.location, start, end, now_ms, self.options.producer_id_expiration_ms)?;
         crate::recovery::close_stale_transactions(
             &self.location,
             &self.segments,
@@ -119,7 +120,8 @@ impl Log {
         crate::recovery::replay_producers(
             &self.location,
             &self.segments[slot..],
-            range,
+            start,
+            end,
             &mut self.producers,
         )?;
         self.producers.high_watermark_advanced(self.high_watermark);

@@ -226,7 +226,7 @@ impl LogLoader<'_> {
 
     /// After a clean shutdown, trusts the segments and loads the producer state from its snapshot.
     fn load_clean(&self, loaded: &mut LoadedLog, end: Offset) -> Result<(), StorageError> {
-        self.load_producers(loaded, (loaded.log_start_offset, end))?;
+        self.load_producers(loaded, loaded.log_start_offset, end)?;
         loaded.log_end_offset = end;
         loaded.flushed_offset = end;
         self.prune_snapshots(loaded)?;
@@ -250,7 +250,7 @@ impl LogLoader<'_> {
         // The later snapshots show which transactions continue after a loss, so they are removed last.
         let later: Vec<Offset> = files.snapshots.range(base.next()..).copied().collect();
         later.iter().for_each(|offset| _ = loaded.producers.release_snapshot(*offset));
-        self.load_producers(loaded, (loaded.log_start_offset.min(base), base))?;
+        self.load_producers(loaded, loaded.log_start_offset.min(base), base)?;
         close_stale_transactions(
             self.location,
             &loaded.segments,
@@ -376,15 +376,15 @@ impl LogLoader<'_> {
         Ok(found.error)
     }
 
-    fn load_producers(&self, loaded: &mut LoadedLog, range: (Offset, Offset)) -> Result<(), StorageError> {
+    fn load_producers(&self, loaded: &mut LoadedLog, start: Offset, end: Offset) -> Result<(), StorageError> {
         let expiration_ms = self.options.producer_id_expiration_ms;
-        loaded.producers.reload(self.location, range, self.now_ms, expiration_ms)?;
+        loaded.producers.reload(self.location, start, end, self.now_ms, expiration_ms)?;
         let from = loaded.producers.end_offset();
-        if from >= range.1 {
+        if from >= end {
             return Ok(());
         }
         let slot = loaded.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
-        replay_producers(self.location, &loaded.segments[slot..], range, &mut loaded.producers)
+        replay_producers(self.location, &loaded.segments[slot..], start, end, &mut loaded.producers)
     }
 
     /// Retains the snapshots at segment boundaries and the latest one, and takes one at the log end offset.
@@ -559,7 +559,8 @@ pub(super) fn visit_batches(
 pub(super) fn replay_producers(
     location: &LogLocation,
     segments: &[Segment],
-    (start, end): (Offset, Offset),
+    start: Offset,
+    end: Offset,
     producers: &mut ProducerStateManager,
 ) -> Result<(), StorageError> {
     let from = producers.end_offset().max(start);

@@ -184,7 +184,8 @@ impl Sender {
         cluster: Cluster,
         options: ProducerOptions,
         rules: Rules,
-        (pool, budget): (Pool, Arc<Budget>),
+        pool: Pool,
+        budget: Arc<Budget>,
         deliveries: mpsc::UnboundedSender<Delivery>,
         events: mpsc::WeakUnboundedSender<Event>,
     ) -> Self {
@@ -442,7 +443,7 @@ impl Sender {
             let response = match waiting {
                 Started::Response(pending) => {
                     let start = before.clone().map(|before| resumed(before, Arc::clone(cluster.clock())));
-                    cluster.await_response((broker, &connection), pending.response_timed_from(start)).await
+                    cluster.await_response(broker, &connection, pending.response_timed_from(start)).await
                 }
                 Started::NoResponse(written) => written.done().await.map(|()| ProduceResponse::default()),
             };
