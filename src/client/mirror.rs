@@ -181,7 +181,7 @@ impl Mirrors {
     }
 
     /// Why the cluster cannot take verbatim writes; `None` if it can. Changes nothing.
-    pub async fn obstacle(&self) -> Result<Option<String>, ClientError> {
+    pub async fn unsupported_reason(&self) -> Result<Option<String>, ClientError> {
         let connection = self.cluster.any_connection().await?;
         if connection.versions().range(ApiKey::WriteMirrorRecords).is_none() {
             return Ok(Some(
@@ -189,7 +189,7 @@ impl Mirrors {
             ));
         }
         match self.described(Some(&[])).await {
-            Ok(response) => Ok(response.obstacle.map(|why| why.to_string())),
+            Ok(response) => Ok(response.unsupported_reason.map(|why| why.to_string())),
             Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => {
                 Ok(Some("the active controller runs Apache Kafka or an older klamm".to_owned()))
             }

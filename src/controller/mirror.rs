@@ -69,7 +69,7 @@ pub(super) fn check_writable(topic: &Topic) -> Result<(), ApiError> {
     }
 }
 
-fn obstacle(context: &Context<'_>, voters: &[i32]) -> Option<String> {
+fn unsupported_reason(context: &Context<'_>, voters: &[i32]) -> Option<String> {
     let others =
         context.image().nodes_of_other_programs(voters).into_iter().filter(|id| *id != context.node_id);
     let others: Vec<String> = others.map(|id| id.to_string()).collect();
@@ -103,7 +103,7 @@ fn decide(context: &mut Context<'_>, request: &AlterMirrorTopicRequest, voters: 
         .ok_or_else(|| invalid(format!("Unknown action {}.", request.action)))?;
     check_request(context, request, action)?;
     if matches!(action, MirrorAction::Create | MirrorAction::Demote)
-        && let Some(why) = obstacle(context, voters)
+        && let Some(why) = unsupported_reason(context, voters)
     {
         return Err(ApiError::new(ErrorCode::UnsupportedVersion, why));
     }
@@ -441,10 +441,10 @@ pub(super) fn describe(
         }
         None => image.topics().iter().filter(is_listed).map(|topic| described(topic)).collect(),
     };
-    let obstacle = obstacle(context, voters).map(|why| why.as_str().into());
+    let unsupported_reason = unsupported_reason(context, voters).map(|why| why.as_str().into());
     Decision {
         records: Vec::new(),
-        response: DescribeMirrorTopicsResponse { obstacle, topics, ..Default::default() },
+        response: DescribeMirrorTopicsResponse { unsupported_reason, topics, ..Default::default() },
     }
 }
 

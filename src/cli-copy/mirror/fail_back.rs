@@ -90,7 +90,7 @@ impl FailBackPlan {
         let names = || description.topics.iter().map(|topic| &topic.name);
         let in_target = describe(&Mirrors::new(target.clone()), names()).await?;
         let of_source = Mirrors::new(source.clone());
-        let in_source = match of_source.obstacle().await? {
+        let in_source = match of_source.unsupported_reason().await? {
             None => describe(&of_source, names()).await?,
             Some(_) => BTreeMap::new(),
         };

@@ -118,7 +118,7 @@ impl Clusters {
         adjust: impl FnOnce(&mut ClientOptions),
     ) -> anyhow::Result<Cluster> {
         let cluster = self.target.cluster_with(output, adjust).await?;
-        if let Some(why) = Mirrors::new(cluster.clone()).obstacle().await? {
+        if let Some(why) = Mirrors::new(cluster.clone()).unsupported_reason().await? {
             bail!("{} cannot be the target of a mirror: {why}", cluster.bootstrap());
         }
         Ok(cluster)

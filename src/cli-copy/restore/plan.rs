@@ -105,7 +105,7 @@ impl Plan {
         let produce_reason = if args.produce {
             Some("'--produce' is given".to_owned())
         } else {
-            Mirrors::new(cluster.clone()).obstacle().await?
+            Mirrors::new(cluster.clone()).unsupported_reason().await?
         };
         let mut plan = Self {
             produce_reason,

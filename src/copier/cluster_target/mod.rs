@@ -103,7 +103,7 @@ pub struct ClusterTarget {
 }
 
 impl ClusterTarget {
-    /// The caller has checked [`Mirrors::obstacle`].
+    /// The caller has checked [`Mirrors::unsupported_reason`].
     pub async fn new(cluster: Cluster, options: TargetOptions) -> Result<Self, ClientError> {
         let replication = Replication::of(&cluster, options.replication_factor).await?;
         let mirrors = Mirrors::new(cluster.clone());

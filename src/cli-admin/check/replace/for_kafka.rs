@@ -96,7 +96,7 @@ pub(super) async fn of_cluster(subject: &Subject<'_>) -> Result<Vec<Finding>, Cl
     };
     let mirrors = Mirrors::new(subject.cluster.clone());
     if connection.versions().range(ApiKey::DescribeMirrorTopics).is_some()
-        && mirrors.obstacle().await?.is_none()
+        && mirrors.unsupported_reason().await?.is_none()
     {
         for topic in mirrors.describe(None).await?.into_iter().filter(|topic| topic.state.is_read_only()) {
             let found = format!("topic {} {}", topic.name, topic.state.remedy());

@@ -20,7 +20,7 @@ use crate::group::metadata_hash;
 pub(super) struct ConfiguredTopology {
     pub(super) metadata_hash: i64,
     /// Why the group is not ready.
-    pub(super) obstacle: Option<Status>,
+    pub(super) not_ready: Option<Status>,
     /// By subtopology id; empty unless the group is ready.
     pub(super) task_counts: BTreeMap<Str, i32>,
     /// The partition counts of the internal topics; empty unless the group is ready.
@@ -44,7 +44,7 @@ impl ConfiguredTopology {
             Counts { image, subtopologies: topology.in_kafkas_order(), derived: BTreeMap::new() };
         let configured = match counts.configure() {
             Ok(configured) => configured,
-            Err(Failure::NotReady(status)) => Self { obstacle: Some(status), ..Self::default() },
+            Err(Failure::NotReady(status)) => Self { not_ready: Some(status), ..Self::default() },
             Err(Failure::Invalid(message)) => return Err(invalid_topology(message)),
         };
         Ok(Self {
@@ -54,7 +54,7 @@ impl ConfiguredTopology {
     }
 
     pub(super) fn is_ready(&self) -> bool {
-        self.obstacle.is_none()
+        self.not_ready.is_none()
     }
 }
 
@@ -100,9 +100,9 @@ impl<'a> Counts<'a> {
             return Ok(ConfiguredTopology { task_counts, partition_counts, ..Default::default() });
         }
         let detail = format!("internal topics are missing: {}", summarize(missing.keys()));
-        let obstacle = Some(status(MISSING_INTERNAL_TOPICS, detail));
+        let not_ready = Some(status(MISSING_INTERNAL_TOPICS, detail));
         Ok(ConfiguredTopology {
-            obstacle,
+            not_ready,
             missing_topics: missing.into_values().collect(),
             ..Default::default()
         })

@@ -106,7 +106,7 @@ impl StreamsGroup {
         if let Some(key) = outcome.delay {
             statuses.push(status(ASSIGNMENT_DELAYED, format!("the assignment waits for {key}")));
         }
-        statuses.extend(self.configured.as_ref().and_then(|configured| configured.obstacle.clone()));
+        statuses.extend(self.configured.as_ref().and_then(|configured| configured.not_ready.clone()));
         if let Some(member_id) = &self.shutdown_by {
             statuses.push(status(
                 SHUTDOWN_APPLICATION,

@@ -75,12 +75,12 @@ pub fn heartbeat(
             let retry_after_ms = RETRY_AFTER_HEARTBEATS * i64::from(response.heartbeat_interval_ms);
             let mut statuses = response.status.iter_mut().flatten();
             if let Some(status) = statuses.find(|status| status.status_code == MISSING_INTERNAL_TOPICS) {
-                let obstacle = rejected_creation(&authorization, &missing_topics).or_else(|| {
+                let reason = rejected_creation(&authorization, &missing_topics).or_else(|| {
                     let failures = internal_topics.create(&core, controller, missing_topics, retry_after_ms);
                     (!failures.is_empty()).then(|| format!("creation failed: {}", summarize(failures.iter())))
                 });
-                if let Some(obstacle) = obstacle {
-                    status.status_detail = format!("{}; {obstacle}", status.status_detail).into();
+                if let Some(reason) = reason {
+                    status.status_detail = format!("{}; {reason}", status.status_detail).into();
                 }
             }
             response

@@ -53,7 +53,7 @@ impl Copy {
     async fn create(nodes: &Nodes, configs: &[(&str, &str)]) -> Self {
         // Every node must have registered as a voter.
         let copy = Self::connect(&nodes.bootstrap(), 3, configs).await;
-        let is_ready = || async { copy.mirrors.obstacle().await.unwrap().is_none().then_some(()) };
+        let is_ready = || async { copy.mirrors.unsupported_reason().await.unwrap().is_none().then_some(()) };
         eventually("all nodes run klamm", is_ready).await;
         assert_eq!(copy.mirrors.create(&copy.topic, false).await.unwrap(), ID);
         nodes.all_in_sync(TOPIC, 3).await;

@@ -118,7 +118,7 @@ async fn a_copy_rejects_changes_by_others_and_excludes_kafka_nodes() {
     assert_eq!(register_kafka(&nodes).await, ErrorCode::UnsupportedVersion);
     copy.mirrors.promote(&copy.topic.name, ID).await.unwrap();
     assert_eq!(register_kafka(&nodes).await, ErrorCode::None);
-    assert!(copy.mirrors.obstacle().await.unwrap().unwrap().contains(": 9;"));
+    assert!(copy.mirrors.unsupported_reason().await.unwrap().unwrap().contains(": 9;"));
     let demoted = copy.mirrors.demote(TOPIC, ID, MirrorState::Mirror, &copy.topic.source).await;
     assert_eq!(demoted.unwrap_err().code(), Some(ErrorCode::UnsupportedVersion));
 }
