@@ -65,8 +65,10 @@ impl StoredLog {
         parts.filter(|(_, offsets)| !offsets.is_empty())
     }
 
-    /// Finds the damage that shows without reading every batch: missing and truncated segments.
-    pub fn check(&self) -> Result<(), StorageError> {
+    /// Finds the damage that shows without reading every batch: missing and truncated segments. Returns the gaps that
+    /// compaction may have left, unless one of them interrupts a transaction, which a later marker would then decide.
+    pub fn check(&self) -> Result<Vec<Damage>, StorageError> {
+        let mut possible = Vec::new();
         let is_certain = |damage: &Damage| damage.kind != DamageKind::Possible;
         for (reader, offsets) in self.parts() {
             let present = reader.log_start_offset()?..reader.log_end_offset()?;
@@ -74,18 +76,24 @@ impl StoredLog {
                 (offsets.start..present.start.min(offsets.end), "the log begins too late"),
                 (present.end.max(offsets.start)..offsets.end, "the log ends too early"),
             ];
-            let inside = reader.damage_from(offsets.start)?.into_iter().filter(is_certain);
+            let mut inside = reader.damage_from(offsets.start)?;
+            inside.retain(|it| it.offsets.start < offsets.end && (is_certain(it) || !it.offsets.is_empty()));
+            if !inside.iter().all(is_certain) && reader.transaction_outcomes()?.interrupted().is_empty() {
+                possible.extend(inside.extract_if(.., |it| !is_certain(it)));
+            }
             let ends = ends.into_iter().filter(|(missing, _)| !missing.is_empty());
             let ends =
                 ends.map(|(missing, why)| Damage::new(DamageKind::Missing, reader.dir(), missing, why));
-            if let Some(damage) = inside.filter(|it| it.offsets.start < offsets.end).chain(ends).next() {
+            if let Some(damage) = inside.into_iter().chain(ends).next() {
                 return Err(damage.into());
             }
         }
-        match self.pieces.last().filter(|_| self.is_whole) {
-            Some(last) => last.reader.damage_at_end()?.filter(is_certain).map_or(Ok(()), |it| Err(it.into())),
-            None => Ok(()),
+        if let Some(last) = self.pieces.last().filter(|_| self.is_whole)
+            && let Some(damage) = last.reader.damage_at_end()?.filter(is_certain)
+        {
+            return Err(damage.into());
         }
+        Ok(possible)
     }
 
     /// Ends the log before its first batch with a timestamp after `until_ms`. Timestamps are not ordered, so this is the
@@ -239,7 +247,7 @@ impl Batches {
                     self.next = *end;
                     self.cursor = None;
                 }
-                // Compaction explains the former.
+                // `StoredLog::check` has judged the former.
                 Err(StorageError::Damaged(it))
                     if it.kind == DamageKind::Possible || it.offsets.start >= *end => {}
                 Err(error) => return Err(error.into()),

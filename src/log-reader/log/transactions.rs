@@ -8,7 +8,7 @@ use klamm_record::{BatchHeader, BatchRef};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::outcomes::{TransactionOutcome, TransactionOutcomes};
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
-use klamm_storage::{DamageKind, StorageError, producer_snapshot};
+use klamm_storage::{StorageError, producer_snapshot};
 use klamm_types::{Offset, ProducerId};
 
 use super::{LogCursor, LogReader};
@@ -73,7 +73,8 @@ impl LogTransactions {
         let Self { log, cursor, ahead } = self;
         loop {
             match ahead.outcome(producer, offset, |from| read_from(cursor, from, end)) {
-                // A marker may be among the damaged offsets. What else tells its outcome takes a scan of all files.
+                // A marker may be among the damaged offsets, even if their loss is not certain. What else tells its outcome
+                // takes a scan of all files.
                 Err(StorageError::Damaged(damage)) => {
                     let outcomes = log.transaction_outcomes()?;
                     let next = outcomes.end().unwrap_or_default().max(damage.offsets.end).max(offset.next());
@@ -89,17 +90,12 @@ fn read_from(cursor: &mut LogCursor, from: Offset, end: Offset) -> Result<Option
     if cursor.next_offset() != from {
         cursor.seek(from);
     }
-    loop {
-        match cursor.read(SCAN_WINDOW, end) {
-            Err(StorageError::Damaged(damage)) if damage.kind == DamageKind::Possible => {}
-            Ok(None) => {
-                // A repair may replace the open file before the next call.
-                cursor.seek(from);
-                return Ok(None);
-            }
-            read => return read,
-        }
+    let bytes = cursor.read(SCAN_WINDOW, end)?;
+    if bytes.is_none() {
+        // A repair may replace the open file before the next call.
+        cursor.seek(from);
     }
+    Ok(bytes)
 }
 
 impl LogReader {

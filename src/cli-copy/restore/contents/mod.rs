@@ -78,7 +78,9 @@ pub fn open(dir: &Path, choice: Choice<'_>) -> anyhow::Result<Contents> {
         bail!("{dir} has no topic {missing} to restore; 'klamm topics list -d {dir}' lists its topics");
     }
     for stored in &mut contents.topics {
-        stored.logs.iter().try_for_each(StoredLog::check)?;
+        for log in &stored.logs {
+            contents.warnings.extend(log.check()?.iter().map(ToString::to_string));
+        }
         stored.clamp();
         if stored.logs.iter().all(|log| log.offsets.is_empty()) && stored.logs.iter().any(StoredLog::is_cut) {
             let name = stored.name();

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use super::commands::serve;
 use super::fixture::{CLEAN_MARK, FIRST_MS, Files, files_of, on, write_files};
-use crate::support::CommandOutput;
+use crate::support::{CommandOutput, Server};
 
 const MARKER_BYTES: usize = 78;
 const MARKER_TYPE_AT: usize = 69;
@@ -291,6 +291,46 @@ fn a_missing_segment_commits_nothing_on_a_broker_or_in_a_repair() {
             assert!(extensions.len() == 1 || named.contains(&aborted), "{case}: {named:?}");
         }
     }
+}
+
+/// A compacted topic without the segment of `offset`, after a crash. The cleaner may have removed that segment.
+fn with_possible_loss(history: &History, offset: usize) -> TempDir {
+    let dir = history.damaged(0, |_, _| {});
+    let settings = format!("cleanup.policy=compact min.compaction.lag.ms={}", i64::MAX / 2);
+    on(dir.path(), &format!("configs set topic:t {settings}"), "").succeeded();
+    for extension in ["log", "index", "timeindex", "txnindex", "snapshot"] {
+        let _ = fs::remove_file(dir.path().join(&history.batches[offset].0).with_extension(extension));
+    }
+    make_crashed(dir.path(), history.words.len());
+    dir
+}
+
+#[test]
+fn no_reader_commits_a_transaction_across_a_gap_that_may_be_a_loss() {
+    let target = Server::start(&[]);
+    let restore = format!("restore DIR t -b {}", target.address());
+    let readers = [
+        "consume t -e",
+        "consume t -e --skip-damaged",
+        "consume DIR/t-0",
+        "tail t -e",
+        "dump-segment -f %s\\n DIR/t-0",
+    ];
+    for (version, is_served) in [(1, false), (2, false), (1, true), (2, true)] {
+        let dir = with_possible_loss(&History::new("p 1a / 1A / 1c 1C", version), 2);
+        let _server = is_served.then(|| Server::at(dir.path(), &[]));
+        for reader in readers {
+            let read = on(dir.path(), reader, "");
+            assert_eq!(
+                (&*read.out, read.code),
+                ("p0\n1c3\n", Some(3)),
+                "{reader}, version {version}: {read:?}"
+            );
+        }
+        assert!(on(dir.path(), &restore, "").failed(3).contains("offset 2 is missing"));
+    }
+    let dir = with_possible_loss(&History::new("1c 1C / p / p", 2), 2);
+    assert!(on(dir.path(), &restore, "").failed(0).contains("offset 2 is missing"));
 }
 
 #[test]
