@@ -1,17 +1,13 @@
 //! Loads the state of transactions and producers from a log directory, as a broker does at startup.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::ops::RangeInclusive;
-use std::path::Path;
 
 use anyhow::Context as _;
 use bytes::Bytes;
 use klamm_client::up_convert;
 use klamm_coordinator::transactions::{Transaction, TransactionRecord};
 use klamm_record::{BatchRef, DecompressionLimits, EndMarker, NO_SEQUENCE, Scratch, batches};
-use klamm_storage::log_files::{Suffix, file_name, parse_file_name};
-use klamm_storage::producer_snapshot::{self, SnapshotEntry};
+use klamm_storage::producer_snapshot::SnapshotEntry;
 use klamm_types::{Offset, ProducerId, TopicPartition};
 
 use crate::directory::{Directory, Finding};
@@ -65,26 +61,10 @@ pub fn producers(directory: &Directory, partition: &TopicPartition) -> anyhow::R
         directory.absence(partition).report();
         return Ok(Vec::new());
     };
-    let offsets = log.log_start_offset()?..=directory.end_offset(partition, &log)?;
-    let (from, entries) = newest_snapshot(log.dir(), &offsets).unwrap_or_default();
+    let (from, entries) = log.newest_snapshot(directory.end_offset(partition, &log)?)?;
     let mut producers = entries.into_iter().map(|entry| (entry.producer_id, entry)).collect();
     for_each_batch(directory, partition, from, |batch| update(&mut producers, batch))?;
     Ok(producers.into_values().collect())
-}
-
-/// The offset and the entries of the newest readable snapshot among `offsets`.
-fn newest_snapshot(dir: &Path, offsets: &RangeInclusive<Offset>) -> Option<(Offset, Vec<SnapshotEntry>)> {
-    let files = fs::read_dir(dir).ok()?.flatten().filter_map(|it| parse_file_name(it.file_name().to_str()?));
-    let mut snapshots: Vec<Offset> = files
-        .filter_map(|(offset, suffix)| {
-            (suffix == Suffix::Snapshot && offsets.contains(&offset)).then_some(offset)
-        })
-        .collect();
-    snapshots.sort_unstable();
-    snapshots.into_iter().rev().find_map(|offset| {
-        let bytes = fs::read(dir.join(file_name(offset, Suffix::Snapshot))).ok()?;
-        Some((offset, producer_snapshot::parse(&bytes).ok()?))
-    })
 }
 
 fn update(producers: &mut BTreeMap<ProducerId, SnapshotEntry>, batch: &BatchRef<'_>) -> anyhow::Result<()> {

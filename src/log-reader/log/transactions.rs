@@ -1,18 +1,18 @@
 //! Feeds the transaction resolver, [`TransactionOutcomes`], from a log that is being read.
 
 use std::collections::HashMap;
-use std::ops::Range;
 
 use bytes::Bytes;
 use klamm_record::{BatchHeader, BatchRef};
+use klamm_storage::StorageError;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::outcomes::{TransactionOutcome, TransactionOutcomes};
+use klamm_storage::producer_snapshot::{self, SnapshotEntry};
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
-use klamm_storage::{StorageError, producer_snapshot};
+use klamm_storage::source::SegmentFile;
 use klamm_types::{Offset, ProducerId};
 
 use super::{LogCursor, LogReader};
-use klamm_storage::source::SegmentFile;
 
 /// Reads ahead of a reader, to the markers of the transactions that it meets. Each batch is read ahead at most once.
 #[derive(Debug, Default)]
@@ -107,7 +107,10 @@ impl LogReader {
     /// comes from the newest producer snapshot and the batch headers after it.
     pub fn last_stable_offset(&self, end: Offset) -> Result<Offset, StorageError> {
         let start = self.log_start_offset()?;
-        let mut open = self.open_in_snapshot(start..end)?;
+        let (next, entries) = self.newest_snapshot(end)?;
+        let first_offsets =
+            entries.iter().filter_map(|it| Some((it.producer_id, it.transaction_first_offset?)));
+        let mut open = OpenTransactions { first_offsets: first_offsets.collect(), next };
         let segments = self.segments()?;
         let first = segments.partition_point(|segment| segment.base <= open.next).saturating_sub(1);
         for segment in &segments[first..] {
@@ -133,18 +136,15 @@ impl LogReader {
         Ok(end)
     }
 
-    /// The state in the newest readable snapshot within `offsets`, or else the state at their start.
-    fn open_in_snapshot(&self, offsets: Range<Offset>) -> Result<OpenTransactions, StorageError> {
+    /// The offset and the entries of the newest readable producer snapshot up to `end`, or else the log start offset.
+    pub fn newest_snapshot(&self, end: Offset) -> Result<(Offset, Vec<SnapshotEntry>), StorageError> {
+        let start = self.log_start_offset()?;
         let snapshots = self.files(Suffix::Snapshot)?.into_iter().rev();
-        let newest =
-            snapshots.filter(|offset| (offsets.start..=offsets.end).contains(offset)).find_map(|next| {
-                let bytes = self.source.read(&file_name(next, Suffix::Snapshot)).ok()??;
-                let entries = producer_snapshot::parse(&bytes).ok()?;
-                let open =
-                    entries.iter().filter_map(|it| Some((it.producer_id, it.transaction_first_offset?)));
-                Some(OpenTransactions { first_offsets: open.collect(), next })
-            });
-        Ok(newest.unwrap_or_else(|| OpenTransactions { first_offsets: HashMap::new(), next: offsets.start }))
+        let newest = snapshots.filter(|offset| (start..=end).contains(offset)).find_map(|offset| {
+            let bytes = self.source.read(&file_name(offset, Suffix::Snapshot)).ok()??;
+            Some((offset, producer_snapshot::parse(&bytes).ok()?))
+        });
+        Ok(newest.unwrap_or((start, Vec::new())))
     }
 
     /// Adds a segment's batches up to `end` without reading their records. `None` at damage or a gap.
