@@ -3,7 +3,7 @@
 use super::{LogDir, suggested};
 use crate::security::acl_commands::{as_anna, start};
 use crate::support::nodes::Nodes;
-use crate::support::{klamm, run};
+use crate::support::{Server, klamm, run, run_with_input};
 
 #[test]
 fn json_lines_that_are_no_records_get_one_hint_and_no_topic() {
@@ -109,4 +109,12 @@ fn a_topic_that_gets_one_replica_by_default_on_three_brokers_is_warned_of() {
     }
     assert!(!message(&["topics", "create", "meant", "-r", "1"]).contains("warning"));
     assert_eq!(message(&["produce", "t"]), "");
+}
+
+#[test]
+fn a_timeout_ends_the_wait_for_a_transaction_coordinator() {
+    let server = Server::start(&["--set", "transaction.state.log.replication.factor=3"]);
+    let arguments = ["produce", "t", "--transactional-id", "x", "--timeout", "3s", "-b", server.address()];
+    let message = run_with_input(klamm().args(arguments), "a\n").failed(1);
+    assert!(message.contains("has not begun a transaction within 3s"), "{message}");
 }
