@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use klamm_metadata::Image;
 use klamm_net::listener::Listener;
 use klamm_net::quotas::ConnectionLimits;
 use klamm_server::{BrokerOptions, RunningBroker, crash_detector, leaderless};
@@ -66,6 +67,10 @@ pub(super) async fn start(
         broker.spawn_worker(lifecycle::run(core, registration.clone(), unfenced));
         let waited = is_unfenced.wait_for(|is_unfenced| *is_unfenced).await;
         waited.map_err(|_| StartError::Internal("the heartbeat task has stopped".to_owned()))?;
+        // The heartbeat's response can overtake the metadata, and until then Metadata would not list this broker.
+        let is_listed = |image: &Arc<Image>| is_alone || image.broker(node_id).is_some_and(|it| !it.fenced);
+        let listed = broker.core().controller.changes().wait_for(is_listed).await.map(drop);
+        listed.map_err(|_| StartError::Internal("the controller thread has stopped".to_owned()))?;
     }
     Ok((broker, registration))
 }
