@@ -35,8 +35,8 @@ async fn with_a_stale_follower() -> Nodes {
     nodes
 }
 
-fn values_of_third(nodes: &Nodes, flags: &str) -> String {
-    let read = run(klamm().args(words("consume t -e")).args(words(flags)).arg("-d").arg(nodes.dir(2)));
+fn values_of_third(nodes: &Nodes) -> String {
+    let read = run(klamm().args(words("consume t -e -d")).arg(nodes.dir(2)));
     read.succeeded().split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -47,7 +47,7 @@ async fn it_joins_the_isr_without_deleted_or_aborted_records() {
     nodes.all_in_sync("t", 3).await;
     assert!(nodes.log(2).contains("fetching the log again"), "{}", nodes.log(2));
     nodes.stop(2).succeeded();
-    assert_eq!(values_of_third(&nodes, ""), "first second");
+    assert_eq!(values_of_third(&nodes), "first second");
     run(klamm().arg("verify").arg(nodes.dir(2))).succeeded();
     nodes.start_all();
     nodes.all_in_sync("t", 3).await;
@@ -61,7 +61,7 @@ async fn it_does_so_although_the_topic_is_no_longer_compacted() {
     nodes.start_all();
     nodes.all_in_sync("t", 3).await;
     nodes.stop(2).succeeded();
-    assert_eq!(values_of_third(&nodes, ""), "first second");
+    assert_eq!(values_of_third(&nodes), "first second");
 }
 
 #[tokio::test]
@@ -75,7 +75,9 @@ async fn it_keeps_its_own_log_until_it_has_the_whole_of_the_leaders() {
     nodes.start_all();
     nodes.until_logged(2, "fetching the log again").await;
     nodes.kill(2);
-    assert_eq!(values_of_third(&nodes, "--uncommitted"), "deleted first aborted");
+    // By path, because the node may have stopped before it learned the high watermark of its last record.
+    let own_log = run(klamm().args(words("consume --uncommitted")).arg(nodes.dir(2).join("t-0")));
+    assert_eq!(own_log.succeeded(), "deleted\nfirst\naborted\n");
     nodes.output_of(&words("configs unset topic:t follower.replication.throttled.replicas"), "");
     nodes.start_all();
     nodes.all_in_sync("t", 3).await;
