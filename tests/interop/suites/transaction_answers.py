@@ -174,9 +174,9 @@ def produce(id: str, chosen: tuple[int, int], partition: int, left_out: int, ver
     return ask
 
 
-def draw(rng: random.Random, ids: tuple[str, str], known: int, is_v2: bool) -> tuple[str, Step]:
+def draw(rng: random.Random, ids: tuple[str, ...], known: int, is_v2: bool) -> tuple[str, Step]:
     """What comes next: mostly the last producer, in a request that may be in order."""
-    id = ids[0] if rng.random() < 0.9 else rng.choice([*ids, "nobody", ""])
+    id = ids[0] if rng.random() < 0.9 else rng.choice([*ids, ""])
     chosen = (known - 1, 0) if rng.random() < 0.8 else (rng.randrange(1, known), rng.choice([-1, 0, 0, 1]))
     partition, left_out = rng.choice([0, 0, 0, 1, 1, 9]), rng.choice([0, 0, 0, 0, 1])
     timeout, is_new, commits = rng.choice([60_000, 60_000, 60_000, 0, 1 << 30]), rng.random() < 0.6, rng.random() < 0.6
@@ -209,7 +209,8 @@ def answers_alike(to: tuple[str, str], level: int) -> None:
     for bootstrap in to:
         klamm_out("cluster", "set-feature", f"transaction.version={level}", "--downgrade", "--execute", "-b", bootstrap)
     rng = random.Random(seed)
-    ids = f"one at {level}", f"two at {level}"
+    # Each level has its own: after a downgrade to 0, Kafka rejects an id that was used at 2 (UNSUPPORTED_VERSION), and stays busy with it.
+    ids = tuple(f"{name} at {level}" for name in ("one", "two", "three"))
     sides = [Side(bootstrap) for bootstrap in to]
     for turn in range(ROUNDS):
         # Clients ask what the cluster has.
