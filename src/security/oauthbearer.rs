@@ -96,7 +96,7 @@ fn word(token: &str) -> Option<Secret> {
 }
 
 /// The reason in the error response of a token endpoint, without `secret`, which it may quote.
-pub fn refusal(json: &[u8], secret: &Secret) -> Option<String> {
+pub fn rejection_reason(json: &[u8], secret: &Secret) -> Option<String> {
     const CHARACTERS_MAX: usize = 300;
     let response: Value = serde_json::from_slice(json).ok()?;
     let parts: Vec<&str> =

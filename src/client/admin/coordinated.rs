@@ -129,7 +129,7 @@ impl Cluster {
         let at_once = if version < FETCH_SEVERAL_FROM { 1 } else { GROUPS_MAX };
         let is_klamm = connection.versions().range(ApiKey::WriteMirrorRecords).is_some();
         let query =
-            OffsetQuery { partitions: None, stable: false, ids: &BTreeMap::new(), asks_for_marks: is_klamm };
+            OffsetQuery { partitions: None, stable: false, ids: &BTreeMap::new(), requests_marks: is_klamm };
         // Pipeline the requests.
         let mut in_flight = Vec::new();
         for names in names.chunks(at_once) {

@@ -134,7 +134,7 @@ impl Group {
         stable: bool,
         ids: &TopicIds,
     ) -> Result<CommittedOffsets, ClientError> {
-        let query = OffsetQuery { partitions, stable, ids, asks_for_marks: false };
+        let query = OffsetQuery { partitions, stable, ids, requests_marks: false };
         let request = |version| query.request(version, &[self.id().into()]);
         let response = self.call(request, version_max(ids), first_fetch_error).await?;
         BrokerError::check(first_group_error(&response), || self.about(), None)?;
@@ -237,7 +237,7 @@ pub(crate) struct OffsetQuery<'a> {
     pub(crate) stable: bool,
     pub(crate) ids: &'a TopicIds,
     /// See [`Committed::is_mirrored`].
-    pub(crate) asks_for_marks: bool,
+    pub(crate) requests_marks: bool,
 }
 
 impl OffsetQuery<'_> {
@@ -269,7 +269,7 @@ impl OffsetQuery<'_> {
         let group = |name: &Str| OffsetFetchRequestGroup {
             group_id: name.clone(),
             topics: topics.clone(),
-            unknown_tags: mark(self.asks_for_marks),
+            unknown_tags: mark(self.requests_marks),
             ..Default::default()
         };
         OffsetFetchRequest {

@@ -424,7 +424,7 @@ impl Sender {
         let started = connection.version_of::<ProduceRequest>(at_most).and_then(|version| {
             let timeout = self.cluster.options().request_timeout;
             match self.options.acks {
-                Acks::None => connection.start_unanswered(&request, version).map(Started::NoResponse),
+                Acks::None => connection.start_without_response(&request, version).map(Started::NoResponse),
                 _ => connection.start(&request, version, timeout).map(Started::Response),
             }
         });

@@ -346,7 +346,7 @@ impl Connection {
     }
 
     /// Queues a request that has no response: Produce with acks=0.
-    pub fn start_unanswered<R: Request>(
+    pub fn start_without_response<R: Request>(
         &self,
         request: &R,
         version: i16,

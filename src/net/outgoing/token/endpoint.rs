@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm_security::oauthbearer::{IssuedToken, refusal};
+use klamm_security::oauthbearer::{IssuedToken, rejection_reason};
 use klamm_security::{Secret, jwt};
 use klamm_types::SystemClock;
 
@@ -59,7 +59,8 @@ impl TokenEndpoint {
             }
         })?;
         if !(200..300).contains(&status) {
-            let reason = refusal(&body, &self.client_secret).map(|it| format!(": {it}")).unwrap_or_default();
+            let reason =
+                rejection_reason(&body, &self.client_secret).map(|it| format!(": {it}")).unwrap_or_default();
             let why = format!(
                 "the token endpoint {} responded with status {status}{reason}",
                 self.url.without_query()

@@ -72,7 +72,7 @@ async fn the_bounds_of_a_broker_decide_what_a_group_may_set() {
 }
 
 #[tokio::test]
-async fn members_are_told_the_intervals_of_the_broker_or_of_their_group() {
+async fn members_receive_the_intervals_of_the_broker_or_of_their_group() {
     let settings = [
         ("group.consumer.heartbeat.interval.ms", "6001"),
         ("group.share.heartbeat.interval.ms", "6002"),
@@ -105,7 +105,7 @@ async fn members_are_told_the_intervals_of_the_broker_or_of_their_group() {
 }
 
 #[tokio::test]
-async fn the_limits_of_groups_and_transactions_refuse_what_exceeds_them() {
+async fn the_limits_of_groups_and_transactions_reject_what_exceeds_them() {
     let settings = [
         ("group.consumer.max.size", "1"),
         ("group.share.max.size", "1"),

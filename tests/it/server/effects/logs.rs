@@ -46,7 +46,7 @@ fn text() -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn limits_refuse_batches() {
+async fn limits_reject_batches() {
     let mut compressed = BatchBuilder::new(Compression::new(Codec::Gzip));
     compressed.append(now_ms(), None, Some(&[0; 50_000]), []);
     for (setting, batch) in [
