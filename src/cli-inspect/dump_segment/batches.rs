@@ -156,7 +156,9 @@ impl Log<'_, '_> {
         let expected =
             self.order.last_of_batch.map(Offset::next).or(first).filter(|it| *it != header.base_offset)?;
         let next = raw.next_base_offset.or_else(|| self.coverage.expected_end(self.target))?;
-        (next - expected == header.next_offset() - header.base_offset).then_some(expected)
+        let spare = (next - expected) - (header.next_offset() - header.base_offset);
+        // Beside missing offsets, only an overlap with what follows shows it.
+        (spare == 0 || spare > 0 && next <= header.last_offset()).then_some(expected)
     }
 
     /// Shows the batch as it is, except in restore mode, where it counts as corrupt. Its offsets are not missing.

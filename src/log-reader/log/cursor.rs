@@ -214,17 +214,18 @@ impl LogCursor {
         Ok(true)
     }
 
-    /// Continues with a batch that starts after the next offset, unless its base offset is corrupt.
+    /// Continues with a batch that follows a gap, unless its base offset is corrupt.
     fn cross_gap(&mut self, batch: &ScannedBatch, rechecks: &mut Rechecks) -> Result<bool, StorageError> {
         let Some(current) = &self.at else { return Ok(true) };
         let base = current.base;
+        let expected = current.expected(self.next);
         let successor =
             current.base_offset_at(batch.end()).map_err(|error| self.log.read_error(base, error))?;
-        let mut is_misplaced = successor.is_some_and(|next| self.next < next && next <= batch.last_offset);
+        let mut is_misplaced = successor.is_some_and(|next| expected < next && next <= batch.last_offset);
         if successor.is_none() || batch.position == 0 {
             let overlaps = match self.following(base)? {
                 Some(next) => next.base <= batch.last_offset,
-                None => successor.is_none() && self.log.clean_end() == Some(self.next + count_of(batch)),
+                None => successor.is_none() && self.log.clean_end() == Some(expected + count_of(batch)),
             };
             is_misplaced |= overlaps && !self.log.is_being_cleaned()?;
         }
@@ -232,7 +233,13 @@ impl LogCursor {
             let why = format!("the batch's base offset {} is out of order", batch.base_offset);
             return self.skip_bad_bytes(DamageKind::Corrupt, why, rechecks);
         }
-        self.skip_to(batch.base_offset).map(|()| true)
+        if let Some(current) = &mut self.at {
+            current.floor = batch.base_offset;
+        }
+        if batch.base_offset > self.next {
+            self.skip_to(batch.base_offset)?;
+        }
+        Ok(true)
     }
 
     /// Skips the missing offsets before `offset`.

@@ -318,6 +318,38 @@ mod tests {
     }
 
     #[test]
+    fn wherever_a_read_starts_a_corrupt_base_offset_gives_no_record_another_offset() {
+        // Each record's timestamp is its offset.
+        let sound = [0, 2, 4, 6].map(|base| batch(base, 2, base));
+        for (hit, stored) in (0..4).flat_map(|hit| (0..12).map(move |stored| (hit, stored))) {
+            let mut first = sound.clone();
+            first[hit] = batch(stored, 2, 2 * hit as i64);
+            let (_dir, log) = log(&[(0, &first), (8, &[batch(8, 2, 8)])]);
+            for start in 0..10 {
+                let mut cursor = log.cursor(Offset(start));
+                let mut named = Vec::new();
+                let mut read = Vec::new();
+                while let Some(bytes) =
+                    cursor.read_intact(1 << 20, Offset(10), |it| named.push(it.offsets)).unwrap()
+                {
+                    let headers = klamm_record::batches(&bytes).map(|batch| batch.unwrap().header);
+                    read.extend(headers.map(|header| (header.base_offset.0, header.base_timestamp_ms)));
+                }
+                let case = format!("batch {hit} at {stored}, from {start}: {read:?}, {named:?}");
+                let intact = [0, 2, 4, 6, 8].into_iter().filter(|base| base + 2 > start);
+                let (kept, lost): (Vec<_>, Vec<_>) =
+                    intact.partition(|base| *base != 2 * hit as i64 || *base == stored);
+                assert_eq!(read, Vec::from_iter(kept.into_iter().map(|base| (base, base))), "{case}");
+                assert_eq!(
+                    named,
+                    Vec::from_iter(lost.into_iter().map(|base| Offset(base.max(start))..Offset(base + 2))),
+                    "{case}"
+                );
+            }
+        }
+    }
+
+    #[test]
     fn times_are_found_with_and_without_an_index() {
         let first = [batch(0, 10, 1_000), batch(10, 10, 2_000)];
         let (dir, log) = log(&[(0, &first), (20, &[batch(20, 5, 3_000)])]);

@@ -35,7 +35,7 @@ pub(super) enum ReadResult {
     },
     /// The end of the file.
     End,
-    /// A batch that starts after the requested offset.
+    /// A batch that starts after [`SegmentPosition::expected`].
     Gap(ScannedBatch),
     BadBytes {
         kind: DamageKind,
@@ -55,7 +55,9 @@ impl SegmentPosition {
         let read_bytes = request.max_bytes.max(LOOKUP_WINDOW);
         let mut scanner = Scanner::reading(&*file, self.position, file.len()?, read_bytes);
         let first = match self.first_requested(&mut scanner, request.offsets.start) {
-            Ok(Some(first)) if is_after(&first, request.offsets.start) => return Ok(ReadResult::Gap(first)),
+            Ok(Some(first)) if is_after(&first, self.expected(request.offsets.start)) => {
+                return Ok(ReadResult::Gap(first));
+            }
             Ok(Some(first)) => first,
             Ok(None) => return Ok(ReadResult::End),
             Err(ScanError::Io(error)) => return Err(error),
@@ -70,6 +72,12 @@ impl SegmentPosition {
             self.pass(&batch);
         }
         Ok(ReadResult::Batches { bytes: scanner.into_bytes(first.position..self.position), next: self.floor })
+    }
+
+    /// The highest offset at which the batch with `requested` may start without a gap. A gap below `requested` counts too,
+    /// because it may be a corrupt base offset. After a jump by the index, the end of the previous batch is unknown.
+    pub(super) fn expected(&self, requested: Offset) -> Offset {
+        if self.position == 0 || self.floor > self.base { self.floor.min(requested) } else { requested }
     }
 
     fn pass(&mut self, batch: &ScannedBatch) {
@@ -92,7 +100,7 @@ impl SegmentPosition {
                 self.pass(&batch);
                 continue;
             }
-            if !is_after(&batch, offset) {
+            if !is_after(&batch, self.expected(offset)) {
                 scanner.check_crc(&batch)?;
                 scanner.bytes(&batch)?;
             }

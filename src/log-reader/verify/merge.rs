@@ -321,7 +321,7 @@ impl MergeState {
                         wrong.into_iter().for_each(|finding| self.unless_cleaned.push(finding));
                     }
                 }
-                Event::End(end) => self.ended(&path, &end, epochs)?,
+                Event::End(end) => self.ended(&path, &end, epochs, context.log_start)?,
                 Event::Snapshot(offset) => self.snapshot(context, offset)?,
                 Event::Epoch(epoch, offset) => {
                     if self.seen_epochs.last().is_none_or(|(last, _)| *last < epoch) {
@@ -342,6 +342,7 @@ impl MergeState {
         path: &std::path::Path,
         end: &End,
         epochs: &[(LeaderEpoch, Offset)],
+        log_start: Offset,
     ) -> io::Result<()> {
         let (anomaly, aborted) = self.producers.ended(end);
         if let Some(anomaly) = anomaly.filter(|it| !self.may_follow_promotion(it, epochs)) {
@@ -349,7 +350,11 @@ impl MergeState {
             self.unless_cleaned.push(finding.at(anomaly.position).of(anomaly.offset));
         }
         let (Some(aborted), Some(transactions)) = (aborted, &mut self.transactions) else { return Ok(()) };
-        let is_certain = self.is_complete && !self.is_damaged;
+        // A broker that restarts forgets an open transaction whose records have all been deleted.
+        let is_deleted = |offset: Offset| offset < log_start;
+        let may_be_forgotten = !aborted.has_records && aborted.first_offset.is_some_and(is_deleted)
+            || is_deleted(aborted.last_stable_offset);
+        let is_certain = self.is_complete && !self.is_damaged && !may_be_forgotten;
         let reported = transactions.aborted(&aborted, is_certain)?;
         self.report(reported);
         Ok(())

@@ -262,7 +262,7 @@ impl ProducerHistory {
     fn outcome_at(&self, offset: Offset, misplaced: &BTreeSet<Offset>) -> TransactionOutcome {
         let marker = self.next_marker(offset);
         let end = marker.map_or(OPEN_END, |(offset, _)| offset);
-        let is_misplaced = misplaced.range(offset.next()..).next().is_some_and(|at| *at <= end);
+        let is_misplaced = misplaced.range(offset.next().min(end)..).next().is_some_and(|at| *at <= end);
         let slot = self.parts.partition_point(|part| part.offsets.end <= offset);
         let part = self.parts.get(slot).filter(|part| part.offsets.contains(&offset));
         let by_log = match (part, marker) {

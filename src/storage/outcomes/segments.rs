@@ -117,6 +117,8 @@ impl TransactionOutcomes {
     fn add_batches(&mut self, file: &dyn ReadFile, base: Option<Offset>) -> io::Result<()> {
         let mut is_first = true;
         let mut follows_marker = false;
+        // The previous batch, if it is a marker that follows a gap, and so may have been moved forward.
+        let mut marker_after_gap = None;
         walk(file, base, |step| {
             let batch = match step {
                 Step::Batch { batch, .. } => batch,
@@ -126,10 +128,12 @@ impl TransactionOutcomes {
             // A marker with a corrupt base offset no longer separates two transactions.
             let is_at_marker = follows_marker || header.is_control();
             if let Some(end) = self.end.filter(|end| is_at_marker && !is_first && header.base_offset < *end) {
-                self.misplaced.extend([header.base_offset, end]);
+                self.misplaced.extend([header.base_offset, end].into_iter().chain(marker_after_gap));
             }
+            let follows_gap = self.next.is_some_and(|next| next < header.base_offset);
+            marker_after_gap = (follows_gap && header.is_control()).then_some(header.base_offset);
             // A file without its original name may be several segments in a row, as from `cat`.
-            if is_first || (base.is_none() && self.next.is_some_and(|next| next < header.base_offset)) {
+            if is_first || (base.is_none() && follows_gap) {
                 self.skip_to(header.base_offset, LossKind::BeforeFirstBatch);
             }
             is_first = false;

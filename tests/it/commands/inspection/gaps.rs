@@ -136,6 +136,17 @@ fn a_damaged_base_offset_costs_its_batch_and_no_other_offsets() {
     }
 }
 
+#[test]
+fn a_damaged_base_offset_before_a_missing_segment_gives_no_record_another_offset() {
+    let cwd = WorkingDir::with_topic(&[]);
+    ["a", "b", "c"].into_iter().for_each(|name| cwd.produce("0", name, 2));
+    fs::remove_file(cwd.path(&segment("d/t-0", 2))).unwrap();
+    File::options().write(true).open(cwd.path(&segment("d/t-0", 0))).unwrap().write_all_at(&[33], 7).unwrap();
+    let [_, rescued, _, dumped, _] = cwd.read_all();
+    assert_eq!((dumped.code, &dumped.out), (Some(3), &rescued.out), "{dumped:?}");
+    assert_eq!(dumped.out.lines().count(), 2, "{dumped:?}");
+}
+
 /// Partition 0 has the segments 0, 3 and 6, and partition 1 has segments of these sizes.
 fn two_partitions(counts: [usize; 3]) -> WorkingDir {
     let cwd = WorkingDir::with_topic(&[]);

@@ -199,6 +199,26 @@ fn an_abort_marker_that_reads_as_a_commit_is_restored_by_a_repair_and_by_recover
 }
 
 #[test]
+fn a_commit_marker_with_a_corrupt_base_offset_commits_no_later_transaction() {
+    let history = History::new(ONE_PRODUCER, 1);
+    for stored in [0, 2, 3, 4, 5, 6, 100] {
+        let dir = history.damaged(1, |bytes, batch| bytes[batch.start + 7] = stored);
+        for command in ["consume t --skip-damaged", "dump-segment t -f %s\\n"] {
+            let read = on(dir.path(), command, "");
+            assert!(read.code == Some(3) && !read.out.contains('a'), "{stored}, {command}: {read:?}");
+        }
+    }
+}
+
+#[test]
+fn a_transaction_whose_records_are_deleted_needs_no_entry_in_the_transaction_index() {
+    let dir = History::new("1a / 1A p", 1).damaged(0, |_, _| {});
+    on(dir.path(), "offsets trim t:0=1 --execute", "").succeeded();
+    remove_transaction_indexes(dir.path());
+    on(dir.path(), "verify DIR", "").succeeded();
+}
+
+#[test]
 fn the_transaction_index_proves_an_abort_and_nothing_proves_a_destroyed_commit() {
     for version in [1, 2] {
         let history = History::new(ONE_PRODUCER, version);
