@@ -25,8 +25,8 @@ pub(crate) struct Notices {
     gone: BTreeSet<TopicName>,
     /// Partitions that have reported the current outage of all brokers.
     unreachable: BTreeSet<TopicPartition>,
-    /// The offset of the open transaction that was last reported in each partition.
-    hidden_from: BTreeMap<TopicPartition, i64>,
+    /// The last warning about each partition. A command and its source may both find an open transaction.
+    last_warnings: BTreeMap<TopicPartition, String>,
     has_failed: bool,
     has_damage: bool,
 }
@@ -39,7 +39,7 @@ impl Notices {
             target,
             gone: BTreeSet::new(),
             unreachable: BTreeSet::new(),
-            hidden_from: BTreeMap::new(),
+            last_warnings: BTreeMap::new(),
             has_failed: false,
             has_damage: false,
         }
@@ -62,7 +62,9 @@ impl Notices {
             }
             ConsumerEvent::Delayed(partition, error) => self.delayed(partition, error, output),
             ConsumerEvent::Blocked(partition, offset) => self.hidden(partition, *offset, output),
-            ConsumerEvent::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
+            ConsumerEvent::Warning(partition, text) => {
+                self.warn(partition, format!("{partition}: {text}"), output)
+            }
             ConsumerEvent::Damage(partition, text) => {
                 self.has_damage = true;
                 output.error(format_args!("{partition}: {text}"));
@@ -77,8 +79,13 @@ impl Notices {
 
     /// Reports that an open transaction hides the records from `offset` on.
     pub(crate) fn hidden(&mut self, partition: &TopicPartition, offset: i64, output: &mut Output) {
-        if self.hidden_from.insert(partition.clone(), offset) != Some(offset) {
-            output.warn(hidden::warning(partition, offset, &self.target));
+        self.warn(partition, hidden::warning(partition, offset, &self.target), output);
+    }
+
+    fn warn(&mut self, partition: &TopicPartition, warning: String, output: &mut Output) {
+        if self.last_warnings.get(partition) != Some(&warning) {
+            output.warn(&warning);
+            self.last_warnings.insert(partition.clone(), warning);
         }
     }
 
