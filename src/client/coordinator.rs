@@ -162,7 +162,7 @@ impl Coordinator {
         connection: &Connection,
         pending: Pending<R>,
     ) -> Result<R::Response, ClientError> {
-        Ok(self.unless_fenced(connection, pending.response()).await?)
+        Ok(self.unless_fenced(connection, self.cluster.response(connection, pending)).await?)
     }
 
     async fn unless_fenced<T>(

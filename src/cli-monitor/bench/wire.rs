@@ -8,13 +8,14 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Error, bail};
+use anyhow::{Context, Error, anyhow, bail};
 use bytes::Bytes;
+use klamm_cli_base::args::UNRESPONSIVE_TIMEOUT_MIN;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{Address, BlockingTlsStream, BrokerError, Entered, Entry, Login, TlsClient};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::{Decoder, EncodedPiece, Request, Str, decode_whole, frame};
-use klamm_types::{Clock, SystemClock};
+use klamm_types::{Clock, SystemClock, print_duration};
 use nix::poll::{PollFd, PollFlags};
 use socket2::{Domain, SockAddr, Socket, Type};
 
@@ -87,7 +88,7 @@ impl Wire {
     pub fn connect(address: &Address, security: &Security, timeout: Duration) -> anyhow::Result<Self> {
         let socket = connect_any(address, timeout)
             .with_context(|| format!("cannot connect to a broker at {address}"))?;
-        socket.set_read_timeout(Some(RESPONSE_TIMEOUT.max(timeout)))?;
+        socket.set_read_timeout(Some(timeout.max(UNRESPONSIVE_TIMEOUT_MIN)))?;
         socket.set_write_timeout(Some(RESPONSE_TIMEOUT.max(timeout)))?;
         let transport = match (&security.tls, address) {
             (Some(tls), Address::Tcp { host, .. }) => {
@@ -102,6 +103,8 @@ impl Wire {
         BrokerError::check(response.error_code, || wire.peer.clone(), None)?;
         wire.versions =
             response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
+        // A quota may delay the responses from here on.
+        wire.transport.socket().set_read_timeout(Some(RESPONSE_TIMEOUT.max(timeout)))?;
         if let Some(login) = &security.login {
             wire.authenticate(login).with_context(|| format!("authentication with {} failed", wire.peer))?;
         }
@@ -166,7 +169,7 @@ impl Wire {
 
     /// Reads the available bytes, blocking for at least one.
     pub fn read_some(&mut self, into: &mut [u8]) -> anyhow::Result<usize> {
-        match self.transport.read(into).with_context(|| format!("reading from {}", self.peer))? {
+        match self.transport.read(into).map_err(|error| self.read_error(error))? {
             0 => bail!("{} closed the connection", self.peer),
             count => Ok(count),
         }
@@ -184,7 +187,16 @@ impl Wire {
     }
 
     fn read_exact(&mut self, into: &mut [u8]) -> anyhow::Result<()> {
-        self.transport.read_exact(into).with_context(|| format!("reading from {}", self.peer))
+        self.transport.read_exact(into).map_err(|error| self.read_error(error))
+    }
+
+    fn read_error(&self, error: io::Error) -> Error {
+        match self.transport.socket().read_timeout() {
+            Ok(Some(timeout)) if error.kind() == io::ErrorKind::WouldBlock => {
+                anyhow!("{} did not respond within {}", self.peer, print_duration(timeout))
+            }
+            _ => Error::new(error).context(format!("reading from {}", self.peer)),
+        }
     }
 
     /// Waits at most `wait` for data. Returns whether any is available.

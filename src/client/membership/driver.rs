@@ -112,6 +112,7 @@ impl Driver {
         mut commands: mpsc::UnboundedReceiver<Command>,
     ) {
         let clock = Arc::clone(&self.group.cluster().options().clock);
+        let gives_up = self.group.cluster().options().unresponsive_timeout.is_some();
         if !self.begin(&clock).await {
             // The metadata request failed; the next refresh fills in the partition counts.
             self.protocol.subscribed(clock.elapsed(), &self.subscription.topics, &PartitionCounts::new());
@@ -142,6 +143,11 @@ impl Driver {
             };
             *self.identity.lock() = self.protocol.identity();
             match self.wait(&clock, until, &mut commands).await {
+                // All attempts share the time after which a broker is given up.
+                Wakeup::Response(Err(error @ ClientError::NoBroker { .. })) if gives_up => {
+                    let _ = events.send(MembershipEvent::Failed(error.into()));
+                    return;
+                }
                 Wakeup::Response(response) => {
                     self.call = None;
                     self.check_coordinator(&response);

@@ -3,7 +3,7 @@
 use nix::sys::signal::Signal;
 
 use crate::support::nodes::Nodes;
-use crate::support::{NO_CLIENT_TIMEOUTS, Process, klamm};
+use crate::support::{NO_CLIENT_TIMEOUTS, Process, Server, eventually_blocking, klamm};
 
 #[tokio::test]
 async fn commands_end_in_time_and_name_a_partition_that_nobody_leads() {
@@ -56,4 +56,17 @@ async fn readers_that_end_give_up_on_a_suspended_leader_after_the_timeout() {
         let cause = if command[0] == "backup" { "gave up after 1s".to_owned() } else { format!(":{silent}") };
         assert!(errors.contains(&cause), "{command:?}: {errors}");
     }
+}
+
+#[test]
+fn a_member_that_ends_gives_up_on_a_coordinator_that_is_suspended_during_the_join() {
+    let broker = Server::start(&["--topic", "t:1", "--set", "group.initial.rebalance.delay.ms=900000"]);
+    let start = |line: &str| {
+        Process::start(klamm().args(line.split(' ')).args(["--timeout", "1s", "-b", broker.address()]))
+    };
+    let mut member = start("consume t -g g -e");
+    eventually_blocking("it joins", || broker.run(&["groups", "list"]).out.contains("PreparingRebalance"));
+    broker.signal(Signal::SIGSTOP);
+    assert!(member.wait().failed(1).contains("no broker is available"));
+    assert!(start("bench produce t").wait().failed(1).contains("did not respond within 1s"));
 }
