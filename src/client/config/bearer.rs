@@ -128,7 +128,7 @@ impl BearerOptions {
         let origin = match (self.texts.get(COMMAND), self.text(URL, line).map(Address::parse).transpose()?) {
             (Some(command), _) => TokenOrigin::Command(command.clone()),
             (None, None) => return Ok(None),
-            (None, Some(Address::File(path))) => return Ok(Some(Login::TokenFile { path, extensions })),
+            (None, Some(Address::File(path))) => TokenOrigin::File(path),
             (None, Some(Address::Http(url))) => TokenOrigin::Endpoint(self.endpoint(url, line, of_brokers)?),
         };
         Ok(Some(Login::Token(TokenSource::new(origin, extensions))))

@@ -302,8 +302,8 @@ mod tests {
     #[test]
     fn a_bearer_token_comes_from_a_file_or_is_unsigned() {
         let bearer = |key, value| with(&[SASL, ("sasl.mechanism", "OAUTHBEARER"), (key, value)]);
-        let file = Login::TokenFile { path: "/run/token".into(), extensions: Vec::new() };
-        assert_eq!(bearer("sasl.oauthbearer.token.endpoint.url", "file:///run/token"), Ok(Some(file)));
+        let of_file = bearer("sasl.oauthbearer.token.endpoint.url", "file:///run/token").unwrap().unwrap();
+        assert_eq!(of_file.described(), "by OAUTHBEARER with /run/token");
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         let unsecured = Login::Unsecured {
             claims: vec![pair("sub", "anna")],

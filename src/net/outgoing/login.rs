@@ -1,7 +1,6 @@
 //! SASL authentication of an outgoing connection: after ApiVersions, and again before the session expires (KIP-368).
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
 use klamm_protocol::{ErrorCode, Request};
 use klamm_security::client::{ClientCredentials, Exchange};
-use klamm_security::{Mechanism, Secret, jwt};
+use klamm_security::{Mechanism, jwt};
 use klamm_types::{Clock, random};
 
 use super::connection::Connection;
@@ -24,9 +23,7 @@ use super::token::{TokenError, TokenSource};
 pub enum Login {
     /// Name and password, or a token that does not change.
     By(ClientCredentials),
-    /// A token that is read from a file each time; another process renews it.
-    TokenFile { path: PathBuf, extensions: Vec<(String, String)> },
-    /// A token from an identity provider or a command.
+    /// A token from an identity provider, a command or a file.
     Token(Arc<TokenSource>),
     /// An unsigned token with these claims, for brokers that accept one.
     Unsecured { claims: Vec<(String, String)>, lifetime: Duration, extensions: Vec<(String, String)> },
@@ -36,7 +33,7 @@ impl Login {
     pub fn mechanism(&self) -> Mechanism {
         match self {
             Self::By(proof) => proof.mechanism(),
-            Self::TokenFile { .. } | Self::Token(_) | Self::Unsecured { .. } => Mechanism::OAuthBearer,
+            Self::Token(_) | Self::Unsecured { .. } => Mechanism::OAuthBearer,
         }
     }
 
@@ -46,7 +43,6 @@ impl Login {
         match self {
             Self::By(ClientCredentials::Plain(login)) => format!("as {} by {mechanism}", login.user),
             Self::By(ClientCredentials::Scram { user, .. }) => format!("as {user} by {mechanism}"),
-            Self::TokenFile { path, .. } => format!("by {mechanism} with {}", path.display()),
             Self::Token(source) => format!("by {mechanism} with {source}"),
             Self::By(ClientCredentials::Bearer { .. }) | Self::Unsecured { .. } => format!("by {mechanism}"),
         }
@@ -76,17 +72,6 @@ impl Login {
                 token: source.token(clock).await?,
                 extensions: source.extensions.clone(),
             }),
-            Self::TokenFile { path, extensions } => {
-                let token =
-                    std::fs::read_to_string(path).map_err(|error| TokenError::lasting(error.to_string()))?;
-                match token.trim() {
-                    "" => Err(TokenError::lasting("the file is empty")),
-                    token => Ok(ClientCredentials::Bearer {
-                        token: Secret::new(token),
-                        extensions: extensions.clone(),
-                    }),
-                }
-            }
             Self::Unsecured { claims, lifetime, extensions } => {
                 let lifetime_ms = i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX);
                 let token = jwt::unsecured(claims, clock.now_ms(), lifetime_ms);

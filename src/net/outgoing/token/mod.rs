@@ -1,4 +1,4 @@
-//! Bearer tokens from an identity provider or from a command, shared by all connections of a client.
+//! Bearer tokens from an identity provider, a command or a file, shared by all connections of a client.
 //!
 //! A token is fetched on a thread of its own, so that a slow fetch is not begun anew by each attempt to connect.
 
@@ -6,6 +6,7 @@ mod command;
 mod endpoint;
 
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -26,6 +27,8 @@ pub enum TokenOrigin {
     Endpoint(TokenEndpoint),
     /// A shell command, which is run for each login.
     Command(Secret),
+    /// A file that another process renews, and which is read for each login.
+    File(PathBuf),
 }
 
 pub struct TokenSource {
@@ -77,6 +80,7 @@ impl fmt::Display for TokenSource {
                 write!(f, "a token of {} from {}", endpoint.client_id, endpoint.url.without_query())
             }
             TokenOrigin::Command(_) => f.write_str("the token command"),
+            TokenOrigin::File(path) => path.display().fmt(f),
         }
     }
 }
@@ -148,13 +152,38 @@ impl TokenSource {
     fn fetch_blocking(&self, clock: &dyn Clock) -> Result<Token, TokenError> {
         let fetched_ms = clock.now_ms();
         let has_worked = self.has_succeeded.load(Ordering::Relaxed);
+        // What has worked before has probably met an outage, or a file that is being rewritten.
+        let failed = |why| TokenError { why, is_transient: has_worked };
         let (text, lifetime_ms) = match &self.origin {
             TokenOrigin::Endpoint(endpoint) => endpoint.fetch(fetched_ms, has_worked)?,
-            TokenOrigin::Command(line) => {
-                // A command that has worked before has probably met an outage.
-                (command::run(line).map_err(|why| TokenError { why, is_transient: has_worked })?, 0)
-            }
+            TokenOrigin::Command(line) => (command::run(line).map_err(failed)?, 0),
+            TokenOrigin::File(path) => (read_file(path).map_err(failed)?, 0),
         };
         Ok(Token { text, fetched_ms, lifetime_ms })
+    }
+}
+
+fn read_file(path: &Path) -> Result<Secret, String> {
+    match std::fs::read_to_string(path).map_err(|error| error.to_string())?.trim() {
+        "" => Err("the file is empty".to_owned()),
+        token => Ok(Secret::new(token)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_types::SystemClock;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_empty_token_file_is_tried_again_only_if_it_has_had_a_token() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let source = TokenSource::new(TokenOrigin::File(file.path().to_owned()), Vec::new());
+        let clock: Arc<dyn Clock> = SystemClock::new();
+        for (text, expected) in [("", Err(false)), ("token\n", Ok(Secret::new("token"))), ("", Err(true))] {
+            std::fs::write(file.path(), text).unwrap();
+            assert_eq!(source.token(&clock).await.map_err(|error| error.is_transient), expected);
+        }
     }
 }
