@@ -206,7 +206,7 @@ async fn get(args: &GetArgs, registry: &Registry, output: &mut Output) -> anyhow
     if args.json {
         output.json(&found)?;
     } else {
-        output.line(text(&found, "schema").trim_end())?;
+        output.lines(text(&found, "schema").trim_end())?;
     }
     Ok(Exit::Done)
 }

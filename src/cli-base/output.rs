@@ -134,6 +134,15 @@ impl Output {
         writeln!(self, "{}", printable(&line.to_string()))
     }
 
+    /// Writes a text of several lines. Only a terminal gets its control characters escaped, so that a file is exact.
+    pub fn lines(&mut self, text: &str) -> io::Result<()> {
+        if self.is_terminal {
+            text.lines().try_for_each(|line| self.line(line))
+        } else {
+            writeln!(self, "{text}")
+        }
+    }
+
     /// Writes one JSON object on one line.
     pub fn json(&mut self, value: &impl Serialize) -> io::Result<()> {
         let mut json = serde_json::Serializer::with_formatter(&mut *self, PrintableJson);

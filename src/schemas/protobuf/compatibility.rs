@@ -214,9 +214,20 @@ impl<'a> Check<'a> {
             }
             (Some(before), Some(after)) if before == after => {}
             (Some(_), Some(_)) => self.add("FIELD_SCALAR_KIND_CHANGED"),
-            (None, None) => self.named(before, after),
+            (None, None) if !self.changes_encoding(before, after) => self.named(before, after),
             _ => self.add("FIELD_KIND_CHANGED"),
         }
+    }
+
+    /// Whether a group has become a message field, or the reverse. A text whose type names are qualified may be that of a
+    /// descriptor, which shows both alike.
+    fn changes_encoding(&self, before: &Member, after: &Member) -> bool {
+        let is_certain = |symbols: &Symbols, field: &Member| {
+            field.kind == Type::Group
+                || !field.type_name.starts_with('.')
+                || field.target.is_some_and(|message| symbols.knows_groups(message))
+        };
+        before.kind != after.kind && is_certain(self.original, before) && is_certain(self.update, after)
     }
 
     /// Types that are not defined are known only by their names.
@@ -279,6 +290,21 @@ mod tests {
             ("message M { M next = 1; }", "message M { M next = 1; int32 x = 2; }", &[]),
         ] {
             assert_eq!(kinds(original, update), expected, "{original} to {update}");
+        }
+    }
+
+    #[test]
+    fn a_group_and_a_message_field_differ_unless_the_text_may_be_of_a_descriptor() {
+        let document =
+            |field: &str| Document::parse(&format!("message M {{ optional {field} }}"), &[]).unwrap();
+        let group = document("group Line = 2 { optional int32 n = 3; }");
+        for (type_name, expected) in [("Line", &["FIELD_KIND_CHANGED"][..]), (".M.Line", &[])] {
+            let message =
+                document(&format!("{type_name} line = 2; message Line {{ optional int32 n = 3; }}"));
+            for (reader, writer) in [(&group, &message), (&message, &group)] {
+                let found = differences(reader, writer, Sides { reader: "new", writer: "old" });
+                assert_eq!(Vec::from_iter(found.iter().map(|it| it.kind)), expected, "{type_name}");
+            }
         }
     }
 }

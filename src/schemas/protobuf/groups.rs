@@ -23,6 +23,11 @@ impl Symbols {
         fields.is_some_and(|fields| fields.contains(&self.field_name(scope, field)))
     }
 
+    /// Whether the groups of the file that declares `message` are known.
+    pub(super) fn knows_groups(&self, message: Id) -> bool {
+        self.groups.get().is_some_and(|groups| groups.files.contains(&self.files[self[message].file].0))
+    }
+
     fn field_name(&self, scope: Id, field: &Field) -> String {
         format!("{}.{}", self.full_name(scope), field.name).trim_start_matches('.').to_owned()
     }
@@ -58,7 +63,8 @@ impl Document {
     }
 
     /// Takes the stored groups by the name of their file, which is empty for this one. Must precede the first record.
-    pub fn declare_groups(&self, by_file: HashMap<String, Vec<String>>) {
+    pub fn declare_groups(&self, mut by_file: HashMap<String, Vec<String>>) {
+        by_file.extend(self.descriptor_groups.clone().map(|own| (String::new(), own)));
         let (files, fields): (HashSet<_>, Vec<_>) = by_file.into_iter().unzip();
         let _ = self.symbols.groups.set(Groups { fields: fields.into_iter().flatten().collect(), files });
     }
@@ -66,12 +72,9 @@ impl Document {
     /// The fields that may have been groups in a descriptor, and are encoded as messages.
     pub fn doubtful_groups(&self) -> Vec<String> {
         let symbols = &self.symbols;
-        let is_known = |id: Id| {
-            symbols.groups.get().is_some_and(|it| it.files.contains(&symbols.files[symbols[id].file].0))
-        };
         let doubtful = symbols
             .named_like_groups()
-            .filter(|(id, field)| field.type_name.starts_with('.') && !is_known(*id));
+            .filter(|(id, field)| field.type_name.starts_with('.') && !symbols.knows_groups(*id));
         doubtful.map(|(id, field)| symbols.field_name(id, field)).collect()
     }
 }

@@ -76,7 +76,9 @@ impl<'a> Search<'a> {
 
     pub(super) fn has_text(&self, stored: &SchemaEntry) -> bool {
         let Candidate { schema, parsed, is_normalized } = self.candidate;
-        if schema.kind != stored.kind {
+        let has_other_groups =
+            schema.groups.as_ref().zip(stored.groups.as_ref()).is_some_and(|(a, b)| a != b);
+        if schema.kind != stored.kind || has_other_groups {
             return false;
         }
         if (&schema.text, &schema.references) == (&stored.text, &stored.references) {

@@ -236,3 +236,11 @@ fn repeated_keys_and_invalid_defaults_are_rejected() {
         assert!(message.contains(why), "{message}");
     }
 }
+
+#[test]
+fn schemas_get_prints_the_lines_of_a_text() {
+    let shell = Shell::start();
+    let text = "syntax = \"proto3\";\n\nmessage A {\n  string a = 1;\n}\n";
+    shell.register("t-value", "a.proto", text, &[]);
+    assert_eq!(run(klamm().args(["schemas", "get", "t-value", &shell.url])).succeeded(), text);
+}

@@ -139,18 +139,34 @@ fn produce_resolves_the_references_that_the_registry_does() {
     assert_eq!(accepted(&shell, "versions", [r#"[[1],["a"]]"#, "[[1],[1]]"]), [true, false]);
 }
 
-#[test]
-fn a_group_of_a_descriptor_is_written_as_a_group() {
+/// `message M { repeated group Line = 2 { optional int32 n = 3; } }`, as protoc describes it, but with this type of field.
+fn descriptor_with_line(field_type: u8) -> String {
     use base64::Engine as _;
     let part = |tag: u8, bytes: &[u8]| [&[tag, u8::try_from(bytes.len()).unwrap()], bytes].concat();
-    // `message M { repeated group Line = 2 { optional int32 n = 3; } }`, as protoc describes it.
     let line =
         [part(0x0a, b"Line"), part(0x12, &[&part(0x0a, b"n")[..], b"\x18\x03\x20\x01\x28\x05"].concat())];
-    let field = [&part(0x0a, b"line")[..], b"\x18\x02\x20\x03\x28\x0a", &part(0x32, b".M.Line")];
+    let field = [&part(0x0a, b"line")[..], b"\x18\x02\x20\x03\x28", &[field_type], &part(0x32, b".M.Line")];
     let message = [part(0x0a, b"M"), part(0x12, &field.concat()), part(0x1a, &line.concat())];
     let file = [part(0x0a, b"m.proto"), part(0x22, &message.concat())].concat();
+    base64::engine::general_purpose::STANDARD.encode(file)
+}
+
+const TYPE_GROUP: u8 = 10;
+const TYPE_MESSAGE: u8 = 11;
+
+#[test]
+fn a_descriptor_in_which_a_message_field_has_become_a_group_is_a_new_and_incompatible_version() {
     let shell = Shell::start();
-    shell.register("t-value", "a.proto", &base64::engine::general_purpose::STANDARD.encode(file), &[]);
+    shell.register("t-value", "a.proto", &descriptor_with_line(TYPE_MESSAGE), &[]);
+    let update = descriptor_with_line(TYPE_GROUP);
+    let registered = shell.with_file(&["schemas", "register", "t-value"], "a.proto", update.as_bytes());
+    assert!(registered.code != Some(0) && registered.err.contains("FIELD_KIND_CHANGED"), "{registered:?}");
+}
+
+#[test]
+fn a_group_of_a_descriptor_is_written_as_a_group() {
+    let shell = Shell::start();
+    shell.register("t-value", "a.proto", &descriptor_with_line(TYPE_GROUP), &[]);
     shell.produce(&["t", "--schema=t-value"], "{\"line\":[{\"n\":5}]}\n").succeeded();
     // The source is what a user registers if the groups of a stored text are unknown.
     shell.register(
