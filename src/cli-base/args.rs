@@ -11,7 +11,7 @@ use clap::{Arg, Command};
 use klamm_client::{Backoff, Bootstrap, ClientConfig, ClientOptions, Cluster};
 use klamm_types::parse_duration;
 
-use crate::client_settings::{Properties, variable};
+use crate::client_settings::{Properties, RegistryProperties, variable};
 use crate::directory::require_log_directory;
 use crate::embedded::Embedded;
 use crate::exit::{Exit, bad_file, block_on, usage};
@@ -129,6 +129,15 @@ impl ClientProperties {
         let Some(path) = environment("KLAMM_CLIENT_CONFIG") else { return Ok(None) };
         let file = Properties::read(Path::new(&path));
         Ok(Some(Cow::Owned(file.map_err(|error| bad_file(format!("KLAMM_CLIENT_CONFIG: {error}")))?)))
+    }
+
+    /// The registry in the file, or else in that of a named `cluster`.
+    pub(crate) fn registry(
+        &self,
+        cluster: Option<NamedCluster>,
+    ) -> anyhow::Result<Option<RegistryProperties>> {
+        let file = self.file(|name| variable(name).filter(|_| cluster.is_none()))?;
+        Ok(file.and_then(|file| file.registry.clone()).or_else(|| cluster?.registry))
     }
 
     /// Builds the client configuration and warns about properties that have no effect. TLS and SASL are set up only if

@@ -9,23 +9,59 @@ use klamm_observe::printable;
 use crate::exit::in_one_line;
 use crate::{providers, text_file};
 
+/// The properties that select the registry have the names of Confluent's clients.
+const REGISTRY_URL: &str = "schema.registry.url";
+const REGISTRY_PREFIX: &str = "schema.registry.";
+const USER_INFO: &str = "basic.auth.user.info";
+const CREDENTIALS_SOURCE: &str = "basic.auth.credentials.source";
+
 /// A client properties file, in Java's syntax.
 #[derive(Debug, Clone, Default)]
 pub struct Properties {
     /// Its `bootstrap.servers`, used if no flag selects a target.
     pub(crate) bootstrap: Option<String>,
     pub(crate) pairs: Vec<(String, String)>,
+    pub(crate) registry: Option<RegistryProperties>,
+}
+
+/// The schema registry that a properties file names.
+#[derive(Debug, Clone)]
+pub(crate) struct RegistryProperties {
+    pub(crate) url: String,
+    /// `USER:PASSWORD`.
+    pub(crate) login: Option<String>,
+}
+
+impl RegistryProperties {
+    /// Removes the registry's properties from `pairs`.
+    fn take(pairs: &mut Vec<(String, String)>) -> Option<Self> {
+        let mut url = None;
+        let mut login = None;
+        pairs.retain(|(key, value)| {
+            match key.strip_prefix(REGISTRY_PREFIX).unwrap_or(key) {
+                _ if key == REGISTRY_URL => {
+                    url = value.split(',').map(str::trim).find(|url| !url.is_empty()).map(str::to_owned);
+                }
+                USER_INFO => login = Some(value.clone()),
+                CREDENTIALS_SOURCE if value.trim() == "USER_INFO" => {}
+                _ => return true,
+            }
+            false
+        });
+        Some(Self { url: url?, login })
+    }
 }
 
 impl Properties {
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
         let text = text_file::read(path).map_err(|error| printable(&in_one_line(&error)).into_owned())?;
-        let (bootstraps, pairs) = properties::parse(&text)
+        let (bootstraps, mut pairs) = properties::parse(&text)
             .map_err(|error| format!("{}: {error}", path.display()))?
             .into_iter()
             .partition::<Vec<_>, _>(|(key, _)| key == "bootstrap.servers");
         let bootstrap = bootstraps.into_iter().next_back().map(|pair| providers::resolve_one(pair, &pairs));
-        Ok(Self { bootstrap: bootstrap.transpose()?, pairs })
+        let registry = RegistryProperties::take(&mut pairs);
+        Ok(Self { bootstrap: bootstrap.transpose()?, pairs, registry })
     }
 }
 

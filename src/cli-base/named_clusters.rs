@@ -3,15 +3,10 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use crate::client_settings::{Properties, variable};
+use crate::client_settings::{Properties, RegistryProperties, variable};
 use crate::exit::{bad_file, usage};
 
 const EXTENSION: &str = "properties";
-/// The properties that select the registry have the names of Confluent's clients.
-const REGISTRY_URL: &str = "schema.registry.url";
-const REGISTRY_PREFIX: &str = "schema.registry.";
-const USER_INFO: &str = "basic.auth.user.info";
-const CREDENTIALS_SOURCE: &str = "basic.auth.credentials.source";
 
 #[derive(Clone)]
 pub struct NamedCluster {
@@ -19,9 +14,7 @@ pub struct NamedCluster {
     pub bootstrap: String,
     /// The client properties.
     pub pairs: Vec<(String, String)>,
-    pub registry_url: Option<String>,
-    /// `USER:PASSWORD` for that registry.
-    pub registry_login: Option<String>,
+    pub(crate) registry: Option<RegistryProperties>,
 }
 
 impl NamedCluster {
@@ -44,7 +37,7 @@ impl NamedCluster {
                 path.display()
             )));
         }
-        let Properties { bootstrap, pairs } = Properties::read(&path).map_err(bad_file)?;
+        let Properties { bootstrap, mut pairs, registry } = Properties::read(&path).map_err(bad_file)?;
         let Some(bootstrap) = bootstrap.filter(|list| !list.trim().is_empty() && !list.starts_with('@'))
         else {
             return Err(bad_file(format!(
@@ -52,31 +45,14 @@ impl NamedCluster {
                 path.display()
             )));
         };
-        let mut cluster =
-            Self { path, bootstrap, pairs: Vec::new(), registry_url: None, registry_login: None };
-        for (key, value) in pairs {
-            cluster.set(key, value);
-        }
-        Ok(cluster)
-    }
-
-    fn set(&mut self, key: String, value: String) {
-        match key.strip_prefix(REGISTRY_PREFIX).unwrap_or(&key) {
-            _ if key == REGISTRY_URL => {
-                let first = value.split(',').map(str::trim).find(|url| !url.is_empty());
-                self.registry_url = first.map(str::to_owned);
+        for (_, location) in pairs.iter_mut().filter(|(key, _)| key.ends_with(".location")) {
+            // A name is used from any working directory, so a relative path is first looked for next to the file.
+            let beside = path.with_file_name(location.trim());
+            if !location.trim().is_empty() && beside.exists() {
+                *location = beside.display().to_string();
             }
-            USER_INFO => self.registry_login = Some(value),
-            CREDENTIALS_SOURCE if value.trim() == "USER_INFO" => {}
-            _ if key.ends_with(".location") => self.pairs.push((key, self.beside(value))),
-            _ => self.pairs.push((key, value)),
         }
-    }
-
-    /// A name is used from any working directory, so a relative path is first looked for next to the file.
-    fn beside(&self, location: String) -> String {
-        let path = self.path.with_file_name(location.trim());
-        if !location.trim().is_empty() && path.exists() { path.display().to_string() } else { location }
+        Ok(Self { path, bootstrap, pairs, registry })
     }
 }
 

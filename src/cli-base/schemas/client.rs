@@ -12,6 +12,7 @@ use klamm_types::Clock;
 use serde_json::Value;
 
 use crate::args::{Connection, Target};
+use crate::client_settings::RegistryProperties;
 use crate::exit::usage;
 use crate::output::Output;
 
@@ -57,22 +58,24 @@ impl RegistryArgs {
         self.url.clone().or_else(|| std::env::var("KLAMM_SCHEMAS").ok().filter(|url| !url.is_empty()))
     }
 
-    /// Whether the flag, a named cluster or the environment specifies a registry.
+    /// Whether the flag, a properties file or the environment specifies a registry.
     pub fn is_specified(&self, connection: &Connection) -> bool {
-        self.with_cluster(connection).is_ok_and(|args| args.named().is_some())
+        self.with_properties(connection).is_ok_and(|args| args.named().is_some())
     }
 
-    /// The registry of a named cluster comes after the flag and before the environment. Its login is sent to no other.
-    fn with_cluster(&self, connection: &Connection) -> anyhow::Result<Self> {
-        let cluster =
-            connection.named_cluster()?.filter(|it| self.url.is_none() && it.registry_url.is_some());
-        let Some(cluster) = cluster else { return Ok(self.clone()) };
-        Ok(Self { url: cluster.registry_url, login: cluster.registry_login, ..self.clone() })
+    fn with_properties(&self, connection: &Connection) -> anyhow::Result<Self> {
+        Ok(self.or_of_file(connection.properties.registry(connection.named_cluster()?)?))
     }
 
-    /// Applies a named cluster, and replaces `auto` with the URL that the brokers advertise.
+    /// The registry of a properties file comes after the flag and before the environment. Its login is sent to no other.
+    pub(super) fn or_of_file(&self, registry: Option<RegistryProperties>) -> Self {
+        let Some(registry) = registry.filter(|_| self.url.is_none()) else { return self.clone() };
+        Self { url: Some(registry.url), login: registry.login, ..self.clone() }
+    }
+
+    /// Applies a properties file, and replaces `auto` with the URL that the brokers advertise.
     pub async fn resolved(&self, connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
-        let args = self.with_cluster(connection)?;
+        let args = self.with_properties(connection)?;
         if args.named().as_deref() != Some("auto") {
             return Ok(args);
         }

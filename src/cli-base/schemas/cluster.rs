@@ -28,7 +28,8 @@ impl RegistryConnection {
         let timeout = ClientConfig::default().client.bootstrap_timeout;
         let named = || variable("KLAMM_BOOTSTRAP")?.into_string().ok().filter(|list| list.starts_with('@'));
         let Some(bootstrap) = self.bootstrap.clone().or_else(named) else {
-            return self.registry.registry(&self.properties.client_config(timeout, false, output)?);
+            let found = self.registry.or_of_file(self.properties.registry(None)?);
+            return found.registry(&self.properties.client_config(timeout, false, output)?);
         };
         let connection = Connection::to_cluster(&bootstrap, timeout, &self.properties);
         let config = connection.client_config(output)?;

@@ -88,12 +88,13 @@ fn the_credentials_of_a_clusters_registry_are_sent_only_to_that_registry() {
             stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n[]").unwrap();
             head.contains("Basic YW5uOnNlY3JldA==")
         };
-        [0, 1].map(response)
+        [0, 1, 2].map(response)
     });
     let properties =
         format!("bootstrap.servers=unix:none\nschema.registry.url={url}\nbasic.auth.user.info=ann:secret\n");
     cwd.save("klamm/prod.properties", properties);
     run_in(&cwd, &["schemas", "list", "-b", "@prod"], &[("KLAMM_SCHEMAS", "no url")]).succeeded();
     run_in(&cwd, &["schemas", "list", "-b", "@prod", "--schemas", &url], &[]).succeeded();
-    assert_eq!(registry.join().unwrap(), [true, false]);
+    run_in(&cwd, &["schemas", "list", "-F", "klamm/prod.properties"], &[]).succeeded();
+    assert_eq!(registry.join().unwrap(), [true, false, true]);
 }
