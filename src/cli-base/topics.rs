@@ -185,8 +185,8 @@ pub fn single_replica_warning(cluster: &Cluster, topic: &str) -> Option<String> 
         format!(
             "topic {topic} is created with only one replica on a cluster of {brokers} brokers, so a single disk failure \
              loses its records; 'klamm reassign plan {topic} --replication-factor {} | klamm reassign run -' adds \
-             replicas, and 'klamm topics create -r' or the brokers' default.replication.factor sets the number for new \
-             topics",
+             replicas, and 'klamm topics create -r' or default.replication.factor on every node sets the number for \
+             new topics",
             brokers.min(3)
         )
     })

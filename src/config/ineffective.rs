@@ -44,6 +44,22 @@ pub fn without_effect(scope: Scope, name: &str, value: &str) -> Option<Warning> 
     })
 }
 
+/// The warning for a `min.insync.replicas` above the cluster's. A controller stores that when it enables eligible leader
+/// replicas, so it overrides the files although no user has set it.
+pub fn overridden_min_isr(config: &BrokerConfig) -> Option<Warning> {
+    const KEY: &str = "min.insync.replicas";
+    let value_in = |layer: &Given| layer.get(KEY)?.trim().parse::<i32>().ok();
+    let own = value_in(&config.layers().fixed)?;
+    let of_cluster = value_in(&config.layers().cluster)?;
+    (own > of_cluster).then(|| Warning::NoEffect {
+        name: KEY.to_owned(),
+        value: own.to_string(),
+        why: format!(
+            "the cluster's value is {of_cluster}; change it with 'klamm configs set broker {KEY}={own}'"
+        ),
+    })
+}
+
 /// Completes `warnings`, which so far list every TLS and SASL key as unused.
 pub(super) fn report(config: &BrokerConfig, given: &Given, has_users: bool, warnings: &mut Vec<Warning>) {
     warnings.retain_mut(|warning| {

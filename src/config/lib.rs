@@ -61,7 +61,7 @@ pub use describe::{DescribedConfig, REGISTRY_URL, Synonym, describe_client_metri
 pub use differences::{is_ignored_plugin, is_klamm_only, missing_successors};
 pub use error::{ConfigError, Warning};
 pub use groups::{GroupSettings, MigrationPolicy};
-pub use ineffective::without_effect;
+pub use ineffective::{overridden_min_isr, without_effect};
 pub use key::{ConfigKey, Effect, Fallback, Importance, Kind, Scope, Update, Valid, Value};
 pub use layers::{ConfigSource, broker_key};
 pub use listeners::{AdvertisedListener, ListenAddress, Listener, SecurityProtocol};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_config::{BrokerConfig, Scope, consequence_for_topics, without_effect};
+use klamm_config::{BrokerConfig, Scope, consequence_for_topics, overridden_min_isr, without_effect};
 use klamm_metadata::{ConfigResourceType, Image};
 use klamm_net::quotas::ConnectionQuotas;
 use klamm_replication::Fetchers;
@@ -100,10 +100,13 @@ fn warn_of_settings_without_effect(image: &Image, reported: &mut BTreeSet<String
     }
 }
 
-/// Warns about each ignored dynamic setting that `before` did not already ignore.
+/// Warns about each ignored setting that `before` did not already ignore.
 pub(super) fn warn_of_ignored_settings(before: &BrokerConfig, config: &BrokerConfig) {
     let known: Vec<_> = before.ignored_settings().collect();
     for error in config.ignored_settings().filter(|error| !known.contains(error)) {
         warn!("a dynamic broker setting is ignored: {error}{}", consequence_for_topics(error));
+    }
+    if let Some(warning) = overridden_min_isr(config).filter(|_| overridden_min_isr(before).is_none()) {
+        warn!("{warning}");
     }
 }

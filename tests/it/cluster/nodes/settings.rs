@@ -41,6 +41,23 @@ async fn a_topic_that_a_producer_creates_has_the_size_that_its_broker_says() {
 }
 
 #[tokio::test]
+async fn a_broker_warns_while_the_clusters_min_insync_replicas_is_below_its_own() {
+    let mut nodes = Nodes::none();
+    nodes.controllers.truncate(1);
+    nodes.add_by_file(1, "controller");
+    let broker = nodes.add_by_file(2, "broker");
+    nodes.set(broker, "min.insync.replicas", "2");
+    nodes.start_all();
+    let remedy = "configs set broker min.insync.replicas=2";
+    nodes.until_logged(broker, remedy).await;
+    output(&nodes, remedy);
+    nodes.stop(broker).succeeded();
+    nodes.start_all();
+    nodes.stop(broker).succeeded();
+    assert_eq!(nodes.log(broker).matches(remedy).count(), 1, "{}", nodes.log(broker));
+}
+
+#[tokio::test]
 async fn a_broker_that_has_stopped_cleanly_counts_for_placement() {
     let mut nodes = Nodes::start();
     output(&nodes, "topics create t -p 3 -r 3");
