@@ -9,11 +9,35 @@ use super::nearest::suggest;
 use super::table;
 use super::topic::{CLEANUP_POLICY, KEEPING_IN_COMPACTION, TopicConfig, View};
 
+/// The default of `retention.ms`: seven days.
+const KAFKA_RETENTION_MS: i64 = 604_800_000;
+
 impl TopicConfig {
     /// Resolves a topic's overrides. Unknown keys are ignored, because the directory may come from another version. An
     /// invalid value falls back to the next layer, but if it may have been meant to retain records, none are deleted.
     pub fn resolve(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Self {
         Self::resolve_layers(broker.layers(), overrides)
+    }
+
+    /// Like [`Self::resolve`], but no default of `broker` deletes more than Kafka's. It may have changed since the mirror last
+    /// compared it with the source's.
+    pub fn of_mirror(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Self {
+        let mut settings = broker.topic_defaults.kafka_defaults_that_keep_more();
+        // A mirror by an earlier version lacks the source's default policy, which may be this broker's too.
+        if !broker.topic_defaults.cleanup_policy.delete && !overrides.contains_key("cleanup.policy") {
+            settings.insert("retention.ms".to_owned(), "-1".to_owned());
+        }
+        settings.extend(overrides.clone());
+        Self::resolve(broker, &settings)
+    }
+
+    /// Kafka's defaults for the retention and cleanup policy, where this configuration deletes records that they keep.
+    pub fn kafka_defaults_that_keep_more(&self) -> BTreeMap<String, String> {
+        let policy = self.cleanup_policy.compact.then(|| ("cleanup.policy", "delete".to_owned()));
+        let by_size = self.retention_bytes.map(|_| ("retention.bytes", "-1".to_owned()));
+        let is_shorter = self.retention_ms.is_some_and(|ms| ms < KAFKA_RETENTION_MS);
+        let by_age = is_shorter.then(|| ("retention.ms", KAFKA_RETENTION_MS.to_string()));
+        [policy, by_size, by_age].into_iter().flatten().map(|(key, value)| (key.to_owned(), value)).collect()
     }
 
     /// The keys whose unknown defaults keep `broker` from applying the topic's retention or compaction.

@@ -11,6 +11,7 @@
 //! [`producing_target`] is not a [`Target`]: it restores records without their offsets, and has its own loop.
 
 pub mod backup_source;
+mod batch_search;
 pub mod cluster_source;
 pub mod cluster_target;
 mod description;

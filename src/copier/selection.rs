@@ -1,5 +1,6 @@
 //! Which topics are copied.
 
+use klamm_log_reader::backup::Run;
 use klamm_types::TopicName;
 
 /// The schema registry's log. Records that name a schema cannot be read without it.
@@ -24,6 +25,10 @@ impl Selection {
             name == SCHEMAS_TOPIC || self.names(topic)
         };
         is_selected && !topic.is_internal() && !self.excludes(topic)
+    }
+
+    pub fn of_run(run: &Run) -> Self {
+        Self { topics: run.selected.clone(), exclude: run.excluded.clone() }
     }
 
     pub fn excludes(&self, topic: &TopicName) -> bool {

@@ -302,7 +302,8 @@ impl Partitions {
             if known.is_none() || own_changed {
                 warn_of_ignored_configs(known.map(|_| &*before.image), &image, &topic.name);
             }
-            if known.is_some() && (all_settings_changed || own_changed) {
+            let role_changed = known.is_some_and(|known| known.mirror_state() != topic.mirror_state());
+            if known.is_some() && (all_settings_changed || own_changed || role_changed) {
                 self.set_config(&image, &config, topic);
             }
         }
@@ -613,7 +614,10 @@ impl Partitions {
     /// A topic's effective configuration.
     fn settings_of(&self, image: &Image, config: &BrokerConfig, name: &TopicName) -> TopicConfig {
         let overrides = image.configs(&ConfigResource::topic(name.as_str()));
-        let settings = if overrides.is_empty() {
+        let is_mirror = image.topic(name.as_str()).is_some_and(|it| it.mirror_state() == MirrorState::Mirror);
+        let settings = if is_mirror {
+            TopicConfig::of_mirror(config, &overrides)
+        } else if overrides.is_empty() {
             config.topic_defaults.clone()
         } else {
             TopicConfig::resolve(config, &overrides)

@@ -18,7 +18,7 @@ use klamm_types::{
 };
 use serde::Serialize;
 
-use crate::copying::{lag_text, time_text};
+use crate::copying::{lag_text, time_text, unselected_topics};
 
 #[derive(Serialize)]
 struct Status {
@@ -108,6 +108,7 @@ impl Status {
         }
         let mut omissions = unfinished_recopies(backup, &last);
         omissions.splice(..0, last.skipped.iter().cloned());
+        omissions.extend(unselected_topics(&last).map(|(_, message)| message));
         let mut gaps = Vec::new();
         let mut defects = repaired(backup, dir, &last)?;
         for (name, topic) in backup.catalog.topics.iter().filter(|(_, topic)| topic.superseded.is_none()) {

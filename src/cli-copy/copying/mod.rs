@@ -13,7 +13,7 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_copier::{Options, Report, Source, Stop, Target};
 pub use metrics::Metrics;
-pub use report::{exit_of, lag_text, print_report, time_text};
+pub use report::{exit_of, lag_text, print_report, time_text, unselected_topics};
 use screen::Screen;
 pub use signals::block_on;
 

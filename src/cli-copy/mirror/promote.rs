@@ -12,7 +12,6 @@ use klamm_client::admin::concurrently;
 use klamm_client::mirror::{MirrorState, MirrorTopic, MirrorTransaction, MirrorWrite, Mirrors};
 use klamm_client::{ClientError, Cluster};
 use klamm_copier::cluster_source::ClusterSource;
-use klamm_copier::cluster_target::TargetOptions;
 use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::cluster_target::groups::{self, Existing};
 use klamm_copier::mirror_target::MirrorTarget;
@@ -415,13 +414,9 @@ impl<'a> Promotion<'a> {
         patience: Duration,
         output: &mut Output,
     ) -> anyhow::Result<Report> {
-        let mut target = MirrorTarget::new(
-            self.target.clone(),
-            TargetOptions::mirror(None, Scope::Nothing),
-            self.args.save_to.clone(),
-            warn_directly,
-        )
-        .await?;
+        let options = super::run::target_options(&self.target, source.cluster(), None, Scope::Nothing).await;
+        let mut target =
+            MirrorTarget::new(self.target.clone(), options, self.args.save_to.clone(), warn_directly).await?;
         copying::copy(
             Arc::clone(source) as Arc<dyn Source>,
             &mut target,

@@ -8,8 +8,9 @@ use anyhow::bail;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::{Output, warn_directly};
+use klamm_client::{Cluster, Topics};
 use klamm_copier::Options;
-use klamm_copier::cluster_source::ClusterSource;
+use klamm_copier::cluster_source::{ClusterSource, is_unused};
 use klamm_copier::cluster_target::TargetOptions;
 use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::mirror_target::MirrorTarget;
@@ -17,7 +18,7 @@ use klamm_types::parse_duration;
 
 use super::direction;
 use super::fail_back::FailBackPlan;
-use super::{Clusters, source_topics};
+use super::{Clusters, mirrors_in_source};
 use crate::copying::{self, AccessArgs, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
 
 pub(super) const SAVE_TO: &str = "klamm-cut";
@@ -110,7 +111,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let target = target.await?;
         let source =
             args.clusters.source(&target, output).await?.ok_or_else(|| usage("'--from' is required"))?;
-        if selection.topics.is_empty() && source_topics(&source, &selection).await?.is_empty() {
+        if is_unused(&source, &*source.metadata(Topics::All).await?, &selection).await {
             let message = "the source has no topics to copy; '--from' is the source, and '-b' the target";
             if args.once {
                 bail!(message);
@@ -146,21 +147,27 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             cuts_diverged: args.cut || args.fail_back,
             ..options(source.options().api_timeout)
         };
-        let mut target = MirrorTarget::new(
-            target,
-            TargetOptions::mirror(args.replication_factor, scope),
-            args.save_to.clone(),
-            warn_directly,
-        )
-        .await?;
+        let target_options = target_options(&target, &source, args.replication_factor, scope).await;
+        let mut target =
+            MirrorTarget::new(target, target_options, args.save_to.clone(), warn_directly).await?;
         target.fail_back(fail_back.changes);
-        let source = ClusterSource::new(source, selection);
+        let source = ClusterSource::new(source, selection).empty_while_unused();
         let source = if scope == Scope::Nothing { source.without_access() } else { source };
         let report =
             copying::copy(Arc::new(source), &mut target, &options, args.copy.json, metrics, output).await?;
         print_report(&report, args.copy.json, output)?;
         Ok(exit_of(&report, !args.once))
     })
+}
+
+pub(super) async fn target_options(
+    target: &Cluster,
+    source: &Cluster,
+    replication_factor: Option<i16>,
+    scope: Scope,
+) -> TargetOptions {
+    let is_two_way = scope != Scope::Cluster && !mirrors_in_source(target, source).await.is_empty();
+    TargetOptions { is_two_way, ..TargetOptions::mirror(replication_factor, scope) }
 }
 
 /// For one round that cuts nothing.

@@ -94,6 +94,7 @@ impl Plan {
             mode: Mode::Restore,
             replication_factor: args.replication_factor,
             access: Scope::Nothing,
+            is_two_way: false,
             settings: args.config.iter().cloned().collect(),
             source_names: renamed.map(|stored| (stored.name().clone(), stored.source_name.clone())).collect(),
             restore: RestorePoint {

@@ -13,15 +13,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use klamm_client::{Cluster, ClusterMetadata, Group, TopicMetadata, Topics};
-use klamm_types::{Boxed, BrokerId, TopicPartition};
+use klamm_types::{Boxed, BrokerId, TopicName, TopicPartition};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 pub use self::access::{read_acls, read_quotas};
 pub(crate) use self::groups::read_offsets as read_group_offsets;
 pub use self::hidden::hidden_topics;
+use crate::batch_search::has_schemas;
 use crate::{
-    CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, Source,
+    CopyError, Cursor, Description, PartitionError, Read, ReadLimits, SCHEMAS_TOPIC, Selection, SkippedItem,
+    Source,
 };
 
 /// Those of Kafka Streams: for a changed key, and for the two directions of a foreign-key join.
@@ -32,6 +34,7 @@ pub struct ClusterSource {
     cluster: Cluster,
     selection: Selection,
     reads_access: bool,
+    is_empty_while_unused: bool,
     /// Another cluster may take over the address, and old clusters have no topic IDs that would show it.
     cluster_id: Option<String>,
     /// The latest metadata of the selected topics.
@@ -51,6 +54,7 @@ impl ClusterSource {
             cluster,
             selection,
             reads_access: true,
+            is_empty_while_unused: false,
             cluster_id,
             topics: Mutex::default(),
             sessions: Mutex::default(),
@@ -65,6 +69,16 @@ impl ClusterSource {
         Self { reads_access: false, ..self }
     }
 
+    /// Describes no topic while the cluster [`is_unused`].
+    #[must_use]
+    pub fn empty_while_unused(self) -> Self {
+        Self { is_empty_while_unused: true, ..self }
+    }
+
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
     async fn read_description(&self) -> Result<Description, CopyError> {
         let time_ms = self.cluster.clock().now_ms();
         let metadata = self.cluster.metadata(Topics::All).await?;
@@ -75,7 +89,10 @@ impl ClusterSource {
             return Err(CopyError::ClusterReplaced { bootstrap, before: before.clone(), now: now.clone() });
         }
         let mut skipped = Vec::new();
-        let selected = topics::select(&self.cluster, &metadata, &self.selection, &mut skipped).await?;
+        let mut selected = topics::select(&self.cluster, &metadata, &self.selection, &mut skipped).await?;
+        if self.is_empty_while_unused && is_unused(&self.cluster, &metadata, &self.selection).await {
+            selected.clear();
+        }
         *self.topics.lock() =
             selected.iter().map(|(_, topic)| (topic.name.clone(), Arc::clone(topic))).collect();
         self.sessions.lock().retain(|partition, _| metadata.topics.contains_key(partition.topic.as_str()));
@@ -133,6 +150,21 @@ impl ClusterSource {
     fn topic(&self, partition: &TopicPartition) -> Option<Arc<TopicMetadata>> {
         self.topics.lock().get(partition.topic.as_str()).cloned()
     }
+}
+
+/// Whether `selection` is of all topics, and they are none, or only that of a registry without schemas. A new standby is
+/// like that, so it may be the source by mistake.
+pub async fn is_unused(cluster: &Cluster, metadata: &ClusterMetadata, selection: &Selection) -> bool {
+    let named = metadata.topics.values().filter_map(|topic| Some((TopicName::new(&topic.name).ok()?, topic)));
+    let selected: Vec<_> = named.filter(|(name, _)| selection.includes(name)).take(2).collect();
+    selection.topics.is_empty()
+        && match selected.as_slice() {
+            [] => true,
+            [(name, topic)] if name.as_str() == SCHEMAS_TOPIC => {
+                matches!(has_schemas(cluster, name, topic.id, topic.partitions.len()).await, Ok(false))
+            }
+            _ => false,
+        }
 }
 
 impl Source for ClusterSource {

@@ -62,6 +62,8 @@ pub struct TargetOptions {
     pub mode: Mode,
     pub replication_factor: Option<i16>,
     pub access: Scope,
+    /// Other topics are mirrored in the other direction.
+    pub is_two_way: bool,
     /// Topic settings that override the source's.
     pub settings: Settings,
     /// The names in the source of the topics that are copied under another name.
@@ -75,6 +77,7 @@ impl TargetOptions {
             mode: Mode::Mirror,
             replication_factor,
             access,
+            is_two_way: false,
             settings: Settings::new(),
             source_names: BTreeMap::new(),
             restore: RestorePoint::default(),
@@ -304,8 +307,7 @@ impl ClusterTarget {
         let changed = checkpoint.description.groups.iter().filter(|it| self.groups.get(&it.name) != Some(it));
         let changed: Vec<Group> = changed.cloned().collect();
         // Another mirror, of other topics, may copy the same group's settings in the other direction.
-        let is_unrelated =
-            |group: &Group| group.offsets.is_empty() && self.topics.options.access != Scope::Cluster;
+        let is_unrelated = |group: &Group| group.offsets.is_empty() && self.topics.options.is_two_way;
         let (unrelated, related) = changed.iter().cloned().partition(is_unrelated);
         let mut skipped = groups::commit(&self.topics.cluster, related, Existing::Mirror).await;
         skipped.extend(groups::commit(&self.topics.cluster, unrelated, Existing::Advance).await);

@@ -3,17 +3,16 @@
 
 use std::ops::Range;
 
+use klamm_client::Cluster;
 use klamm_client::admin::ConfigResource;
 use klamm_client::mirror::MirrorTopic;
-use klamm_client::{
-    Assignment, Cluster, ConsumeError, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel,
-};
-use klamm_record::{BatchRef, DecompressionLimits, Scratch, batches};
+use klamm_record::BatchRef;
 use klamm_storage::gaps::lacks_records;
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::settings;
 use crate::PartitionError;
+use crate::batch_search::{find, offsets_of};
 
 /// Where each partition has to be cut so that a restore can continue after the promotion. `None` if a producer has written
 /// since.
@@ -28,7 +27,7 @@ pub async fn cuts_to_reopen(
     }
     let is_compacted = is_compacted(cluster, name).await?;
     for ((partition, offsets), described) in
-        offsets_of(cluster, name, present).await?.into_iter().zip(&present.partitions)
+        offsets_of(cluster, name, present.partitions.len()).await?.into_iter().zip(&present.partitions)
     {
         let Some(promotion) = described.promotions.last() else {
             // The partition was added since, by a restore or by a user.
@@ -81,88 +80,4 @@ pub(crate) async fn has_holes(
         (previous_end < end && lacks_records(&batch.header, previous_end)).then_some(())
     });
     Ok(hole.await?.is_some() || next < end)
-}
-
-/// Whether a schemas topic has anything but the NOOP records that a registry writes to find its end.
-pub(super) async fn has_schemas(
-    cluster: &Cluster,
-    name: &TopicName,
-    present: &MirrorTopic,
-) -> Result<bool, PartitionError> {
-    let mut scratch = Scratch::new();
-    for (partition, offsets) in offsets_of(cluster, name, present).await? {
-        let other = |batch: &BatchRef<'_>| (!has_only_noops(batch, &mut scratch)).then_some(());
-        if find(cluster, &partition, present.id, offsets, other).await?.is_some() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-fn has_only_noops(batch: &BatchRef<'_>, scratch: &mut Scratch) -> bool {
-    let Ok(mut records) = batch.records(&DecompressionLimits::default(), scratch) else { return false };
-    while let Some(record) = records.next() {
-        let key =
-            record.ok().and_then(|record| serde_json::from_slice::<serde_json::Value>(record.key?).ok());
-        if key.is_none_or(|key| key["keytype"] != "NOOP") {
-            return false;
-        }
-    }
-    true
-}
-
-/// In the order of the partitions.
-async fn offsets_of(
-    cluster: &Cluster,
-    name: &TopicName,
-    present: &MirrorTopic,
-) -> Result<Vec<(TopicPartition, Range<i64>)>, PartitionError> {
-    let partitions: Vec<_> =
-        (0..).zip(&present.partitions).map(|(number, _)| TopicPartition::new(name.clone(), number)).collect();
-    let mut all = Vec::new();
-    for (partition, bounds) in cluster.bounds_of(&partitions).await {
-        let (start, end) = bounds?;
-        all.push((partition, start.offset.unwrap_or_default().0..end.offset.unwrap_or_default().0));
-    }
-    Ok(all)
-}
-
-/// The first result of `look` for the batches in `offsets`.
-async fn find<T>(
-    cluster: &Cluster,
-    partition: &TopicPartition,
-    topic_id: Uuid,
-    offsets: Range<i64>,
-    mut look: impl FnMut(&BatchRef<'_>) -> Option<T>,
-) -> Result<Option<T>, PartitionError> {
-    if offsets.is_empty() {
-        return Ok(None);
-    }
-    let assignment = Assignment {
-        partition: partition.clone(),
-        topic_id,
-        start: offsets.start,
-        start_epoch: None,
-        end: Some(offsets.end),
-    };
-    let options =
-        ConsumerOptions { isolation: IsolationLevel::ReadUncommitted, ..ConsumerOptions::default() };
-    let mut consumer = Consumer::start(cluster, &options, vec![assignment]);
-    while let Some(event) = consumer.next().await {
-        match event {
-            ConsumerEvent::Data(fetched) => {
-                if let Some(found) =
-                    batches(&fetched.batches).map_while(Result::ok).find_map(|batch| look(&batch))
-                {
-                    return Ok(Some(found));
-                }
-            }
-            ConsumerEvent::Failed(_, ConsumeError::Client(error)) => return Err(error.into()),
-            ConsumerEvent::Failed(_, error) => {
-                return Err(PartitionError::Permanent(format!("cannot read the target: {error}")));
-            }
-            _ => {}
-        }
-    }
-    Ok(None)
 }

@@ -7,10 +7,11 @@ use klamm_client::mirror::{MirrorSource, MirrorState, MirrorTopic, Mirrors, NewM
 use klamm_client::{ClientError, Cluster, IsolationLevel};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
-use super::own_records::{cuts_to_reopen, has_schemas};
+use super::own_records::cuts_to_reopen;
 use super::replication::Replication;
 use super::settings::{self, Changes, Described, Settings};
 use super::{Mode, TargetOptions};
+use crate::batch_search::has_schemas;
 use crate::description::DELETE_RETENTION_MS;
 use crate::{PartitionError, SCHEMAS_TOPIC, SkippedItem, Topic, is_portable, kafka_default};
 
@@ -143,14 +144,14 @@ impl Topics {
         let is_in_the_way = topic.name.as_str() == SCHEMAS_TOPIC && is_own && topic.id != Some(present.id);
         if self.options.mode != Mode::Mirror
             || !is_in_the_way
-            || has_schemas(&self.cluster, &topic.name, present).await?
+            || has_schemas(&self.cluster, &topic.name, present.id, present.partitions.len()).await?
         {
             return Ok(false);
         }
         // Once it is read-only, no schema can arrive between the second look and the deletion.
         let itself = MirrorSource { topic_id: present.id, ..source.clone() };
         self.mirrors.demote(&present.name, present.id, MirrorState::Mirror, &itself).await?;
-        if has_schemas(&self.cluster, &topic.name, present).await? {
+        if has_schemas(&self.cluster, &topic.name, present.id, present.partitions.len()).await? {
             self.mirrors.promote(&topic.name, present.id).await?;
             return Err(PartitionError::Permanent(
                 "a schema has just been registered in the target".to_owned(),

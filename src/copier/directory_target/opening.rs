@@ -78,8 +78,7 @@ impl Store {
             groups: Groups::of(&last_run, &catalog),
             coordinator_logs: CoordinatorLogs::default(),
             unreported_gaps: gaps_since(&last_run, &catalog),
-            last_selection: (last_run.number > 0)
-                .then(|| Selection { topics: last_run.selected.clone(), exclude: last_run.excluded.clone() }),
+            last_selection: (last_run.number > 0).then(|| Selection::of_run(&last_run)),
             last_success: last_run.last_success(),
             stopped: BTreeMap::new(),
             notices: Vec::new(),

@@ -88,6 +88,12 @@ impl Topic {
         self.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
     }
 
+    /// Whether `settings` include the source's defaults that differ from Kafka's. The versions that lack
+    /// `first_new_partition` did not store them.
+    pub fn has_inherited_settings(&self) -> bool {
+        self.first_new_partition.is_some()
+    }
+
     /// Whether the source still had it, under this name, in the last run.
     pub fn is_current(&self) -> bool {
         self.superseded.is_none() && self.deleted_ms.is_none()

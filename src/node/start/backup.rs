@@ -7,8 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, SecurityProtocol};
-use klamm_log_reader::backup::Backup;
-use klamm_metadata::Image;
+use klamm_controller::Controller;
+use klamm_log_reader::backup::{Backup, Catalog};
+use klamm_metadata::{ConfigResource, ConfigResourceType, Image};
+use klamm_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
 use klamm_storage::backup::{Marker, Stage, is_complete, log_options};
 use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::{Checkpoint, DirectoryError, Disk, LogDirectories, LogDirectory, StorageError};
@@ -22,6 +26,8 @@ use crate::error::StartError;
 pub(super) struct OpenedBackup {
     path: PathBuf,
     is_released: bool,
+    /// The topics whose settings lack only what was Kafka's default in the source, while they may still need it.
+    topics_with_defaults: Vec<String>,
 }
 
 /// Completes the renaming of a topic that was interrupted. Until then the partitions contradict the metadata.
@@ -67,15 +73,26 @@ pub(super) fn open(
         marker.stage = Stage::Served;
         marker.write(disk, path)?;
     }
-    Ok(Some(OpenedBackup { path: path.to_owned(), is_released: marker.is_released }))
+    let is_before_release = listens && (begins_to_listen || !marker.is_released);
+    let topics_with_defaults =
+        if is_before_release { topics_with_defaults(directory, image) } else { Vec::new() };
+    Ok(Some(OpenedBackup { path: path.to_owned(), is_released: marker.is_released, topics_with_defaults }))
+}
+
+/// A broker needs no catalog, and `is_complete` reports a damaged one.
+fn catalog(directory: &LogDirectory) -> Catalog {
+    let backup = Backup::open(Arc::clone(&directory.context().disk), directory.path());
+    backup.ok().flatten().map(|backup| backup.catalog).unwrap_or_default()
+}
+
+fn topics_with_defaults(directory: &LogDirectory, image: &Image) -> Vec<String> {
+    let mut topics = catalog(directory).topics;
+    topics.retain(|_, topic| topic.has_inherited_settings() && image.topic_by_id(topic.id).is_some());
+    topics.into_keys().collect()
 }
 
 fn warn_of_defects(directory: &LogDirectory) {
-    // A broker needs no catalog, and `is_complete` has reported a damaged one.
-    let Ok(Some(backup)) = Backup::open(Arc::clone(&directory.context().disk), directory.path()) else {
-        return;
-    };
-    for (name, topic) in backup.catalog.topics.iter().filter(|(_, topic)| topic.superseded.is_none()) {
+    for (name, topic) in catalog(directory).topics.iter().filter(|(_, topic)| topic.superseded.is_none()) {
         topic.defects.iter().for_each(|defect| warn!("in the backup, {}", defect.describe(name)));
     }
 }
@@ -133,6 +150,43 @@ impl OpenedBackup {
             return config;
         }
         enforcing(config, acls)
+    }
+
+    /// Gives the copied topics the source's retention and cleanup policy where a default of this broker would delete more.
+    pub(super) async fn keep_source_defaults(&self, controller: &Controller) -> Result<(), StartError> {
+        let image = controller.image();
+        let needed = controller.broker_config().topic_defaults.kafka_defaults_that_keep_more();
+        let resource = |name: &String| {
+            let own = image.configs(&ConfigResource::topic(name));
+            let lacking = needed.iter().filter(|(key, _)| !own.contains_key(*key));
+            let configs = lacking.map(|(key, value)| AlterableConfig {
+                name: key.as_str().into(),
+                value: Some(value.as_str().into()),
+                ..Default::default()
+            });
+            AlterConfigsResource {
+                resource_type: ConfigResourceType::Topic.id(),
+                resource_name: name.as_str().into(),
+                configs: configs.collect(),
+                ..Default::default()
+            }
+        };
+        let resources: Vec<_> =
+            self.topics_with_defaults.iter().map(resource).filter(|it| !it.configs.is_empty()).collect();
+        if resources.is_empty() {
+            return Ok(());
+        }
+        let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
+        let responses = controller.incremental_alter_configs(request).await.responses;
+        if let Some(failed) = responses.iter().find(|it| it.error_code != 0) {
+            let why = failed.error_message.as_deref().unwrap_or_default();
+            return Err(StartError::Internal(format!("cannot change topic {}: {why}", failed.resource_name)));
+        }
+        let keys = Vec::from_iter(needed.into_keys()).join(" and ");
+        warn!(
+            "the topics of the backup keep their source's {keys}, because this broker's default deletes more"
+        );
+        Ok(())
     }
 }
 

@@ -26,6 +26,9 @@ pub(super) async fn start(
 ) -> Result<(RunningBroker, Option<Registration>), StartError> {
     let Parts { listeners, connection_limits, awaits_schemas } = parts;
     let registration = register(&opened).await?;
+    if let Some(backup) = &opened.backup {
+        backup.keep_source_defaults(&opened.controller).await?;
+    }
     let Opened {
         node_id,
         cluster_id,

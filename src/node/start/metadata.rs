@@ -31,6 +31,7 @@ pub(super) struct Opened {
     is_adopted: bool,
     /// It has started standalone, so its controller has registered its broker.
     pub(super) is_alone: bool,
+    pub(super) backup: Option<backup::OpenedBackup>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) certificates: Arc<Certificates>,
     pub(super) calls: OutgoingOptions,
@@ -48,7 +49,7 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
     let is_adopted = found.is_adopted(node_id);
     let backup = backup::open(&directories, found.image(), listens, clock.now_ms())?;
     let config = topic_defaults::apply(config, &directories, &validated)?;
-    let config = match backup {
+    let config = match &backup {
         Some(opened) => opened.configure(config, found.image(), listens),
         None if is_adopted => enforcing(adopted(config), found.image().acls().count()),
         None => enforcing(config, found.image().acls().count()),
@@ -83,6 +84,7 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         endpoints,
         is_adopted,
         is_alone,
+        backup,
         clock,
         certificates,
         calls,

@@ -14,7 +14,7 @@ use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::{Choice, Contents, groups_by_topic};
-use crate::copying::time_text;
+use crate::copying::{time_text, unselected_topics};
 
 struct Reader<'a> {
     directory: &'a Directory,
@@ -66,6 +66,8 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         let warning = format!("run {} did not copy all records that the source had at its time", run.number);
         contents.warnings.push(warning);
     }
+    let unselected = unselected_topics(run).filter(|(name, _)| choice.selection.includes(name));
+    contents.warnings.extend(unselected.map(|(_, message)| format!("in run {}, {message}", run.number)));
     for (name, listed) in &catalog.topics {
         let name = TopicName::new(name)?;
         let was_deleted =

@@ -55,6 +55,9 @@ pub(super) async fn pair(
             bail!("topic {} does not exist in {} or in {}", names[0], sides[0].name, sides[1].name);
         };
         let [Some(one), Some(other)] = found else {
+            if named.is_empty() && found[has].is_some_and(|topic| topic.is_superseded) {
+                continue;
+            }
             let is_target = copies.is_target(has) || copies.is_restored_into(has, &topics);
             let is_difference = !named.is_empty() || !(options.overlap || is_target);
             report.topic_only_in(has, &names[has], is_difference, output)?;

@@ -42,6 +42,8 @@ pub(super) struct Topic {
     pub(super) stored_id: Uuid,
     pub(super) partitions: i32,
     pub(super) is_compacted: bool,
+    /// A backup keeps what its source has replaced or deleted, which no other side is expected to have.
+    pub(super) is_superseded: bool,
 }
 
 /// Each partition's offsets from the log start to the high watermark, or why they are unknown.
@@ -88,7 +90,7 @@ impl Side {
     ) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
         let mut topics = match &self.store {
             Store::Cluster(cluster) => topics_of_cluster(cluster, named, output).await,
-            Store::Directory(directory) => topics_of_directory(directory, named),
+            Store::Directory(directory) => topics_of_directory(directory),
         }
         .with_context(|| self.name.to_string())?;
         topics.retain(
@@ -144,29 +146,23 @@ async fn topics_of_cluster(
         let is_compacted = compacted.contains(&*topic.name);
         topics.insert(
             TopicName::new(&topic.name)?,
-            Topic { id: topic.id, stored_id: Uuid::ZERO, partitions, is_compacted },
+            Topic { id: topic.id, stored_id: Uuid::ZERO, partitions, is_compacted, is_superseded: false },
         );
     }
     Ok(topics)
 }
 
-fn topics_of_directory(
-    directory: &Directory,
-    named: &BTreeSet<&str>,
-) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
+fn topics_of_directory(directory: &Directory) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
     let mut topics = BTreeMap::new();
     let backup = Backup::open(RealDisk::new(), directory.path())?;
-    // A backup keeps what its source has replaced or deleted, which no other side is expected to have.
-    let is_history = |name: &str| {
-        let listed = backup.as_ref().and_then(|backup| backup.catalog.topics.get(name));
-        listed.is_some_and(|topic| !topic.is_current())
-    };
-    for view in directory.topics()?.into_iter().filter(|view| !named.is_empty() || !is_history(&view.topic)) {
+    for view in directory.topics()? {
+        let listed = backup.as_ref().and_then(|backup| backup.catalog.topics.get(&view.topic));
+        let is_superseded = listed.is_some_and(|topic| !topic.is_current());
         let name = TopicName::new(&view.topic)?;
         let partitions = view.partitions.iter().map(|one| one.partition + 1).max().unwrap_or(0);
         let is_compacted = directory.cleanup_policy(&name) == CleanupPolicy::Compact;
         let stored_id = view.id.as_deref().and_then(|id| id.parse().ok()).unwrap_or_default();
-        topics.insert(name, Topic { id: Uuid::ZERO, stored_id, partitions, is_compacted });
+        topics.insert(name, Topic { id: Uuid::ZERO, stored_id, partitions, is_compacted, is_superseded });
     }
     Ok(topics)
 }

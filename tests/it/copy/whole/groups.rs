@@ -58,4 +58,7 @@ fn the_settings_of_a_group_without_offsets_are_copied() {
     backup.restore(&targets[1], "--produce").succeeded();
     mirror(&source, &targets[2], "run t --once").succeeded();
     assert_eq!(targets.each_ref().map(|target| setting(target, "group:queue", KEY)), ["earliest"; 3]);
+    at(&source, &format!("configs set group:queue {KEY}=latest")).succeeded();
+    mirror(&source, &targets[2], "promote --execute").succeeded();
+    assert_eq!(setting(&targets[2], "group:queue", KEY), "latest");
 }

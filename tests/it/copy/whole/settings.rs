@@ -37,6 +37,41 @@ fn the_defaults_of_the_source_hold_in_a_target_with_others() {
 }
 
 #[test]
+fn a_served_backup_keeps_the_defaults_of_its_source() {
+    let source = broker("");
+    produce(&source, "t --timestamp -2d", "a b c");
+    let backup = Backup::of(&source);
+    let served = Server::at(backup.path(), &STRICT.split(' ').collect::<Vec<_>>());
+    assert_kafkas_defaults(&served);
+}
+
+#[test]
+fn a_default_that_changes_in_the_target_deletes_nothing_of_a_mirror() {
+    let [source, standby] = [broker(""), broker("")];
+    produce(&source, "t --timestamp -2d", "a b c");
+    mirror(&source, &standby, "run --once").succeeded();
+    produce(&standby, "own --timestamp -2d", "x");
+    at(&standby, "configs set broker log.retention.ms=3600000").succeeded();
+    eventually_blocking("retention has run", || values(&standby, "own").is_empty());
+    mirror(&source, &standby, "promote t --execute").succeeded();
+    assert_kafkas_defaults(&standby);
+    assert_eq!(values(&standby, "t"), "a b c");
+}
+
+#[test]
+fn a_standby_with_only_an_unused_registry_is_no_source() {
+    let [main, standby] = [(); 2].map(|()| broker("--registry 127.0.0.1:0"));
+    produce(&main, "t", "a");
+    at(&standby, "quotas set user:eve consumer_byte_rate=1000").succeeded();
+    run(&mut command(&format!("schemas list --schemas {}", standby.registry_url()))).succeeded();
+    assert!(mirror(&standby, &main, "run --once").failed(1).contains("no topics to copy"));
+    let swapped = format!("mirror run --json --from {} -b {}", standby.address(), main.address());
+    Process::start(&mut command(&swapped)).line();
+    assert!(!at(&main, "quotas list").succeeded().contains("eve"));
+    mirror(&main, &standby, "run --once").succeeded();
+}
+
+#[test]
 fn a_copy_whose_settings_cannot_be_read_keeps_everything_and_fails() {
     let source = broker("--user anna");
     let files = tempfile::tempdir().unwrap();

@@ -23,6 +23,30 @@ fn the_status_has_the_runs_and_the_age_of_the_last_complete_one() {
 }
 
 #[test]
+fn topics_that_the_last_run_did_not_select_are_named_with_their_time() {
+    let source = broker("--topic t:1 --topic u:1");
+    let backup = Backup::of(&source);
+    backup.run(&source, "t").succeeded();
+    let message = "topic u was not selected, so its copy is as of 2";
+    assert!(backup.status("").succeeded().contains(message));
+    assert!(backup.restore(&broker(""), "").failed(0).contains(message));
+    assert!(!backup.restore(&broker(""), "t").failed(0).contains(message));
+}
+
+#[test]
+fn a_restored_topic_is_compared_although_the_source_has_deleted_it() {
+    let [source, target] = [broker("--topic t:1"), broker("")];
+    produce(&source, "gone", "a b");
+    let backup = Backup::of(&source);
+    at(&source, "topics delete gone --execute").succeeded();
+    backup.run(&source, "").succeeded();
+    backup.compare(&source, "").succeeded();
+    backup.restore(&target, "").succeeded();
+    produce(&target, "gone", "c");
+    backup.compare(&target, "").failed(3);
+}
+
+#[test]
 fn copies_that_follow_serve_metrics() {
     let [source, standby] = [broker(""), broker("")];
     produce(&source, "t", "a b");
