@@ -97,6 +97,14 @@ impl SegmentPosition {
                 return Err(ScanError::invalid(batch.position, why));
             }
             if batch.last_offset < offset {
+                // Passing a batch with a corrupt base offset would put the intact ones after it out of order.
+                let overlaps = |next: Offset| self.floor < next && next <= batch.last_offset;
+                if is_after(&batch, self.expected(offset))
+                    && scanner.next_base_offset()?.is_some_and(overlaps)
+                {
+                    let why = format!("the batch's base offset {} is out of order", batch.base_offset);
+                    return Err(ScanError::invalid(batch.position, why));
+                }
                 self.pass(&batch);
                 continue;
             }
