@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use klamm_config::BrokerConfig;
+use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_protocol::messages::delegation_token_record::DelegationTokenRecord;
 use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
 use klamm_protocol::messages::register_controller_record::RegisterControllerRecord;
 use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
+use klamm_protocol::mirror::MirrorState;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::acls::Acls;
@@ -162,6 +163,18 @@ impl Image {
         let cluster = self.configs(&ConfigResource::cluster_default());
         let own = node_id.into().map(|node_id| self.configs(&ConfigResource::broker(node_id)));
         config.with_dynamic(&cluster, &own.unwrap_or_default())
+    }
+
+    /// The configuration of a topic's logs on a broker with `config`.
+    pub fn topic_config(&self, config: &BrokerConfig, name: &str) -> TopicConfig {
+        let overrides = self.configs(&ConfigResource::topic(name));
+        if self.topic(name).is_some_and(|topic| topic.mirror_state() == MirrorState::Mirror) {
+            TopicConfig::of_mirror(config, &overrides)
+        } else if overrides.is_empty() {
+            config.topic_defaults.clone()
+        } else {
+            TopicConfig::resolve(config, &overrides)
+        }
     }
 
     /// Whether [`Image::broker_config`] may give this broker another configuration than `before` did.

@@ -613,15 +613,7 @@ impl Partitions {
 
     /// A topic's effective configuration.
     fn settings_of(&self, image: &Image, config: &BrokerConfig, name: &TopicName) -> TopicConfig {
-        let overrides = image.configs(&ConfigResource::topic(name.as_str()));
-        let is_mirror = image.topic(name.as_str()).is_some_and(|it| it.mirror_state() == MirrorState::Mirror);
-        let settings = if is_mirror {
-            TopicConfig::of_mirror(config, &overrides)
-        } else if overrides.is_empty() {
-            config.topic_defaults.clone()
-        } else {
-            TopicConfig::resolve(config, &overrides)
-        };
+        let settings = image.topic_config(config, name.as_str());
         if settings.flush_ms < i64::MAX {
             self.flushes_by_time.send_if_modified(|flushes| !std::mem::replace(flushes, true));
         }

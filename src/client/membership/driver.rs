@@ -156,10 +156,7 @@ impl Driver {
                 Wakeup::Topics(found) => {
                     self.refresh = None;
                     if let Some((topics, layout)) = found {
-                        if self.subscription.topics.iter().any(|topic| !layout.contains_key(topic)) {
-                            self.refresh_at = self.refresh_at.min(clock.elapsed() + MISSING_TOPIC_INTERVAL);
-                        }
-                        self.protocol.subscribed(clock.elapsed(), &topics, &layout);
+                        self.update_topics(clock.elapsed(), &topics, &layout);
                     }
                 }
                 Wakeup::Command(Some(Command::Released)) => {
@@ -176,6 +173,13 @@ impl Driver {
             }
             self.check_poll_interval(clock.elapsed()).await;
         }
+    }
+
+    fn update_topics(&mut self, now: Duration, topics: &BTreeSet<Arc<str>>, layout: &PartitionCounts) {
+        if self.subscription.topics.iter().any(|topic| !layout.contains_key(topic)) {
+            self.refresh_at = self.refresh_at.min(now + MISSING_TOPIC_INTERVAL);
+        }
+        self.protocol.subscribed(now, topics, layout);
     }
 
     /// Resolves the subscription before the first join, which would otherwise have no topics.
