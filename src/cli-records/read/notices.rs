@@ -63,7 +63,7 @@ impl Notices {
             ConsumerEvent::Delayed(partition, error) => self.delayed(partition, error, output),
             ConsumerEvent::Blocked(partition, offset) => self.hidden(partition, *offset, output),
             ConsumerEvent::Warning(partition, text) => {
-                self.warn(partition, format!("{partition}: {text}"), output)
+                self.warn(partition, format!("{partition}: {text}"), output);
             }
             ConsumerEvent::Damage(partition, text) => {
                 self.has_damage = true;
