@@ -155,7 +155,9 @@ impl World {
         self.must(&format!("mkdir saved{number}; cp -a {directory}/{stem}.* saved{number}; {command}"))?;
         let is_torn_tail = matches!(harm, Harm::ChangeByte { .. } | Harm::Truncate { into_batch: 1.. })
             && segments.last().is_some_and(|last| last.offsets().end == lost.end);
-        self.model.partition(topic, partition).damages.push(Damage { number, offsets: lost, is_torn_tail });
+        let moves_batch = matches!(harm, Harm::ChangeByte { position: ..8, .. });
+        let damage = Damage { number, offsets: lost, is_torn_tail, moves_batch };
+        self.model.partition(topic, partition).damages.push(damage);
         let damaged = self.log_file(topic, partition, &stem);
         self.saved.push(SavedFiles {
             number,
@@ -200,6 +202,13 @@ impl World {
         let mut has_reason = false;
         for (name, topic) in &mut self.model.topics {
             for (index, partition) in topic.partitions.iter_mut().enumerate() {
+                let is_refusal = |line: &str| {
+                    line.contains(&format!("{name}-{index}/")) && line.contains("--repair does not change")
+                };
+                if partition.has_batch_without_place() && text.lines().any(is_refusal) {
+                    has_reason = true;
+                    continue;
+                }
                 let is_named =
                     text.contains(&format!("{name}-{index}")) && names_transaction_in_doubt(&text, partition);
                 has_reason |= is_named;

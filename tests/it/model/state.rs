@@ -46,6 +46,8 @@ pub struct Damage {
     pub offsets: Range<i64>,
     /// It left part of a batch at the end of the log.
     pub is_torn_tail: bool,
+    /// It changed a base offset, which no checksum covers, so that the batch is still intact.
+    pub moves_batch: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -119,6 +121,11 @@ impl Partition {
 
     pub fn is_destroyed(&self, record: &Record) -> bool {
         self.damages.iter().any(|damage| record.is_in(&damage.offsets))
+    }
+
+    /// Whether a batch has moved, and other damage may hide where it belongs.
+    pub fn has_batch_without_place(&self) -> bool {
+        self.damages.len() > 1 && self.damages.iter().any(|damage| damage.moves_batch)
     }
 
     /// Whether the marker of the record's transaction may be among the damaged offsets.
