@@ -265,7 +265,9 @@ impl<const N: usize> IndexFile<N> {
         assert!(entries <= self.entries, "truncation cannot grow an index");
         self.write_out()?;
         self.sealed = false;
-        (self.marks, self.block, self.map) = Default::default();
+        self.marks.take();
+        self.block.take();
+        self.map.take();
         self.entries = entries;
         self.trim_to_valid_size()?;
         self.fill_tail()
@@ -286,7 +288,9 @@ impl<const N: usize> IndexFile<N> {
     pub(super) fn seal(&mut self) -> io::Result<()> {
         self.trim_to_valid_size()?;
         self.sealed = true;
-        (self.tail, self.marks, self.block) = Default::default();
+        self.tail = Vec::new();
+        self.marks.take();
+        self.block.take();
         Ok(())
     }
 }
