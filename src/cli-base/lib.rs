@@ -3,7 +3,6 @@
 
 pub mod args;
 mod client_settings;
-pub mod conditions;
 pub mod configs;
 pub mod denial;
 pub mod directory;
@@ -20,6 +19,7 @@ pub mod output;
 pub mod partitions;
 pub mod programs;
 pub mod providers;
+pub mod render;
 pub mod runtime;
 pub mod schemas;
 mod suggestions;

@@ -12,6 +12,7 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::parse_ranges;
+use klamm_cli_base::render::{LogRecord, View};
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_client::Partitioner;
 use klamm_types::{TopicName, TopicPartition};
@@ -22,9 +23,7 @@ use crate::read::held::{Held, Order, PartitionId};
 use crate::read::merge;
 use crate::read::range::Range;
 use crate::read::reader::Reader;
-use crate::read::record::FetchedRecord;
 use crate::read::source::{Source, Span};
-use crate::read::view::View;
 
 /// The number of offsets in the first round of reading backward.
 const FIRST_OFFSETS: i64 = 64;
@@ -152,7 +151,11 @@ fn get(
     let spans = reader.stable_spans(partitions, &Range::default())?;
     let tombstone = if args.all {
         if is_for_people {
-            reader.sink.renderer.set_view(View::new(&spans, false, ColorChoice::Auto));
+            reader.sink.renderer.set_view(View::new(
+                spans.iter().map(|span| (&span.partition, span.latest)),
+                false,
+                ColorChoice::Auto,
+            ));
         }
         merge::print_all(reader, &spans).map(|()| None)?
     } else {
@@ -238,7 +241,7 @@ fn print_newest(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<Optio
     }
     let mut candidates = Vec::new();
     for ((topic, partition), mut held) in last {
-        let found = held.with_oldest(|FetchedRecord { record, .. }| {
+        let found = held.with_oldest(|LogRecord { record, .. }| {
             let location = || format!("at offset {} of {topic}-{partition}", record.offset);
             (record.timestamp_ms, record.value.is_none().then(location))
         })?;

@@ -26,7 +26,7 @@ pub fn has_no_verb(format: &str) -> bool {
 }
 
 /// A record to print, borrowed from its batch.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct RecordView<'a> {
     pub topic: &'a str,
     pub partition: i32,

@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
+use klamm_cli_base::format::LogOffsets;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::LogRecord;
 use klamm_cli_base::schemas::Decoded;
 use klamm_log_reader::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step, Unreadable};
 use klamm_record::{BatchError, BatchHeader, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
@@ -276,7 +278,7 @@ impl Log<'_, '_> {
     fn record(&mut self, line: &BatchLine<'_>, record: &RecordRef<'_>) -> Result<(), DumpError> {
         let Self { dump, target, .. } = self;
         let offset = record.offset;
-        let topic = target.partition.as_ref().map_or("", |partition| partition.topic.as_str());
+        let (topic, partition) = target.topic_and_partition();
         let decoded = match dump.decoder.as_mut().map(|decoder| decoder.decode(topic, record)).transpose() {
             Ok(decoded) => decoded.unwrap_or_default(),
             // Show the record undecoded.
@@ -286,12 +288,9 @@ impl Log<'_, '_> {
             }
         };
         let shown = decoded.over(record);
-        let partition = target.partition.as_ref().map(|it| it.partition);
-        match dump
-            .conditions
-            .as_mut()
-            .map_or(Ok(true), |conditions| conditions.holds(topic, partition, &decoded, record))
-        {
+        let batch = &line.batch.header;
+        let in_log = LogRecord { topic, partition, log: LogOffsets::default(), batch, record };
+        match dump.selection.has_content(in_log, &decoded) {
             Ok(true) => dump.lines.record(dump.output, target, line, &shown).map_err(DumpError::Output)?,
             Ok(false) => {}
             Err(error) if error.is_of_record() => {

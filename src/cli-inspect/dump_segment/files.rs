@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
-use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::Selection;
 use klamm_cli_base::schemas::Decoder;
 use klamm_log_reader::inspect::{Content, TransactionIndexFile};
 use klamm_log_reader::verify::RegularFiles;
@@ -61,7 +61,7 @@ pub(super) struct Dump<'o> {
     /// Decodes records with their schemas.
     pub(super) decoder: Option<Decoder>,
     /// `--where`.
-    pub(super) conditions: Option<Conditions>,
+    pub(super) selection: Selection,
     /// Set in restore mode, where the output does not mark invalid or uncommitted records.
     pub(super) restore: Option<Restore>,
     pub(super) scratch: Scratch,
@@ -103,7 +103,7 @@ impl<'o> Dump<'o> {
             position: None,
             range,
             decoder: None,
-            conditions: None,
+            selection: Selection::default(),
             restore: (json && deep && records.skip_metadata).then(Restore::default),
             scratch: Scratch::new(),
             progress: None,
@@ -159,9 +159,7 @@ impl<'o> Dump<'o> {
         if let Some(restore) = &self.restore {
             self.is_damaged |= restore.report(self.output);
         }
-        if let Some(conditions) = &mut self.conditions {
-            conditions.report(self.output);
-        }
+        self.selection.conditions.report(self.output);
         Ok(if self.is_damaged { Exit::Damage } else { Exit::failed_if(self.has_failed || found.has_failed) })
     }
 

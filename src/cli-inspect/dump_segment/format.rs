@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 use std::io::{self, Write as _};
 
-use klamm_cli_base::format::{BatchInfo, LogOffsets, RecordFormat, RecordView};
+use klamm_cli_base::format::{RecordFormat, RecordView};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::{Renderer, Selection};
 use klamm_record::{LegacyMessage, RecordRef};
 use klamm_types::Offset;
 
@@ -12,7 +13,7 @@ use crate::dump_segment::decode::Rendered;
 use crate::dump_segment::lines::{BatchLine, Lines, RecordOptions, Target};
 
 pub(super) struct FormatLines {
-    format: RecordFormat,
+    renderer: Renderer,
     options: RecordOptions,
     printed: u64,
     line: Vec<u8>,
@@ -22,7 +23,9 @@ impl FormatLines {
     pub(super) fn new(text: &str, options: RecordOptions) -> anyhow::Result<Self> {
         let format = RecordFormat::compile(text, "format", false)?;
         let format = if options.escapes { format.for_terminal() } else { format };
-        Ok(Self { format, options, printed: 0, line: Vec::new() })
+        // The dump has selected the records, as it does for its other formats.
+        let renderer = Renderer::new(format, Selection::default());
+        Ok(Self { renderer, options, printed: 0, line: Vec::new() })
     }
 
     fn print(&mut self, out: &mut Output, target: &Target, view: RecordView<'_>) -> io::Result<()> {
@@ -43,7 +46,7 @@ impl FormatLines {
 
     fn write(&mut self, out: &mut Output, target: &Target, view: &RecordView<'_>) -> io::Result<()> {
         self.line.clear();
-        self.format.write(view, self.printed, &mut self.line).map_err(|why| {
+        self.renderer.write(view, self.printed, &mut self.line).map_err(|why| {
             let offset = view.offset;
             io::Error::other(format!(
                 "{target}: the record at offset {offset} does not fit the format: {why}"
@@ -61,11 +64,6 @@ fn text_of(part: Rendered<'_>) -> Cow<'_, str> {
     }
 }
 
-/// The topic is empty and the partition is -1 if the name of the directory does not give them.
-fn partition_of(target: &Target) -> (&str, i32) {
-    target.partition.as_ref().map_or(("", -1), |partition| (partition.topic.as_str(), partition.partition))
-}
-
 impl Lines for FormatLines {
     fn record(
         &mut self,
@@ -78,7 +76,7 @@ impl Lines for FormatLines {
         if header.is_control() {
             return Ok(());
         }
-        let (topic, partition) = partition_of(target);
+        let (topic, partition) = target.topic_and_partition();
         self.print(out, target, RecordView::new(topic, partition, header, record))
     }
 
@@ -88,7 +86,7 @@ impl Lines for FormatLines {
         target: &Target,
         message: &LegacyMessage<'_>,
     ) -> io::Result<()> {
-        let (topic, partition) = partition_of(target);
+        let (topic, partition) = target.topic_and_partition();
         let view = RecordView {
             topic,
             partition,
@@ -97,11 +95,7 @@ impl Lines for FormatLines {
             timestamp_type: message.timestamp_type().unwrap_or_default(),
             key: message.key,
             value: message.value,
-            is_decoded: (false, false),
-            schema_ids: [None; 2],
-            headers: Vec::new(),
-            batch: BatchInfo::default(),
-            log: LogOffsets::default(),
+            ..RecordView::default()
         };
         self.print(out, target, view)
     }

@@ -62,6 +62,11 @@ impl Target {
         }
     }
 
+    /// An empty topic and -1, if the name of the directory does not give them.
+    pub(super) fn topic_and_partition(&self) -> (&str, i32) {
+        self.partition.as_ref().map_or(("", -1), |it| (it.topic.as_str(), it.partition))
+    }
+
     /// Empty for the working directory.
     pub(super) fn dir(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new(""))

@@ -26,10 +26,10 @@ mod transactions;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::internal_topics::{GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::Conditions;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
 use klamm_client::ClientConfig;
@@ -292,7 +292,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         None if args.batches => dump.show_batches(json::JsonLines::new(records, false)),
         None => {}
     }
-    dump.conditions = Some(conditions).filter(|conditions| !conditions.is_empty());
+    dump.selection.conditions = conditions;
     dump.decoder = registry.map(|registry| {
         Decoder::new(registry, runtime.handle().clone(), args.decoding, !args.conditions.is_empty())
     });

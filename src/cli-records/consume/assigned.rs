@@ -5,6 +5,7 @@ use std::time::Duration;
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::Filter;
 use klamm_client::{Assignment, ClientConfig};
 use klamm_types::{Clock as _, SystemClock, TopicPartition, Uuid};
 
@@ -13,7 +14,6 @@ use crate::read::discovery::{Discovery, Requested};
 use crate::read::held::Order;
 use crate::read::range::Range;
 use crate::read::reader::Reader;
-use crate::read::selection::Filter;
 use crate::read::sink::Sink;
 use crate::read::source::{Source, Span, from_beginning};
 use crate::read::{backward, follow};

@@ -297,7 +297,6 @@ fn splitter(args: &Args) -> anyhow::Result<Splitter> {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use klamm_cli_base::format::RecordFormat;
 
     use super::*;
 
@@ -315,16 +314,10 @@ mod tests {
     #[test]
     fn both_sides_have_one_form_unless_one_has_its_own() {
         let plan = plan_of("a b -g g --json --stdout %v\\n -- jq .value").unwrap();
-        assert!(matches!(
-            (&plan.input.format, &plan.splitter),
-            (RecordFormat::Json { .. }, Splitter::Format(_))
-        ));
+        assert!(plan.input.renderer.is_json() && matches!(plan.splitter, Splitter::Format(_)));
         assert_eq!(plan.command, ["jq", ".value"]);
         let plan = plan_of("a b -g g --stdin json -- cat").unwrap();
-        assert!(matches!(
-            (&plan.input.format, &plan.splitter),
-            (RecordFormat::Json { .. }, Splitter::Delimited(_))
-        ));
+        assert!(plan.input.renderer.is_json() && matches!(plan.splitter, Splitter::Delimited(_)));
         let plan = plan_of("a b -g g --batch 1 -D  -- cat").unwrap();
         assert!(matches!(&plan.splitter, Splitter::Whole { .. }));
     }

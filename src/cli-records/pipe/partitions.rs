@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use klamm_cli_base::render::LogRecord;
 use klamm_client::{Assignment, Committed, Fetched, ReadState};
 use klamm_record::BatchError;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use crate::program::Input;
-use crate::read::record::FetchedRecord;
 
 /// The maximum input for one run of the command, exceeded by at most one record.
 const BATCH_BYTES_MAX: usize = 32 << 20;
@@ -214,7 +214,7 @@ impl Partitions {
                     return Ok(ControlFlow::Break(()));
                 }
                 let offset = record.offset.0;
-                let record = FetchedRecord { fetched, batch: header, record };
+                let record = LogRecord::of(fetched, header, record);
                 let written = input.write(record, batch.records, &mut batch.input);
                 written.map_err(|why| {
                     anyhow::anyhow!("the record at offset {offset} does not fit the format: {why}")

@@ -3,7 +3,7 @@
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::format::escape::unescape;
-use klamm_client::Fetched;
+use klamm_cli_base::render::LogRecord;
 use klamm_record::RecordRef;
 use memchr::memmem;
 
@@ -31,15 +31,19 @@ impl DelimiterCheck {
     }
 
     /// `written` is the record as the command receives it.
-    pub(super) fn check(&mut self, fetched: &Fetched, record: &RecordRef<'_>, written: &[u8]) {
+    pub(super) fn check(
+        &mut self,
+        LogRecord { topic, partition, record, .. }: LogRecord<'_>,
+        written: &[u8],
+    ) {
         let problem = match self.count_in_format {
             Some(count) => self.in_formatted(written, count),
             None => self.in_delimited(record),
         };
         let Some(problem) = problem else { return };
         let warning = format!(
-            "{}-{}, offset {}: {problem}. Further such records are not reported",
-            fetched.topic, fetched.partition, record.offset,
+            "{topic}-{partition}, offset {}: {problem}. Further such records are not reported",
+            record.offset,
         );
         *self = Self { warning: Some(warning), ..Self::default() };
     }

@@ -2,22 +2,26 @@
 
 use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::format::output::{FormatError, OutputFormat};
+use klamm_cli_base::render::{LogRecord, Renderer, Selection};
 use klamm_cli_base::schemas::Decoded;
 
 use super::delimiters::{DelimiterCheck, delimiters};
-use crate::read::record::FetchedRecord;
 
 pub(crate) struct Input {
-    pub(crate) format: RecordFormat,
+    pub(crate) renderer: Renderer,
     check: DelimiterCheck,
 }
 
 impl Input {
+    fn new(format: RecordFormat, check: DelimiterCheck) -> Self {
+        Self { renderer: Renderer::new(format, Selection::default()), check }
+    }
+
     /// From the value of `--FLAG`. `is_alone` is as for [`Self::delimited`].
     pub(crate) fn formatted(text: &str, flag: &str, is_alone: bool) -> anyhow::Result<Self> {
         let format = RecordFormat::compile(text, flag, false)?;
         let check = if is_alone { DelimiterCheck::default() } else { DelimiterCheck::of_format(&format) };
-        Ok(Self { format, check })
+        Ok(Self::new(format, check))
     }
 
     /// From `-D` and `-K`. If each record `is_alone`, it ends with the input, whatever it contains.
@@ -30,19 +34,19 @@ impl Input {
         let format =
             RecordFormat::Format(OutputFormat::delimited(&delimiter, key_delimiter.as_deref(), false));
         let check = DelimiterCheck::new(if is_alone { Vec::new() } else { delimiter }, key_delimiter);
-        Ok(Self { format, check })
+        Ok(Self::new(format, check))
     }
 
     /// Appends the record, whose number from 0 is `iteration`, to `out`.
     pub(crate) fn write(
         &mut self,
-        record: FetchedRecord<'_>,
+        record: LogRecord<'_>,
         iteration: u64,
         out: &mut Vec<u8>,
     ) -> Result<(), FormatError> {
         let start = out.len();
-        self.format.write(&record.view(Decoded::NONE), iteration, out)?;
-        self.check.check(record.fetched, record.record, &out[start..]);
+        self.renderer.format(record, Decoded::NONE, iteration, out)?;
+        self.check.check(record, &out[start..]);
         Ok(())
     }
 

@@ -1,19 +1,17 @@
 //! The flags that select and format records, which `consume`, `tail` and `get` share, and the sink that they set up.
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::output::OutputFormat;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::{Conditions, Filter, Renderer, Selection};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{self, DecodingArgs, RegistryArgs};
 use klamm_client::{ClientConfig, IsolationLevel};
 
 use super::decoding::Decoder;
-use super::renderer::Renderer;
-use super::selection::{Filter, Selection};
 use super::sink::Sink;
 
 #[derive(Debug, clap::Args)]

@@ -10,14 +10,13 @@ use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_cli_base::render::LogRecord;
 use klamm_client::{Fetched, ReadState};
 use klamm_record::{
     BATCH_HEADER_SIZE, BatchBuilder, BatchError, BatchHeader, BatchRef, Compression, DecompressionLimits,
     RecordRef, Scratch, TimestampType,
 };
 use klamm_types::TopicPartition;
-
-use super::record::FetchedRecord;
 
 /// A run ends with the record that exceeds this size.
 const RUN_BYTES: usize = 64 << 10;
@@ -150,14 +149,14 @@ impl Held {
         &mut self,
         fetched: &Fetched,
         reading: &mut ReadState,
-        mut selects: impl FnMut(FetchedRecord<'_>) -> Result<bool, E>,
+        mut selects: impl FnMut(LogRecord<'_>) -> Result<bool, E>,
     ) -> Result<Added, E> {
         let mut added = Added::default();
         let mut open = None::<OpenRun>;
         let _ = fetched.read(reading, |batch, record| {
             added.reached_ms = Some(record.timestamp_ms);
             added.newest_ms = added.newest_ms.max(added.reached_ms);
-            if selects(FetchedRecord { fetched, batch, record })? {
+            if selects(LogRecord::of(fetched, batch, record))? {
                 if let Some(full) = open.take_if(|open| !open.has_room(batch, record)) {
                     self.seal(fetched, full).map_err(|error| (record.offset.0, error))?;
                 }
@@ -181,11 +180,11 @@ impl Held {
     /// Calls `look` with the oldest record, if there is one.
     pub(crate) fn with_oldest<T>(
         &mut self,
-        look: impl FnOnce(FetchedRecord<'_>) -> T,
+        look: impl FnOnce(LogRecord<'_>) -> T,
     ) -> Result<Option<T>, BatchError> {
         let Some(Reverse(run)) = self.runs.peek() else { return Ok(None) };
         let Run { origin: fetched, header: batch, .. } = &**run;
-        run.with_first(&mut self.scratch, |record| look(FetchedRecord { fetched, batch, record })).map(Some)
+        run.with_first(&mut self.scratch, |record| look(LogRecord::of(fetched, batch, record))).map(Some)
     }
 
     pub(super) fn remove_oldest(&mut self) -> Result<(), BatchError> {
@@ -389,12 +388,12 @@ mod tests {
 
     /// Timestamp, partition and offset of each record, oldest first.
     fn drain(held: &mut Held) -> Vec<(i64, i32, i64)> {
-        let look = |FetchedRecord { fetched, batch, record }: FetchedRecord<'_>| {
+        let look = |LogRecord { partition, batch, record, .. }: LogRecord<'_>| {
             let text = record.offset.0.to_string();
             assert_eq!(record.value, Some(text.repeat(record.offset.0 as usize % 70).as_bytes()));
             assert_eq!(record.headers.iter().next().unwrap().value, Some(text.as_bytes()));
             assert_eq!(batch.leader_epoch, LeaderEpoch(3));
-            (record.timestamp_ms, fetched.partition, record.offset.0)
+            (record.timestamp_ms, partition, record.offset.0)
         };
         let mut all = Vec::new();
         while let Some(one) = held.with_oldest(look).unwrap() {

@@ -169,28 +169,12 @@ impl Notices {
 
     /// Converts a failure to print `fetched` into the command's error.
     pub(crate) fn explain(&self, error: PrintError, fetched: &Fetched, output: &mut Output) -> anyhow::Error {
-        let topic = &fetched.topic;
-        let partition = fetched.partition;
-        match error {
-            PrintError::Output(error) => error.into(),
-            PrintError::Damaged { offset, source } => {
-                let mut ends =
-                    batches(&fetched.batches).map_while(Result::ok).map(|one| one.header.next_offset().0);
-                let remedy = self.remedy(topic, partition, ends.find(|end| *end > offset));
-                output.error(format_args!(
-                    "{topic}-{partition}: the batch at offset {offset} is corrupt: {source}; {remedy}"
-                ));
-                Exit::Failed.into()
-            }
-            PrintError::Format { offset, why } => {
-                anyhow::anyhow!(
-                    "{topic}-{partition}: the record at offset {offset} does not fit the format: {why}"
-                )
-            }
-            PrintError::Query { offset, error } => {
-                anyhow::anyhow!("{topic}-{partition}: record at offset {offset}: {error}")
-            }
-        }
+        let Fetched { topic, partition, .. } = fetched;
+        let PrintError::Damaged { offset, .. } = error else { return error.in_partition(topic, *partition) };
+        let mut ends = batches(&fetched.batches).map_while(Result::ok).map(|one| one.header.next_offset().0);
+        let remedy = self.remedy(topic, *partition, ends.find(|end| *end > offset));
+        output.error(format_args!("{}; {remedy}", error.in_partition(topic, *partition)));
+        Exit::Failed.into()
     }
 
     /// Advice for a corrupt batch that ends before offset `next`.

@@ -11,15 +11,13 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::thread;
 
-use klamm_cli_base::conditions::Skipped;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::{LogRecord, Renderer, Skipped};
 use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
 use klamm_record::{BatchError, batches};
 use parking_lot::Mutex;
 
-use super::record::FetchedRecord;
-use super::renderer::Renderer;
 use super::sink::Sink;
 
 /// More threads do not help, since one thread reads and one writes.
@@ -186,7 +184,7 @@ impl Worker {
             if record.body_size > RECORD_BYTES_MAX {
                 return Err(Stopped);
             }
-            let fetched = FetchedRecord { fetched: job, batch, record };
+            let fetched = LogRecord::of(job, batch, record);
             let is_selected =
                 renderer.render(fetched, Decoded::NONE, 0, &mut chunk.text).map_err(|_| Stopped)?;
             chunk.printed += u64::from(is_selected);
@@ -207,15 +205,14 @@ impl Worker {
 
 #[cfg(test)]
 mod tests {
-    use klamm_cli_base::conditions::Conditions;
     use klamm_cli_base::format::RecordFormat;
+    use klamm_cli_base::render::{Conditions, Filter, Selection};
     use klamm_record::{BatchBuilder, Codec, Compression};
     use klamm_types::{LeaderEpoch, Offset};
     use proptest::prelude::*;
     use proptest::sample::select;
     use proptest::test_runner::RngSeed;
 
-    use super::super::selection::{Filter, Selection};
     use super::*;
 
     /// What sets a batch apart from ordinary JSON lines.

@@ -232,7 +232,7 @@ impl Reader<'_> {
         while !self.is_done() && is_due(held) {
             let printed = held.with_oldest(|record| {
                 let printed = self.sink.print_selected(record, self.output);
-                printed.map_err(|error| self.notices.explain(error, record.fetched, self.output))
+                printed.map_err(|error| error.in_partition(record.topic, record.partition))
             });
             let Some(printed) = printed? else { break };
             printed?;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use klamm_cli_base::format::output::FormatError;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::{LogRecord, Renderer};
 use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
 use klamm_query::QueryError;
@@ -16,8 +17,6 @@ use parking_lot::Mutex;
 
 use super::decoding::Decoder;
 use super::held::{Added, Held};
-use super::record::FetchedRecord;
-use super::renderer::Renderer;
 use crate::audit_tally::Tally;
 
 /// The size of a write to stdout.
@@ -75,6 +74,20 @@ pub(crate) enum PrintError {
         error: QueryError,
     },
     Output(io::Error),
+}
+
+impl PrintError {
+    pub(super) fn in_partition(self, topic: &str, partition: i32) -> anyhow::Error {
+        let what = match self {
+            Self::Output(error) => return error.into(),
+            Self::Damaged { offset, source } => format!("the batch at offset {offset} is corrupt: {source}"),
+            Self::Format { offset, why } => {
+                format!("the record at offset {offset} does not fit the format: {why}")
+            }
+            Self::Query { offset, error } => format!("record at offset {offset}: {error}"),
+        };
+        anyhow::anyhow!("{topic}-{partition}: {what}")
+    }
 }
 
 impl From<(i64, BatchError)> for PrintError {
@@ -150,7 +163,7 @@ impl Sink {
         let mut tally = tally.as_ref().map(|tally| (tally.lock(), now_ms()));
         let mut reading = std::mem::take(&mut self.reading);
         let read = fetched.read(&mut reading, |batch, record| {
-            let record = FetchedRecord { fetched, batch, record };
+            let record = LogRecord::of(fetched, batch, record);
             self.append(record, writer)?;
             if let Some((tally, now_ms)) = &mut tally {
                 audit(tally, record, *now_ms);
@@ -181,7 +194,7 @@ impl Sink {
         // Restored below, because printing counts these records again.
         let skipped = selection.conditions.skipped.clone();
         let _ = fetched.read(reading, |batch, record| {
-            let record = FetchedRecord { fetched, batch, record };
+            let record = LogRecord::of(fetched, batch, record);
             let decoded = decode(decoder, record)?;
             remaining -= u64::from(decoded.is_ok_and(|it| selection.has_content(record, &it) == Ok(true)));
             if remaining > 0 {
@@ -211,7 +224,7 @@ impl Sink {
     /// Prints a record that [`Self::hold`] has selected.
     pub(super) fn print_selected(
         &mut self,
-        record: FetchedRecord<'_>,
+        record: LogRecord<'_>,
         output: &mut Output,
     ) -> Result<(), PrintError> {
         let writer = &mut ChunkedWriter::new(output, None, self.is_unbuffered);
@@ -229,11 +242,7 @@ impl Sink {
 
     /// Adds the record to the output if it is selected.
     #[inline(always)]
-    fn append(
-        &mut self,
-        record: FetchedRecord<'_>,
-        writer: &mut ChunkedWriter<'_>,
-    ) -> Result<(), PrintError> {
+    fn append(&mut self, record: LogRecord<'_>, writer: &mut ChunkedWriter<'_>) -> Result<(), PrintError> {
         if !self.has_key(record) {
             return Ok(());
         }
@@ -259,11 +268,7 @@ impl Sink {
         if self.buffer.len() >= writer.chunk_bytes { writer.write(&mut self.buffer) } else { Ok(()) }
     }
 
-    fn selects(
-        &mut self,
-        record: FetchedRecord<'_>,
-        writer: &mut ChunkedWriter<'_>,
-    ) -> Result<bool, PrintError> {
+    fn selects(&mut self, record: LogRecord<'_>, writer: &mut ChunkedWriter<'_>) -> Result<bool, PrintError> {
         if !self.has_key(record) {
             return Ok(false);
         }
@@ -277,10 +282,10 @@ impl Sink {
 
     /// A key that has a schema also matches the JSON that it decodes to, and a string matches without its quotes.
     #[inline]
-    fn has_key(&mut self, FetchedRecord { fetched, record, .. }: FetchedRecord<'_>) -> bool {
+    fn has_key(&mut self, LogRecord { topic, record, .. }: LogRecord<'_>) -> bool {
         let Some(key) = self.renderer.selection.key.as_deref() else { return true };
         let decodes_to_key = |decoder: &mut Decoder| {
-            let decoded = decoder.decode(&fetched.topic, &RecordRef { value: None, ..*record });
+            let decoded = decoder.decode(topic, &RecordRef { value: None, ..*record });
             decoded.is_ok_and(|decoded| decoded.has_key(key))
         };
         record.key == Some(key) || self.decoder.as_mut().is_some_and(decodes_to_key)
@@ -289,7 +294,7 @@ impl Sink {
     /// `None` if the record is skipped, which is reported.
     fn decode(
         &mut self,
-        record: FetchedRecord<'_>,
+        record: LogRecord<'_>,
         writer: &mut ChunkedWriter<'_>,
     ) -> Result<Option<Decoded>, PrintError> {
         let why = match decode(&mut self.decoder, record) {
@@ -299,7 +304,7 @@ impl Sink {
             Err(error) => return Err(error),
         };
         writer.write(&mut self.buffer)?;
-        let Fetched { topic, partition, .. } = record.fetched;
+        let LogRecord { topic, partition, .. } = record;
         let offset = record.record.offset;
         if !self.is_lenient {
             self.has_skipped = true;
@@ -321,7 +326,7 @@ impl Sink {
     #[cold]
     fn skip(
         &mut self,
-        record: FetchedRecord<'_>,
+        record: LogRecord<'_>,
         error: FormatError,
         writer: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
@@ -334,7 +339,7 @@ impl Sink {
         // Write the preceding records first, so that the error appears after them.
         writer.write(&mut self.buffer)?;
         self.has_skipped = true;
-        let Fetched { topic, partition, .. } = record.fetched;
+        let LogRecord { topic, partition, .. } = record;
         writer.output.error(format_args!(
             "{topic}-{partition}: skipped the record at offset {offset}: {error}; to print it, omit '--where' and \
              JSON fields in the format"
@@ -346,10 +351,10 @@ impl Sink {
 /// Decodes a record with its schemas, if there is a decoder. The inner error concerns only this record.
 fn decode(
     decoder: &mut Option<Decoder>,
-    record: FetchedRecord<'_>,
+    record: LogRecord<'_>,
 ) -> Result<Result<Decoded, String>, PrintError> {
     let Some(decoder) = decoder else { return Ok(Ok(Decoded::default())) };
-    match decoder.decode(&record.fetched.topic, record.record) {
+    match decoder.decode(record.topic, record.record) {
         Err(error) if !error.is_of_record => {
             Err(PrintError::Format { offset: record.record.offset.0, why: error.to_string() })
         }
@@ -357,8 +362,8 @@ fn decode(
     }
 }
 
-fn audit(tally: &mut Tally, FetchedRecord { fetched, record, .. }: FetchedRecord<'_>, now_ms: i64) {
-    tally.count(&fetched.topic, fetched.partition, Some(record.offset.0), record.timestamp_ms, now_ms);
+fn audit(tally: &mut Tally, LogRecord { topic, partition, record, .. }: LogRecord<'_>, now_ms: i64) {
+    tally.count(topic, partition, Some(record.offset.0), record.timestamp_ms, now_ms);
 }
 
 /// The audit uses the wall clock to detect late records.

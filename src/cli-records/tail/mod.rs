@@ -14,6 +14,7 @@ use jiff::Zoned;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::{Filter, View};
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_types::parse_duration;
 
@@ -22,8 +23,6 @@ use crate::read::flags::{FilterFlags, FormatFlags, Setup};
 use crate::read::held::Order;
 use crate::read::range::{Range, Start};
 use crate::read::reader::Reader;
-use crate::read::selection::Filter;
-use crate::read::view::View;
 use crate::read::{backward, follow, merge};
 
 const LINES_DEFAULT: usize = 10;
@@ -204,7 +203,11 @@ fn tail(
     let spans = reader.stable_spans(partitions, &Range::beginning_at(history.start))?;
     if is_for_people {
         let has_several_topics = requested.pattern.is_some() || requested.named.len() > 1;
-        reader.sink.renderer.set_view(View::new(&spans, has_several_topics, args.color));
+        reader.sink.renderer.set_view(View::new(
+            spans.iter().map(|span| (&span.partition, span.latest)),
+            has_several_topics,
+            args.color,
+        ));
     }
     match history.last {
         Some(count) => backward::print_last(reader, &spans, count, Order::Merged)?,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{anyhow, bail};
 use klamm_cli_base::exit::{Exit, Signals, in_one_line};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::LogRecord;
 use klamm_client::{
     AcknowledgeType, AcquireMode, Acquired, ClientError, ConsumerOptions, OffsetRange, ShareConsumer,
     ShareEvent,
@@ -24,7 +25,6 @@ use super::setup::Queue;
 use super::tally::Tally;
 use crate::program::Input;
 use crate::program::failure_message;
-use crate::read::record::FetchedRecord;
 
 /// The exit code that rejects a record.
 const REJECT: i32 = 2;
@@ -215,7 +215,7 @@ impl<'a> Worker<'a> {
             }
             self.tally.start(span);
             let mut input = Vec::new();
-            let fetched = FetchedRecord { fetched: &acquired.fetched, batch, record };
+            let fetched = LogRecord::of(&acquired.fetched, batch, record);
             if let Err(why) = self.input.write(fetched, self.received, &mut input) {
                 format_error.get_or_insert((span.first, why.to_string()));
             }

@@ -10,14 +10,12 @@ use anstyle::{Ansi256Color, Style};
 use clap::ColorChoice;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use klamm_cli_base::format::terminal::{escape_json, escape_text};
-use klamm_client::Fetched;
-use klamm_record::RecordRef;
-use klamm_types::{Clock, SystemClock};
+use klamm_types::{Clock, SystemClock, TopicPartition};
 use serde::de::IgnoredAny;
 use unicode_width::UnicodeWidthStr as _;
 
-use super::source::Span;
+use crate::format::RecordView;
+use crate::format::terminal::{escape_json, escape_text};
 
 // The 16 basic colors depend on the theme, and each is illegible on some common background. These have a contrast of
 // at least 3.8 to 1 against both black and white.
@@ -36,7 +34,7 @@ const KEY_COLUMNS_MAX: usize = 16;
 const CONTINUATION: &[u8] = b"\n  ";
 
 #[derive(Clone)]
-pub(crate) struct View {
+pub struct View {
     clock: Arc<dyn Clock>,
     zone: TimeZone,
     has_colors: bool,
@@ -47,8 +45,12 @@ pub(crate) struct View {
 }
 
 impl View {
-    /// The ends of `spans` determine the width of the offsets.
-    pub(crate) fn new(spans: &[Span], shows_topic: bool, color: ColorChoice) -> Self {
+    /// The end offsets of the partitions determine the width of the offsets.
+    pub fn new<'a>(
+        ends: impl IntoIterator<Item = (&'a TopicPartition, i64)>,
+        shows_topic: bool,
+        color: ColorChoice,
+    ) -> Self {
         let variable = |name| std::env::var_os(name).unwrap_or_default();
         let has_colors = match color {
             ColorChoice::Auto => variable("NO_COLOR").is_empty() && variable("TERM") != "dumb",
@@ -62,15 +64,15 @@ impl View {
             position_columns: 0,
             key_columns: 0,
         };
-        for Span { partition, latest, .. } in spans {
-            let position = view.position(partition.topic.as_str(), partition.partition, (latest - 1).max(0));
+        for (partition, end) in ends {
+            let position = view.position(partition.topic.as_str(), partition.partition, (end - 1).max(0));
             view.position_columns = view.position_columns.max(position.len());
         }
         view
     }
 
-    pub(super) fn write(&mut self, fetched: &Fetched, record: &RecordRef<'_>, out: &mut Vec<u8>) {
-        self.write_at(self.clock.now_ms(), &fetched.topic, fetched.partition, record, out);
+    pub(super) fn write(&mut self, record: &RecordView<'_>, out: &mut Vec<u8>) {
+        self.write_at(self.clock.now_ms(), record, out);
     }
 
     fn position(&self, topic: &str, partition: i32, offset: i64) -> String {
@@ -81,17 +83,11 @@ impl View {
         }
     }
 
-    fn write_at(
-        &mut self,
-        now_ms: i64,
-        topic: &str,
-        partition: i32,
-        record: &RecordRef<'_>,
-        out: &mut Vec<u8>,
-    ) {
+    fn write_at(&mut self, now_ms: i64, record: &RecordView<'_>, out: &mut Vec<u8>) {
+        let RecordView { topic, partition, offset, .. } = *record;
         self.paint(GRAY, self.time(record.timestamp_ms, now_ms).as_bytes(), out);
         out.push(b' ');
-        let position = self.position(topic, partition, record.offset.0);
+        let position = self.position(topic, partition, offset);
         let shade = topic.bytes().map(usize::from).sum::<usize>() + partition.unsigned_abs() as usize;
         self.paint(PARTITION_STYLES[shade % PARTITION_STYLES.len()], position.as_bytes(), out);
         self.position_columns = self.position_columns.max(position.len());
@@ -187,7 +183,6 @@ fn string_length(json: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use jiff::tz::offset;
-    use klamm_types::Offset;
 
     use super::*;
 
@@ -195,16 +190,22 @@ mod tests {
     const NOW_MS: i64 = 1_767_225_600_123;
 
     fn view(color: ColorChoice) -> View {
-        View { zone: TimeZone::fixed(offset(9)), ..View::new(&[], false, color) }
+        View { zone: TimeZone::fixed(offset(9)), ..View::new([], false, color) }
     }
 
     fn show(view: &mut View, timestamp_ms: i64, key: Option<&str>, value: Option<&[u8]>) -> String {
         let key = key.map(str::as_bytes);
-        let headers = Default::default();
-        let record =
-            RecordRef { offset: Offset(7), timestamp_ms, sequence: -1, key, value, headers, body_size: 0 };
+        let record = RecordView {
+            topic: "t",
+            partition: 2,
+            offset: 7,
+            timestamp_ms,
+            key,
+            value,
+            ..RecordView::default()
+        };
         let mut out = Vec::new();
-        view.write_at(NOW_MS, "t", 2, &record, &mut out);
+        view.write_at(NOW_MS, &record, &mut out);
         String::from_utf8(out).unwrap()
     }
 

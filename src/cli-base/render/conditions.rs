@@ -55,10 +55,10 @@ impl Conditions {
 
     /// Whether all conditions match. A value that is not JSON, or on which a condition fails, does not match, and is
     /// counted.
-    pub fn holds(
+    pub(super) fn holds(
         &mut self,
         topic: &str,
-        partition: Option<i32>,
+        partition: i32,
         decoded: &Decoded,
         record: &RecordRef<'_>,
     ) -> Result<bool, QueryError> {
@@ -131,8 +131,8 @@ impl Conditions {
 }
 
 #[cold]
-fn failure(query: &Query, topic: &str, partition: Option<i32>, record: &RecordRef<'_>) -> String {
-    let of = partition.map(|partition| format!(" of {topic}-{partition}")).unwrap_or_default();
+fn failure(query: &Query, topic: &str, partition: i32, record: &RecordRef<'_>) -> String {
+    let of = if partition < 0 { String::new() } else { format!(" of {topic}-{partition}") };
     format!("offset {}{of}: {}", record.offset, query.failure(topic, record).unwrap_or_default())
 }
 

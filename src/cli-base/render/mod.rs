@@ -1,17 +1,25 @@
-//! Turns one record into its output: tests it against the selection, and formats it.
+//! Turns a record into its output: tests it against the selection, and formats it.
+//!
+//! Every command that prints records, or gives them to another program, does it with a [`Renderer`].
 
-use klamm_cli_base::format::RecordFormat;
-use klamm_cli_base::format::output::FormatError;
-use klamm_cli_base::schemas::Decoded;
+mod conditions;
+mod record;
+mod selection;
+mod view;
 
-use super::record::FetchedRecord;
-use super::selection::Selection;
-use super::view::View;
+pub use conditions::{Conditions, Skipped};
+pub use record::LogRecord;
+pub use selection::{Filter, Selection};
+pub use view::View;
+
+use crate::format::output::FormatError;
+use crate::format::{RecordFormat, RecordView};
+use crate::schemas::Decoded;
 
 /// Each thread that renders records has its own clone.
 #[derive(Clone)]
-pub(crate) struct Renderer {
-    pub(crate) selection: Selection,
+pub struct Renderer {
+    pub selection: Selection,
     layout: Layout,
 }
 
@@ -24,7 +32,7 @@ enum Layout {
 }
 
 impl Renderer {
-    pub(super) fn new(format: RecordFormat, selection: Selection) -> Self {
+    pub fn new(format: RecordFormat, selection: Selection) -> Self {
         let delimiter = match &format {
             RecordFormat::Format(format) => format.value_only().map(<[u8]>::to_vec),
             RecordFormat::Json { .. } => None,
@@ -33,12 +41,16 @@ impl Renderer {
     }
 
     /// Replaces the format that the flags select.
-    pub(crate) fn set_view(&mut self, view: View) {
+    pub fn set_view(&mut self, view: View) {
         self.layout = Layout::View(view);
     }
 
+    pub fn is_json(&self) -> bool {
+        matches!(self.layout, Layout::Format(RecordFormat::Json { .. }))
+    }
+
     /// Whether a record's output depends on nothing but the record.
-    pub(super) fn is_stateless(&self) -> bool {
+    pub fn is_stateless(&self) -> bool {
         match &self.layout {
             Layout::Format(RecordFormat::Format(format)) => !format.counts_records(),
             Layout::Value(_) | Layout::Format(RecordFormat::Json { .. }) => true,
@@ -48,9 +60,9 @@ impl Renderer {
 
     /// Appends the record to `out` if it is selected, and returns whether it was. Otherwise like [`Self::format`].
     #[inline(always)]
-    pub(super) fn render(
+    pub fn render(
         &mut self,
-        record: FetchedRecord<'_>,
+        record: LogRecord<'_>,
         decoded: &Decoded,
         iteration: u64,
         out: &mut Vec<u8>,
@@ -63,20 +75,35 @@ impl Renderer {
 
     /// Appends the record, whose number from 0 is `iteration`, to `out`. On an error, appends nothing.
     #[inline(always)]
-    pub(super) fn format(
+    pub fn format(
         &mut self,
-        record: FetchedRecord<'_>,
+        record: LogRecord<'_>,
         decoded: &Decoded,
+        iteration: u64,
+        out: &mut Vec<u8>,
+    ) -> Result<(), FormatError> {
+        let Layout::Value(delimiter) = &self.layout else {
+            return self.write(&record.view(decoded), iteration, out);
+        };
+        out.extend_from_slice(decoded.value.as_deref().or(record.record.value).unwrap_or_default());
+        out.extend_from_slice(delimiter);
+        Ok(())
+    }
+
+    /// Like [`Self::format`], also for a record that is in no batch of the current format.
+    pub fn write(
+        &mut self,
+        record: &RecordView<'_>,
         iteration: u64,
         out: &mut Vec<u8>,
     ) -> Result<(), FormatError> {
         match &mut self.layout {
             Layout::Value(delimiter) => {
-                out.extend_from_slice(decoded.value.as_deref().or(record.record.value).unwrap_or_default());
+                out.extend_from_slice(record.value.unwrap_or_default());
                 out.extend_from_slice(delimiter);
             }
-            Layout::Format(format) => format.write(&record.view(decoded), iteration, out)?,
-            Layout::View(view) => view.write(record.fetched, &decoded.over(record.record), out),
+            Layout::Format(format) => format.write(record, iteration, out)?,
+            Layout::View(view) => view.write(record, out),
         }
         Ok(())
     }

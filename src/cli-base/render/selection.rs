@@ -2,49 +2,48 @@
 
 use std::ops::Range;
 
-use klamm_cli_base::conditions::Conditions;
-use klamm_cli_base::schemas::Decoded;
 use klamm_query::QueryError;
 use klamm_record::RecordRef;
 use regex::bytes::Regex;
 
-use super::record::FetchedRecord;
+use super::{Conditions, LogRecord};
+use crate::schemas::Decoded;
 
 #[derive(Default, Clone)]
-pub(crate) struct Selection {
+pub struct Selection {
     /// Selects only the records with this key. The sink tests it first, so that no other record's value is decoded.
-    pub(crate) key: Option<Vec<u8>>,
-    pub(crate) filters: Vec<Filter>,
-    pub(super) conditions: Conditions,
+    pub key: Option<Vec<u8>>,
+    pub filters: Vec<Filter>,
+    pub conditions: Conditions,
 }
 
 impl Selection {
     /// Whether there is a filter or a condition.
     #[inline]
-    pub(super) fn tests_content(&self) -> bool {
+    pub fn tests_content(&self) -> bool {
         !(self.filters.is_empty() && self.conditions.is_empty())
     }
 
     /// Whether all filters and conditions hold.
-    pub(super) fn has_content(
+    pub fn has_content(
         &mut self,
-        FetchedRecord { fetched, record, .. }: FetchedRecord<'_>,
+        LogRecord { topic, partition, record, .. }: LogRecord<'_>,
         decoded: &Decoded,
     ) -> Result<bool, QueryError> {
-        Ok(self.filters.iter().all(|filter| filter.holds(&fetched.topic, &decoded.over(record)))
-            && self.conditions.holds(&fetched.topic, Some(fetched.partition), decoded, record)?)
+        Ok(self.filters.iter().all(|filter| filter.holds(topic, &decoded.over(record)))
+            && self.conditions.holds(topic, partition, decoded, record)?)
     }
 }
 
 /// A condition on a record. A record is printed only if it matches all filters.
 #[derive(Debug, Clone)]
-pub(crate) enum Filter {
+pub enum Filter {
     Matches { is_negated: bool, what: Field, pattern: Regex },
     Timestamp(Range<i64>),
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum Field {
+pub enum Field {
     Key,
     Value,
     HeaderKey,
@@ -56,7 +55,7 @@ pub(crate) enum Field {
 
 impl Filter {
     /// Parses `[!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN`. Without a prefix, the pattern applies to the value.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let (is_negated, rest) = text.strip_prefix('!').map_or((false, text), |rest| (true, rest));
         let (what, pattern) = match rest.split_once(':') {
             Some(("k", pattern)) => (Field::Key, pattern),

@@ -1,0 +1,47 @@
+//! One record, with what a format can print of its batch and its log.
+
+use klamm_client::Fetched;
+use klamm_record::{BatchHeader, RecordRef};
+
+use crate::format::{LogOffsets, RecordView};
+use crate::schemas::Decoded;
+
+#[derive(Clone, Copy)]
+pub struct LogRecord<'a> {
+    /// Empty for a file outside a partition directory.
+    pub topic: &'a str,
+    /// -1 for such a file.
+    pub partition: i32,
+    pub log: LogOffsets,
+    pub batch: &'a BatchHeader,
+    pub record: &'a RecordRef<'a>,
+}
+
+impl<'a> LogRecord<'a> {
+    #[inline]
+    pub fn of(fetched: &'a Fetched, batch: &'a BatchHeader, record: &'a RecordRef<'a>) -> Self {
+        let log = LogOffsets {
+            log_start: fetched.log_start,
+            last_stable: fetched.last_stable,
+            high_watermark: fetched.high_watermark,
+        };
+        Self { topic: &fetched.topic, partition: fetched.partition, log, batch, record }
+    }
+
+    /// The offset after the record, and the leader epoch of its batch.
+    #[inline]
+    pub fn next_position(self) -> (i64, i32) {
+        (self.record.offset.0 + 1, self.batch.leader_epoch.0)
+    }
+
+    /// The record with the parts of `decoded` in place of its own.
+    #[inline]
+    pub fn view(self, decoded: &'a Decoded) -> RecordView<'a> {
+        RecordView {
+            is_decoded: (decoded.key.is_some(), decoded.value.is_some()),
+            schema_ids: decoded.schema_ids,
+            log: self.log,
+            ..RecordView::new(self.topic, self.partition, self.batch, &decoded.over(self.record))
+        }
+    }
+}
