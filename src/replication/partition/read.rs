@@ -81,7 +81,10 @@ pub(crate) fn read_log(
     }
     if let Some(aborted) = &mut outcome.aborted {
         let found = log.aborted_transactions(spec.from, slice.upper_bound)?;
-        aborted.extend(found.iter().map(|aborted| (aborted.producer_id, aborted.first_offset)));
+        // A marker before the first batch was lost. The consumer would wait for it, and skip its producer's later records.
+        let first = slice.first_batch_offset.unwrap_or(spec.from);
+        let found = found.iter().filter(|aborted| aborted.last_offset >= first);
+        aborted.extend(found.map(|aborted| (aborted.producer_id, aborted.first_offset)));
     }
     outcome.region = Some(slice.region);
     outcome.left_out = slice.left_out;

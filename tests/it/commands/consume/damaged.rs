@@ -3,7 +3,10 @@
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt as _;
 
+use nix::sys::signal::Signal;
+
 use super::Broker;
+use crate::support::run_with_input;
 
 /// A broker with three batches of two records, in whose second batch a byte is overwritten.
 fn broker_with(position: u64, byte: u8) -> Broker {
@@ -52,4 +55,21 @@ fn a_base_offset_or_length_that_no_checksum_covers_skips_no_record_silently() {
         assert_eq!(output.out, "0\n1\n", "{position}: {output:?}");
         assert!(output.failed(1).contains("offset 2 is corrupt"), "{position}");
     }
+}
+
+#[test]
+fn an_aborted_transaction_that_is_lost_with_its_marker_hides_no_later_one() {
+    let mut broker = Broker::new();
+    let failing = ["produce", "t", "-K", ":", "--transactional-id", "x"];
+    run_with_input(&mut broker.target.command(&failing), "k:aborted\nno key\n").failed(1);
+    broker.stop(Signal::SIGTERM);
+    let segment = broker.dir.path().join("t-0/00000000000000000000.log");
+    OpenOptions::new().write(true).open(segment).unwrap().set_len(65).unwrap();
+    for _ in 0..2 {
+        broker.start();
+        broker.target.produce(&["t", "--transactional-id", "x"], "committed\n");
+        broker.stop(Signal::SIGTERM);
+    }
+    broker.start();
+    assert_eq!(broker.target.run(&["consume", "t", "-e"]).succeeded(), "committed\ncommitted\n");
 }
