@@ -38,3 +38,9 @@ def trimstr($affix): ltrimstr($affix) | rtrimstr($affix);
 
 def IN(candidates): . as $value | any(candidates; . == $value);
 def IN(values; candidates): any(values; IN(candidates));
+
+def INDEX(rows; key): reduce rows as $row ({}; .[$row | key | tostring] = $row);
+def INDEX(key): INDEX(.[]; key);
+
+def @csv: _csv;
+def @tsv: _tsv;

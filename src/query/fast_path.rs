@@ -13,8 +13,8 @@ use jaq_json::{Map, Val, read};
 use klamm_json::scan;
 
 use crate::limits::SMALL_DEPTH_MAX;
-use crate::numbers;
 use crate::syntax::{Term, constant_string, named_members};
+use crate::{Printed, numbers};
 
 const MEMBERS_MAX: usize = 8;
 /// Expressions are evaluated by recursion, on the caller's stack.
@@ -53,6 +53,10 @@ impl FastPath {
     pub(crate) fn of(term: &mut Term<'_>) -> Option<Self> {
         let names = named_members(term).filter(|names| names.len() <= MEMBERS_MAX)?;
         Some(Self { expression: Expression::of(term, &names, EXPRESSION_DEPTH_MAX), names })
+    }
+
+    pub(crate) fn names_members(&self) -> bool {
+        !self.names.is_empty()
     }
 
     /// Checks all of `object`, and finds the named members.
@@ -170,6 +174,14 @@ impl<'a> Scalar<'a> {
             Self::Bool(value) => Some(Some(if value { b"true" } else { b"false" })),
             Self::Number(b"-0" | [b'0', b'0'..=b'9', ..] | [b'-', b'0', b'0'..=b'9', ..]) => None,
             Self::Number(text) | Self::String(text) => Some(Some(text)),
+        }
+    }
+
+    /// Like [`Self::text`], with the type.
+    pub(crate) fn printed(self) -> Option<Printed<'a>> {
+        match self {
+            Self::String(text) => Some(Printed::String(text)),
+            other => Some(other.text()?.map_or(Printed::NULL, Printed::Json)),
         }
     }
 
@@ -333,7 +345,7 @@ mod tests {
             let plain = Query { fast_path: None, ..fast.clone() };
             for value in values {
                 let run = |query: &Query| {
-                    (with_record(&value, |record| query.test("t", record)), query.find(Some(&value)))
+                    (with_record(&value, |record| query.test("t", 0, record)), query.find(Some(&value)))
                 };
                 prop_assert_eq!(run(&fast), run(&plain), "{} on {}", text, String::from_utf8_lossy(&value));
             }

@@ -7,7 +7,7 @@ use jaq_core::{Cv, Native, ValXs, load};
 use jaq_json::{Error, Val, ValR, read};
 use jaq_std::ValT as _;
 
-use crate::{Limited, QueryError, limits, numbers, operators, patterns};
+use crate::{Limited, QueryError, limits, numbers, operators, patterns, print};
 
 const DEFINITIONS: &str = include_str!("definitions.jq");
 
@@ -35,6 +35,7 @@ pub(crate) fn natives() -> impl Iterator<Item = Fun<Limited>> {
     ];
     own.extend(operators::functions());
     own.extend(patterns::functions());
+    own.extend(print::functions());
     let hidden: Vec<&str> = own.iter().map(|(name, ..)| *name).chain(HALTING).collect();
     let of_jaq = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());
     let renamed = of_jaq

@@ -1,4 +1,4 @@
-//! jq's language on records: conditions (`--where`) and fields (`%s{.price}`).
+//! jq's language on records: conditions (`--where`), fields (`%s{.price}`) and programs (`--jq`).
 
 mod fast_path;
 mod functions;
@@ -7,6 +7,8 @@ mod mistakes;
 mod numbers;
 mod operators;
 mod patterns;
+mod print;
+mod results;
 mod syntax;
 
 use std::cell::Cell;
@@ -18,10 +20,12 @@ use jaq_core::data::HasLut;
 use jaq_core::load::parse::Def;
 use jaq_core::load::{self, Arena, Error, File, Loader};
 use jaq_core::{Compiler, Ctx, DataT, Filter, Lut, Vars, unwrap_valr};
-use jaq_json::{Map, Val, ValR, read};
+use jaq_json::{Val, ValR, read};
 use klamm_record::RecordRef;
 pub use limits::DEPTH_MAX;
 use limits::{Budget, is_deeper, on_large_stack, within_budget};
+pub use print::tsv_cell;
+pub use results::{Input, Printed};
 
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
 const SHORT_QUERY_BYTES: usize = 128;
@@ -33,7 +37,7 @@ const MESSAGE_END_CHARACTERS: usize = 80;
 const REWRITTEN: &str = "_query";
 
 /// The variables that give a query the rest of the record.
-const VARIABLES: [&str; 5] = ["$topic", "$key", "$offset", "$timestamp", "$headers"];
+const VARIABLES: [&str; 6] = ["$topic", "$partition", "$key", "$offset", "$timestamp", "$headers"];
 
 /// Why a query has no result for a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -127,16 +131,20 @@ fn outcome(results: Results<'_>) -> Outcome {
 }
 
 fn failure(results: Results<'_>) -> Option<String> {
-    let message: Vec<char> = match decisive(results)?.err()?.into_val() {
+    decisive(results)?.err().map(message)
+}
+
+fn message(error: jaq_json::Error) -> String {
+    let message: Vec<char> = match error.into_val() {
         Val::TStr(text) => String::from_utf8_lossy(&text).chars().collect(),
         other => other.to_string().chars().collect(),
     };
     if message.len() <= 2 * MESSAGE_END_CHARACTERS {
-        return Some(message.iter().collect());
+        return message.iter().collect();
     }
     let start = &message[..MESSAGE_END_CHARACTERS];
     let end = &message[message.len() - MESSAGE_END_CHARACTERS..];
-    Some(start.iter().chain(&['.'; 3]).chain(end).collect())
+    start.iter().chain(&['.'; 3]).chain(end).collect()
 }
 
 /// A compiled query. It sees the value of a record, which has to be JSON.
@@ -167,14 +175,10 @@ fn text(bytes: &[u8]) -> Val {
     String::from_utf8_lossy(bytes).into_owned().into()
 }
 
-fn variables(topic: &str, record: &RecordRef<'_>) -> [Val; 5] {
-    let number = |number: i64| isize::try_from(number).map_or(Val::Null, Val::from);
-    let optional = |bytes: Option<&[u8]>| bytes.map_or(Val::Null, text);
-    let headers = record.headers.iter().map(|header| (text(header.key), optional(header.value)));
-    let headers = Val::obj(headers.collect::<Map>());
-    let offset = number(record.offset.0);
-    let timestamp = number(record.timestamp_ms);
-    [topic.to_owned().into(), optional(record.key), offset, timestamp, headers]
+fn variables(topic: &str, partition: i32, record: &RecordRef<'_>) -> [Val; 6] {
+    let RecordRef { offset, timestamp_ms, key, value, .. } = *record;
+    let headers = &record.headers.iter().collect::<Vec<_>>();
+    Input { topic, partition, offset: offset.0, timestamp_ms, key, value, headers }.variables()
 }
 
 impl Query {
@@ -244,7 +248,7 @@ impl Query {
         &self,
         json: &[u8],
         scanned: Option<&(&FastPath, Members<'_>)>,
-        variables: impl Fn() -> [Val; 5] + Sync,
+        variables: impl Fn() -> [Val; 6] + Sync,
         finish: fn(Results<'_>) -> T,
     ) -> Result<(T, bool), QueryError> {
         within_budget(json.len(), |budget| {
@@ -266,28 +270,28 @@ impl Query {
 
     /// Runs the query as a condition. A null value is never selected. Fails if the value is not JSON or a limit is
     /// exceeded.
-    pub fn test(&self, topic: &str, record: &RecordRef<'_>) -> Result<Outcome, QueryError> {
+    pub fn test(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Result<Outcome, QueryError> {
         let Some(json) = record.value else { return Ok(Outcome::Rejected) };
         let scanned = self.scan(json);
         if let Some(result) = scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)) {
             return Ok(if result.is_true() { Outcome::Selected } else { Outcome::Rejected });
         }
-        Ok(self.run(json, scanned.as_ref(), || variables(topic, record), outcome)?.0)
+        Ok(self.run(json, scanned.as_ref(), || variables(topic, partition, record), outcome)?.0)
     }
 
     /// Like [`Self::test`], for a value that has another form to try if this one has the wrong types.
-    pub fn judge(&self, topic: &str, record: &RecordRef<'_>) -> Result<Verdict, QueryError> {
+    pub fn judge(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Result<Verdict, QueryError> {
         let Some(json) = record.value else {
             return Ok(Verdict { outcome: Outcome::Rejected, has_expected_types: true });
         };
         let (outcome, mixes_types) =
-            self.run(json, self.scan(json).as_ref(), || variables(topic, record), outcome)?;
+            self.run(json, self.scan(json).as_ref(), || variables(topic, partition, record), outcome)?;
         Ok(Verdict { outcome, has_expected_types: !mixes_types && outcome != Outcome::Failed })
     }
 
     /// The error behind [`Outcome::Failed`]. It runs the query again, so that other failures need no formatting.
-    pub fn failure(&self, topic: &str, record: &RecordRef<'_>) -> Option<String> {
-        self.run(record.value?, None, || variables(topic, record), failure).ok()?.0
+    pub fn failure(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Option<String> {
+        self.run(record.value?, None, || variables(topic, partition, record), failure).ok()?.0
     }
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
@@ -304,7 +308,7 @@ impl Query {
             Val::TStr(text) | Val::BStr(text) => Some(text.to_vec()),
             other => Some(other.to_string().into_bytes()),
         };
-        match self.run(json, scanned.as_ref(), || [const { Val::Null }; 5], print) {
+        match self.run(json, scanned.as_ref(), || [const { Val::Null }; 6], print) {
             Err(QueryError::NotJson) => Ok(None),
             found => found.map(|(text, _)| text),
         }
@@ -338,7 +342,7 @@ mod tests {
     }
 
     fn outcome(query: &str, value: &str) -> Result<Outcome, QueryError> {
-        with_record(value.as_bytes(), |record| Query::compile(query).unwrap().test("orders", record))
+        with_record(value.as_bytes(), |record| Query::compile(query).unwrap().test("orders", 0, record))
     }
 
     fn test(query: &str, value: &str) -> Result<bool, QueryError> {
@@ -366,7 +370,7 @@ mod tests {
     fn a_long_error_keeps_both_of_its_ends() {
         let value = format!(r#"{{"items":[{}1]}}"#, "\"ä\",".repeat(1_000));
         let query = Query::compile(".items.sku").unwrap();
-        let message = with_record(value.as_bytes(), |record| query.failure("t", record)).unwrap();
+        let message = with_record(value.as_bytes(), |record| query.failure("t", 0, record)).unwrap();
         assert!(message.starts_with("cannot index [") && message.ends_with(r#"with "sku""#), "{message}");
         assert!(message.chars().count() < 200, "{message}");
     }

@@ -36,6 +36,17 @@ pub(crate) fn divide(left: Val, right: Val) -> ValR {
     left / right
 }
 
+/// jq has one type of number, and prints `4 / 2` as `2`.
+pub(crate) fn without_zero_fraction(value: Val) -> Val {
+    const EXACT_MAX: f64 = (1u64 << f64::MANTISSA_DIGITS) as f64;
+    match value {
+        Val::Num(Num::Float(number)) if number.fract() == 0.0 && number.abs() <= EXACT_MAX => {
+            Val::from(number as isize)
+        }
+        other => other,
+    }
+}
+
 /// jq drops the fractions first.
 pub(crate) fn remainder(left: Val, right: Val) -> ValR {
     let whole = |value: Val| match value.as_f64() {

@@ -36,11 +36,10 @@ pub(crate) fn replace(query: &mut Term<'_>) {
     }
 }
 
-/// jaq's own operators are faster. These differ only in the order of their operands, which a literal makes irrelevant.
+/// jaq's own operators are faster. These differ only in the order of their operands, which a string literal makes irrelevant.
 fn is_same_in_jaq(left: &Term<'_>, operator: &BinaryOp<&str>, right: &Term<'_>) -> bool {
-    let is_literal = |term: &Term<'_>| matches!(term, Term::Num(_)) || constant_string(term).is_some();
-    matches!(operator, BinaryOp::Math(Math::Add | Math::Sub | Math::Mul))
-        && (is_literal(left) || is_literal(right))
+    let is_literal = |term: &Term<'_>| constant_string(term).is_some();
+    matches!(operator, BinaryOp::Math(Math::Add)) && (is_literal(left) || is_literal(right))
 }
 
 fn function_of(operator: &BinaryOp<&str>) -> Option<&'static str> {
@@ -86,11 +85,12 @@ fn arithmetic<const INDEX: usize>() -> Fun<Limited> {
     let run = Native::<Limited>::new(|(mut context, _)| {
         let left = context.pop_var();
         let right = context.pop_var();
-        native::bome(match ARITHMETIC[INDEX].0 {
+        let result = match ARITHMETIC[INDEX].0 {
             Math::Div => numbers::divide(left, right),
             Math::Rem => numbers::remainder(left, right),
             operator => operator.run(left, right),
-        })
+        };
+        native::bome(result.map(numbers::without_zero_fraction))
     });
     (ARITHMETIC[INDEX].1, native::v(2), run)
 }

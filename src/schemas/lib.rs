@@ -9,6 +9,7 @@ pub mod avro;
 mod budget;
 pub mod difference;
 pub mod exact;
+mod field_types;
 pub mod json;
 pub mod parsed;
 mod percent;
@@ -18,6 +19,7 @@ pub mod registry;
 #[cfg(test)]
 mod verdicts;
 
+pub use field_types::FieldTypes;
 pub use parsed::{Parsed, Referenced};
 use thiserror::Error;
 

@@ -18,6 +18,8 @@ pub(super) use wire::Writer;
 
 use super::layout::{PACKED, TYPE, UNKNOWN};
 use super::symbols::{Id, Symbols};
+use super::tree::Type;
+use crate::FieldTypes;
 
 /// The maximum nesting of messages, including those in a `google.protobuf.Any`.
 const DEPTH_MAX: usize = 128;
@@ -27,6 +29,26 @@ const DEPTH_MAX: usize = 128;
 pub struct Message<'a> {
     pub(super) symbols: &'a Symbols,
     pub(super) id: Id,
+}
+
+impl Message<'_> {
+    /// `None` if there is no such field. Null leaves a field unset.
+    pub fn field_types(self, name: &str) -> Option<FieldTypes> {
+        let layout = self.symbols.layout(self.id);
+        let member = &layout.members[*layout.by_name.get(name)?];
+        let unset = FieldTypes { null: true, ..FieldTypes::default() };
+        let well_known = member.target.and_then(|id| self.symbols.well_known_name(id));
+        Some(match (member.kind, well_known) {
+            _ if member.is_list() || member.key.is_some() => FieldTypes { nested: true, ..unset },
+            (Type::String | Type::Bytes, _) => FieldTypes { string: true, ..FieldTypes::default() },
+            (Type::Bool, _) | (_, Some("BoolValue")) => FieldTypes { boolean: true, ..unset },
+            (_, Some("StringValue" | "BytesValue")) => FieldTypes { string: true, ..unset },
+            (Type::Message | Type::Group, _) => {
+                FieldTypes { nested: true, number: well_known.is_some(), ..unset }
+            }
+            _ => FieldTypes { number: true, ..unset },
+        })
+    }
 }
 
 impl PartialEq for Message<'_> {

@@ -1,0 +1,90 @@
+//! Prints results as jq does: as JSON, and as the rows of `@csv` and `@tsv`.
+
+use std::io::Write as _;
+
+use jaq_core::Native;
+use jaq_core::native::{self, Fun};
+use jaq_json::{Error, Num, Val, ValR};
+
+use crate::{Limited, numbers};
+
+/// Appends compact JSON. jaq's own text has numbers such as `2.0` and `NaN`.
+pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
+    match value {
+        Val::Num(Num::Float(number)) if number.is_nan() => out.extend_from_slice(b"null"),
+        Val::Num(Num::Float(number)) => {
+            let finite = numbers::without_zero_fraction(number.clamp(f64::MIN, f64::MAX).into());
+            // Writing to memory cannot fail.
+            let _ = write!(out, "{finite}");
+        }
+        Val::Arr(items) => {
+            out.push(b'[');
+            for (index, item) in items.iter().enumerate() {
+                out.extend((index > 0).then_some(b','));
+                json(item, out);
+            }
+            out.push(b']');
+        }
+        Val::Obj(members) => {
+            out.push(b'{');
+            for (index, (key, member)) in members.iter().enumerate() {
+                out.extend((index > 0).then_some(b','));
+                json(key, out);
+                out.push(b':');
+                json(member, out);
+            }
+            out.push(b'}');
+        }
+        other => drop(write!(out, "{other}")),
+    }
+}
+
+/// Appends a cell of tab-separated values.
+pub fn tsv_cell(text: &[u8], out: &mut Vec<u8>) {
+    for byte in text {
+        match byte {
+            b'\t' => out.extend_from_slice(b"\\t"),
+            b'\n' => out.extend_from_slice(b"\\n"),
+            b'\r' => out.extend_from_slice(b"\\r"),
+            b'\\' => out.extend_from_slice(b"\\\\"),
+            _ => out.push(*byte),
+        }
+    }
+}
+
+fn csv_cell(text: &[u8], out: &mut Vec<u8>) {
+    out.push(b'"');
+    for byte in text {
+        out.extend((*byte == b'"').then_some(b'"'));
+        out.push(*byte);
+    }
+    out.push(b'"');
+}
+
+pub(crate) fn functions() -> [Fun<Limited>; 2] {
+    [
+        ("_csv", native::v(0), Native::<Limited>::new(|(_, cells)| native::bome(row(cells, b',', csv_cell)))),
+        (
+            "_tsv",
+            native::v(0),
+            Native::<Limited>::new(|(_, cells)| native::bome(row(cells, b'\t', tsv_cell))),
+        ),
+    ]
+}
+
+fn row(cells: Val, separator: u8, write_text: fn(&[u8], &mut Vec<u8>)) -> ValR {
+    let Val::Arr(cells) = cells else { return Err(Error::typ(cells, "array")) };
+    let mut row = Vec::new();
+    for (index, cell) in cells.iter().enumerate() {
+        row.extend((index > 0).then_some(separator));
+        match cell {
+            Val::Null => {}
+            Val::TStr(text) | Val::BStr(text) => write_text(text, &mut row),
+            Val::Arr(_) | Val::Obj(_) => {
+                return Err(Error::str(format_args!("{cell} is not valid in a row")));
+            }
+            _ => json(cell, &mut row),
+        }
+    }
+    Ok(Val::utf8_str(row))
+}

@@ -1,0 +1,154 @@
+//! All results of a query for a record, for `--jq`, `--columns` and `count --by`.
+
+use jaq_json::Val;
+use klamm_record::HeaderRef;
+
+use crate::{Query, QueryError, Results, message, print, text};
+
+/// What a query sees of a record: its value, and the rest through variables.
+#[derive(Debug, Clone, Copy)]
+pub struct Input<'a> {
+    pub topic: &'a str,
+    pub partition: i32,
+    pub offset: i64,
+    pub timestamp_ms: i64,
+    pub key: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
+    pub headers: &'a [HeaderRef<'a>],
+}
+
+/// One result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Printed<'a> {
+    /// Without quotes and escapes.
+    String(&'a [u8]),
+    /// Any other value, as compact JSON.
+    Json(&'a [u8]),
+}
+
+impl<'a> Printed<'a> {
+    pub const NULL: Self = Self::Json(b"null");
+
+    pub fn bytes(self) -> &'a [u8] {
+        let (Self::String(bytes) | Self::Json(bytes)) = self;
+        bytes
+    }
+}
+
+impl Input<'_> {
+    pub(crate) fn variables(&self) -> [Val; 6] {
+        let number = |number: i64| isize::try_from(number).map_or(Val::Null, Val::from);
+        let optional = |bytes: Option<&[u8]>| bytes.map_or(Val::Null, text);
+        let headers = self.headers.iter().map(|header| (text(header.key), optional(header.value)));
+        [
+            self.topic.to_owned().into(),
+            number(self.partition.into()),
+            optional(self.key),
+            number(self.offset),
+            number(self.timestamp_ms),
+            Val::obj(headers.collect()),
+        ]
+    }
+}
+
+/// The results of one evaluation, which may be repeated on another stack and so cannot pass them on as they come.
+#[derive(Default)]
+struct Collected {
+    bytes: Vec<u8>,
+    /// Where each result ends, and whether it is a string.
+    ends: Vec<(usize, bool)>,
+    error: Option<String>,
+}
+
+fn collect(results: Results<'_>) -> Collected {
+    let mut collected = Collected::default();
+    for result in results {
+        match &result {
+            Ok(Val::TStr(text) | Val::BStr(text)) => collected.bytes.extend_from_slice(text),
+            Ok(other) => print::json(other, &mut collected.bytes),
+            Err(error) => return Collected { error: Some(message(error.clone())), ..collected },
+        }
+        collected.ends.push((collected.bytes.len(), matches!(result, Ok(Val::TStr(_) | Val::BStr(_)))));
+    }
+    collected
+}
+
+impl Query {
+    /// Whether the query uses more of a record than the variables.
+    pub fn reads_value(&self) -> bool {
+        self.fast_path.as_ref().is_none_or(|fast_path| fast_path.names_members())
+    }
+
+    /// Calls `each` with every result. A tombstone's value is null. If the query raises an error, there is no call, and
+    /// the inner result has its message.
+    #[inline]
+    pub fn each(
+        &self,
+        input: &Input<'_>,
+        mut each: impl FnMut(Printed<'_>),
+    ) -> Result<Result<(), String>, QueryError> {
+        let json = input.value.filter(|_| self.reads_value()).unwrap_or(b"null");
+        let scanned = self.scan(json);
+        if let Some(only) =
+            scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)?.printed())
+        {
+            each(only);
+            return Ok(Ok(()));
+        }
+        let (Collected { bytes, ends, error }, _) =
+            self.run(json, scanned.as_ref(), || input.variables(), collect)?;
+        if let Some(error) = error {
+            return Ok(Err(error));
+        }
+        let mut start = 0;
+        for (end, is_string) in ends {
+            let result = &bytes[std::mem::replace(&mut start, end)..end];
+            each(if is_string { Printed::String(result) } else { Printed::Json(result) });
+        }
+        Ok(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(query: &str, value: &str) -> Result<String, String> {
+        let value = Some(value.as_bytes());
+        let input = Input {
+            topic: "t",
+            partition: 3,
+            offset: 7,
+            timestamp_ms: 0,
+            key: Some(b"k"),
+            value,
+            headers: &[],
+        };
+        let mut lines = Vec::new();
+        let each = |result: Printed<'_>| lines.push(String::from_utf8_lossy(result.bytes()).into_owned());
+        Query::compile(query)?.each(&input, each).map_err(|error| error.to_string())??;
+        Ok(lines.join("|"))
+    }
+
+    #[test]
+    fn results_are_printed_as_jq_prints_them_raw_and_compact() {
+        let value = r#"{"a":"x \"y\"\t","n":12.50,"list":[1, null, {"b": true}]}"#;
+        for (query, expected) in [
+            (".n, .missing, .list[]", r#"12.50|null|1|null|{"b":true}"#),
+            ("[.a, .n, null, true] | @csv", "\"x \"\"y\"\"\t\",12.50,,true"),
+            ("[.a, .n] | @tsv", "x \"y\"\\t\t12.50"),
+            (r#".n * 2, "\(.n * 2)", [4 | sqrt, nan], 1 / 4"#, "25|25|[2,null]|0.25"),
+            ("empty", ""),
+            (r#".n | IN(1, 12.5), ([{id: 1}] | INDEX(.id))"#, r#"true|{"1":{"id":1}}"#),
+        ] {
+            assert_eq!(lines(query, value).as_deref(), Ok(expected), "{query}");
+        }
+        assert!(lines(".list | @csv", value).unwrap_err().contains("not valid in a row"));
+    }
+
+    #[test]
+    fn a_query_of_variables_alone_takes_any_value() {
+        assert_eq!(lines("$key, $partition + $offset", "plain text").as_deref(), Ok("k|10"));
+        assert_eq!(lines("$key, .a", "plain text"), Err("it is not JSON".to_owned()));
+    }
+}

@@ -1,0 +1,109 @@
+//! The JSON types that a field of a record accepts, for input that has only text.
+
+use crate::avro::{self, Body, Schema, Shape};
+use crate::exact::Json;
+use crate::{json, percent};
+
+/// References are followed this many times.
+const DEPTH_MAX: usize = 16;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct FieldTypes {
+    pub null: bool,
+    pub boolean: bool,
+    pub number: bool,
+    pub string: bool,
+    /// An array or an object.
+    pub nested: bool,
+}
+
+impl avro::Document {
+    /// `None` if the outermost record has no such field.
+    pub fn field_types(&self, name: &str) -> Option<FieldTypes> {
+        let Shape::Named(at) = self.root.shape else { return None };
+        let Body::Record { fields, .. } = &self.types[at].body else { return None };
+        let mut types = FieldTypes::default();
+        self.add_types(&fields.iter().find(|field| field.name == name)?.schema, &mut types);
+        Some(types)
+    }
+
+    /// A time or a decimal is also accepted as a string, which is what a cell that has no other type becomes.
+    fn add_types(&self, schema: &Schema, types: &mut FieldTypes) {
+        match &schema.shape {
+            Shape::Null => types.null = true,
+            Shape::Boolean => types.boolean = true,
+            Shape::Int | Shape::Long | Shape::Float | Shape::Double => types.number = true,
+            Shape::Bytes | Shape::String => types.string = true,
+            Shape::Array(_) | Shape::Map(_) => types.nested = true,
+            Shape::Union(branches) => branches.iter().for_each(|branch| self.add_types(branch, types)),
+            Shape::Named(at) if matches!(self.types[*at].body, Body::Record { .. }) => types.nested = true,
+            Shape::Named(_) => types.string = true,
+        }
+    }
+}
+
+impl json::Document {
+    /// `None` if the schema says nothing about the type of that property.
+    pub fn field_types(&self, name: &str) -> Option<FieldTypes> {
+        let mut types = FieldTypes::default();
+        self.visit(&self.root, &self.root, DEPTH_MAX, &mut |root, object| {
+            if let Some(property) = object.get("properties").and_then(|properties| properties.get(name)) {
+                self.visit(root, property, DEPTH_MAX, &mut |_, schema| add_json_types(schema, &mut types));
+            }
+        });
+        (types != FieldTypes::default()).then_some(types)
+    }
+
+    /// Calls `each` with `schema` and the schemas that it combines or refers to, each with the root of its document.
+    fn visit<'a>(
+        &'a self,
+        root: &'a Json,
+        schema: &'a Json,
+        depth: usize,
+        each: &mut dyn FnMut(&'a Json, &'a Json),
+    ) {
+        let Some(depth) = depth.checked_sub(1) else { return };
+        each(root, schema);
+        for keyword in ["allOf", "anyOf", "oneOf"] {
+            for part in schema.get(keyword).and_then(Json::as_array).unwrap_or_default() {
+                // Halving bounds the work for schemas that refer to themselves.
+                self.visit(root, part, depth / 2, each);
+            }
+        }
+        if let Some((root, target)) =
+            schema.get("$ref").and_then(Json::as_str).and_then(|it| self.target(root, it))
+        {
+            self.visit(root, target, depth, each);
+        }
+    }
+
+    fn target<'a>(&'a self, root: &'a Json, reference: &str) -> Option<(&'a Json, &'a Json)> {
+        let (name, pointer) = reference.split_once('#').unwrap_or((reference, ""));
+        let other = || self.references.iter().find(|(known, _)| known == name).map(|(_, other)| other);
+        let root = if name.is_empty() { root } else { other()? };
+        let pointer = percent::decode_lossy(pointer);
+        let mut keys = pointer.split('/').skip(1).map(|key| key.replace("~1", "/").replace("~0", "~"));
+        Some((root, keys.try_fold(root, |schema, key| schema.get(&key))?))
+    }
+}
+
+fn add_json_types(schema: &Json, types: &mut FieldTypes) {
+    let all =
+        |keyword| schema.get(keyword).map_or(&[][..], |it| it.as_array().unwrap_or(std::slice::from_ref(it)));
+    for name in all("type").iter().filter_map(Json::as_str) {
+        types.null |= name == "null";
+        types.boolean |= name == "boolean";
+        types.number |= matches!(name, "number" | "integer");
+        types.string |= name == "string";
+        types.nested |= matches!(name, "array" | "object");
+    }
+    for value in all("enum").iter().chain(schema.get("const")) {
+        match value {
+            Json::Null => types.null = true,
+            Json::Bool(_) => types.boolean = true,
+            Json::Number(_) => types.number = true,
+            Json::String(_) => types.string = true,
+            Json::Array(_) | Json::Object(_) => types.nested = true,
+        }
+    }
+}
