@@ -12,6 +12,7 @@ use klamm_types::{LeaderEpoch, Offset};
 
 use super::Log;
 use crate::error::{AppendError, StorageError};
+use crate::partition_dir::METADATA_TOPIC;
 use crate::producer_state::{AppendOrigin, Marker};
 use crate::segment::{BatchIndexInfo, RollParams, Segment};
 
@@ -69,7 +70,9 @@ impl Log {
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         let mut incoming = parse_all(bytes)?;
-        if bytes.len() as u64 > self.options.segment_bytes {
+        // The controller cannot reject a change that it has applied, so a large batch gets a segment of its own.
+        if bytes.len() as u64 > self.options.segment_bytes && self.partition.topic.as_str() != METADATA_TOPIC
+        {
             let segment_bytes = self.options.segment_bytes;
             return Err(AppendError::LargerThanSegment { size: bytes.len(), segment_bytes });
         }

@@ -231,7 +231,7 @@ impl LogLoader<'_> {
         loaded.flushed_offset = end;
         self.prune_snapshots(loaded)?;
         loaded.epochs.truncate_from_end(end.next());
-        find_first_epochs(self.location, &loaded.segments, loaded.log_start_offset, &mut loaded.epochs)?;
+        find_first_epochs(self.location, loaded)?;
         self.reset_if_end_below_start(loaded)
     }
 
@@ -294,7 +294,7 @@ impl LogLoader<'_> {
         self.prune_snapshots(loaded)?;
         // Retain an epoch that starts at the log end offset and has no records yet.
         loaded.epochs.truncate_from_end(loaded.log_end_offset.next());
-        find_first_epochs(self.location, &loaded.segments, loaded.log_start_offset, &mut loaded.epochs)?;
+        find_first_epochs(self.location, loaded)?;
         self.reset_if_end_below_start(loaded)
     }
 
@@ -494,12 +494,8 @@ pub(super) fn close_stale_transactions(
 
 /// Restores the leader epochs of records before the first known epoch. Such records were deleted, but became readable
 /// again when the log start offset checkpoint was lost.
-fn find_first_epochs(
-    location: &LogLocation,
-    segments: &[Segment],
-    log_start_offset: Offset,
-    epochs: &mut LeaderEpochs,
-) -> Result<(), StorageError> {
+fn find_first_epochs(location: &LogLocation, loaded: &mut LoadedLog) -> Result<(), StorageError> {
+    let &mut LoadedLog { ref segments, log_start_offset, ref mut epochs, .. } = loaded;
     let Some(&(known, end)) = epochs.entries().first() else { return Ok(()) };
     let mut earlier = LeaderEpochs::default();
     visit_batches(location, segments, log_start_offset..end, |_, scanned| {
@@ -511,7 +507,10 @@ fn find_first_epochs(
         }
         Ok(is_known)
     })?;
-    if !earlier.entries().is_empty() {
+    // No checkpoint has the start of the metadata log, so each restart finds all of its first segment.
+    let is_metadata =
+        PartitionDir::parse(&location.dir).is_some_and(|dir| dir.partition.topic.as_str() == METADATA_TOPIC);
+    if !earlier.entries().is_empty() && !is_metadata {
         tracing::warn!(
             "{}: {} before the first leader epoch. They were probably deleted, and are readable again because \
             {LOG_START_OFFSET_FILE} has lost that: 'klamm offsets trim' deletes them",
