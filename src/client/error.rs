@@ -113,6 +113,11 @@ impl ClientError {
         matches!(self, Self::Connection(error) if !error.is_retriable())
     }
 
+    /// Whether the broker is too old for the request.
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, Self::Connection(ConnectionError::UnsupportedVersion { .. }))
+    }
+
     /// Whether the broker has certainly not processed the request.
     pub(crate) fn is_before_sending(&self) -> bool {
         match self {

@@ -58,6 +58,8 @@ pub(super) struct BrokerLayers {
     pub is_command: bool,
     /// The log directory may be served with topic defaults that are not in `fixed`.
     pub lacks_defaults: bool,
+    /// The directory was created by a command.
+    pub is_of_commands: bool,
     /// Other nodes may connect, even if this one is configured as the only voter.
     pub accepts_nodes: bool,
     /// Dynamic, for all brokers.

@@ -3,6 +3,9 @@
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 
+/// Each command that writes adds about a kilobyte, and every later one replays what follows the last snapshot.
+const COMMAND_SEGMENT_BYTES: u32 = 64 << 10;
+
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataLogConfig {
     /// `metadata.log.segment.bytes`
@@ -23,7 +26,7 @@ pub struct MetadataLogConfig {
 
 impl MetadataLogConfig {
     pub(super) fn resolve(layers: &BrokerLayers) -> Result<Self, ConfigError> {
-        Ok(Self {
+        let config = Self {
             segment_bytes: layers.size("metadata.log.segment.bytes")?,
             segment_ms: layers.integer("metadata.log.segment.ms")?,
             max_bytes_between_snapshots: layers.size("metadata.log.max.record.bytes.between.snapshots")?,
@@ -31,6 +34,15 @@ impl MetadataLogConfig {
             max_retention_bytes: layers.integer("metadata.max.retention.bytes")?,
             max_retention_ms: layers.integer("metadata.max.retention.ms")?,
             max_idle_interval_ms: layers.integer("metadata.max.idle.interval.ms")?,
+        };
+        if !(layers.is_command && layers.is_of_commands) {
+            return Ok(config);
+        }
+        Ok(Self {
+            segment_bytes: COMMAND_SEGMENT_BYTES,
+            max_bytes_between_snapshots: COMMAND_SEGMENT_BYTES.into(),
+            max_retention_bytes: 4 * i64::from(COMMAND_SEGMENT_BYTES),
+            ..config
         })
     }
 }

@@ -29,6 +29,12 @@ const OF_REPLICATION: [&str; 2] = ["min.insync.replicas", "unclean.leader.electi
 /// The topic keys whose defaults can keep records that Kafka's defaults would delete.
 const KEEPING: [&str; 4] = ["cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.ms"];
 
+const INTERNAL_PARTITIONS: [&str; 3] = [
+    "offsets.topic.num.partitions",
+    "transaction.state.log.num.partitions",
+    "share.coordinator.state.topic.num.partitions",
+];
+
 /// What is known of the static configuration with which a log directory is served.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct RecordedDefaults {
@@ -97,6 +103,16 @@ impl BrokerConfig {
     pub fn for_command(self) -> Self {
         let mut layers = BrokerLayers { is_command: true, ..self.layers().clone() };
         layers.fixed.insert(OFFSETS_RETENTION.to_owned(), OFFSETS_KEPT.to_owned());
+        self.rebuilt(layers).unwrap_or(self)
+    }
+
+    /// This configuration for a directory that a command has created, which is to have few and small files.
+    #[must_use]
+    pub fn for_directory_of_commands(self) -> Self {
+        let mut layers = BrokerLayers { is_of_commands: true, ..self.layers().clone() };
+        for key in INTERNAL_PARTITIONS {
+            layers.fixed.entry(key.to_owned()).or_insert_with(|| "1".to_owned());
+        }
         self.rebuilt(layers).unwrap_or(self)
     }
 

@@ -8,6 +8,7 @@ mod ids;
 mod plural;
 pub mod random;
 mod rate;
+pub mod shipping;
 pub mod task;
 mod throttle;
 mod topic;

@@ -52,6 +52,9 @@ pub(super) fn apply(
         source,
     })?;
     let known = defaults.known(stored.as_deref(), config.is_command());
+    let is_of_commands =
+        !is_foreign && !known.has_builtin_retention && known.is_complete && validated.is_alone;
+    let config = if is_of_commands { config.for_directory_of_commands() } else { config };
     if !config.is_command() {
         let recorded = defaults.of_serve(&config, &known);
         defaults.store(&recorded, stored.as_deref())?;

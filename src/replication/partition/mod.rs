@@ -471,6 +471,12 @@ impl Partition {
         self.delete_records_waiters.wait_for_offset(waiter, Offset::ZERO);
     }
 
+    /// Makes `durability` require a flush, whatever `flush.messages` is, and starts that flush.
+    pub fn require_flush(&self, durability: &mut Durability) {
+        durability.must_flush = true;
+        self.flush_soon();
+    }
+
     /// Queues the log for a flusher thread.
     pub fn flush_soon(&self) {
         if self.flush_state.request() {

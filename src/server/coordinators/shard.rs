@@ -96,6 +96,8 @@ pub struct ShardRequest<R> {
 pub struct Effects<S: Shard> {
     /// To append, in order.
     pub batches: Vec<Bytes>,
+    /// The batches count as committed only once they are flushed too.
+    pub must_flush: bool,
     /// Sent once the batches are committed.
     pub responses: Vec<(Token, S::Response)>,
     /// Started once the batches are committed.

@@ -31,6 +31,8 @@ pub struct Slot<S: Shard> {
     wake: Arc<Notify>,
     state: Mutex<State<S>>,
     next_deadline_ms: AtomicI64,
+    /// The offset after the last batches that must be flushed.
+    flush_end: AtomicI64,
     /// Survives a reload. Locked after `state`, and only briefly.
     backoff: Mutex<Backoff>,
 }
@@ -75,6 +77,7 @@ impl<S: Shard> Slot<S> {
             wake: Arc::clone(&coordinators.wake),
             state: Mutex::new(State::Loading),
             next_deadline_ms: AtomicI64::new(NEVER_MS),
+            flush_end: AtomicI64::new(0),
             backoff: Mutex::default(),
         }
     }
@@ -192,7 +195,7 @@ impl<S: Shard> Slot<S> {
 
     /// Returns `response` once the log is committed up to `end`.
     fn when_committed(self: &Arc<Self>, response: S::Response, end: Offset) -> PendingOutcome<S::Response> {
-        match self.partition.is_durable(&self.commit_at(end)) {
+        match self.is_committed(end) {
             Ok(true) => PendingOutcome::Now(Ok(response)),
             Ok(false) => {
                 let slot = Arc::clone(self);
@@ -209,6 +212,19 @@ impl<S: Shard> Slot<S> {
     /// have truncated it.
     fn commit_at(&self, end: Offset) -> Durability {
         Durability { leader_epoch: self.epoch, end_offset: end, must_flush: false, must_commit: true }
+    }
+
+    /// Requires that the batches before `end` that must be flushed are, if there are any.
+    fn flush_at(&self, end: Offset) -> Option<Durability> {
+        let end_offset = end.min(Offset(self.flush_end.load(Ordering::Acquire)));
+        let flushed =
+            Durability { leader_epoch: self.epoch, end_offset, must_flush: true, must_commit: false };
+        (end_offset > Offset::ZERO).then_some(flushed)
+    }
+
+    fn is_committed(&self, end: Offset) -> Result<bool, PartitionError> {
+        Ok(self.partition.is_durable(&self.commit_at(end))?
+            && self.flush_at(end).map_or(Ok(true), |flushed| self.partition.is_durable(&flushed))?)
     }
 
     /// Waits for a response that the shard gives in a later step.
@@ -237,11 +253,13 @@ impl<S: Shard> Slot<S> {
     async fn committed(&self, end: Offset) -> Result<(), ErrorCode> {
         let timeout_ms = S::commit_timeout_ms(&self.core.config());
         let deadline = self.core.clock.elapsed() + duration_of_ms(timeout_ms);
-        match until_durable(&self.core, &self.partition, &self.commit_at(end), deadline).await {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(ErrorCode::CoordinatorNotAvailable),
-            Err(error) => Err(code_of(&error)),
+        for requested in self.flush_at(end).into_iter().chain([self.commit_at(end)]) {
+            let is_durable = until_durable(&self.core, &self.partition, &requested, deadline).await;
+            if !is_durable.map_err(|error| code_of(&error))? {
+                return Err(ErrorCode::CoordinatorNotAvailable);
+            }
         }
+        Ok(())
     }
 
     /// Runs the timer steps that are due.
@@ -315,7 +333,7 @@ impl<S: Shard> Slot<S> {
                     Ok((effects, end))
                 },
             );
-        let (Effects { responses, side_effects, .. }, end) = match appended {
+        let (Effects { must_flush, responses, side_effects, .. }, end) = match appended {
             Ok(appended) => appended,
             Err(failure) => return Err(self.reload(state, &failure, trigger)),
         };
@@ -323,6 +341,10 @@ impl<S: Shard> Slot<S> {
             *self.backoff.lock() = Backoff::default();
         }
         active.end = end.unwrap_or(active.end);
+        if must_flush {
+            self.flush_end.store(active.end.0, Ordering::Release);
+            self.partition.flush_soon();
+        }
         let mut own = None;
         for (of, response) in responses {
             if token == Some(of) {
@@ -346,7 +368,7 @@ impl<S: Shard> Slot<S> {
         if side_effects.is_empty() {
             return;
         }
-        if matches!(self.partition.is_durable(&self.commit_at(end)), Ok(true)) {
+        if matches!(self.is_committed(end), Ok(true)) {
             return S::run(self, side_effects);
         }
         let slot = Arc::clone(self);

@@ -67,7 +67,12 @@ impl Shard for klamm_coordinator::Shard {
         };
         let compression = codec_of(around.config.groups.offsets_topic_codec);
         let batches = effects.batches(around.now.wall_ms, compression, around.record_bytes_max)?;
-        Ok(Effects { batches, responses: effects.responses, side_effects: effects.state_tasks })
+        Ok(Effects {
+            batches,
+            must_flush: false,
+            responses: effects.responses,
+            side_effects: effects.state_tasks,
+        })
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {

@@ -95,7 +95,7 @@ impl Shard for state::Shard {
             }
         }
         let batches = batches_of(&records, now.wall_ms, codec_of(settings.topic_codec), record_bytes_max)?;
-        Ok(Effects { batches, responses, side_effects })
+        Ok(Effects { batches, must_flush: false, responses, side_effects })
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {

@@ -25,6 +25,12 @@ pub struct Written {
 }
 
 impl Written {
+    pub fn require_flush(&mut self) {
+        if let Ok((partition, accepted)) = &mut self.outcome {
+            partition.require_flush(&mut accepted.durability);
+        }
+    }
+
     pub fn code(&self) -> ErrorCode {
         self.outcome.as_ref().err().copied().unwrap_or(ErrorCode::None)
     }

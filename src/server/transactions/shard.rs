@@ -6,11 +6,12 @@ use bytes::Bytes;
 use klamm_config::BrokerConfig;
 use klamm_coordinator::LogError;
 use klamm_coordinator::transactions::{
-    self, Marker, MarkerResponse, Request, Response, StepContext, batches_of, replay,
+    self, Marker, MarkerResponse, Request, Response, StepContext, TransactionRecord, batches_of, replay,
 };
 use klamm_metadata::authorization::named;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
+use klamm_types::shipping::is_shipper;
 use klamm_types::{Offset, task};
 
 use super::marker_sender::MarkerSender;
@@ -111,7 +112,10 @@ impl Shard for transactions::Shard {
         let responses = effects.responses.into_iter().chain(rejected).collect();
         let draws = effects.needs_producer_ids.then_some(SideEffect::AllocateProducerIds);
         let side_effects = effects.markers.into_iter().map(SideEffect::Mark).chain(draws).collect();
-        Ok(Effects { batches, responses, side_effects })
+        let must_flush = effects.records.iter().any(|record| {
+            matches!(record, TransactionRecord::Transaction { transactional_id, .. } if is_shipper(transactional_id))
+        });
+        Ok(Effects { batches, must_flush, responses, side_effects })
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {

@@ -252,6 +252,25 @@ impl Reservation {
     }
 }
 
+/// Tells other commands that the writer with some name is running.
+#[derive(Debug)]
+pub struct RunningWriter(#[expect(dead_code, reason = "acts until it is dropped")] Mark);
+
+impl RunningWriter {
+    /// Returns `None` if `directory` is missing or its file system has no such locks.
+    pub fn announce(directory: &Path, name: &str) -> Option<Self> {
+        Mark::set(directory, Self::byte(name)).map(Self)
+    }
+
+    pub fn exists(directory: &Path, name: &str) -> bool {
+        Mark::exists(directory, Self::byte(name))
+    }
+
+    fn byte(name: &str) -> libc::off_t {
+        Mark::HELD + 1 + libc::off_t::from((crc32c::crc32c(name.as_bytes()) >> 2).cast_signed())
+    }
+}
+
 /// A shared lock on one byte of a directory.
 #[derive(Debug)]
 struct Mark(fs::File);

@@ -40,7 +40,7 @@ use klamm_types::duration_of_ms;
 use location::Location;
 pub use location::OpenDirectory;
 use lock::Locks;
-pub use lock::{DiskLock, LockError, LockFile, LockState, OnClaim, Reservation};
+pub use lock::{DiskLock, LockError, LockFile, LockState, OnClaim, Reservation, RunningWriter};
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};

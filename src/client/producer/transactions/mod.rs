@@ -14,7 +14,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use klamm_net::outgoing::ConnectionError;
 use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
 use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
 use klamm_protocol::messages::add_partitions_to_txn_request::{
@@ -82,9 +81,7 @@ impl TransactionError {
             Self::Fenced { .. } | Self::Rebalanced { .. } => false,
             Self::NotWritten(error) => error.code().is_some_and(is_final),
             Self::Rejected(error) | Self::Unknown(error) => {
-                let is_too_old =
-                    matches!(error, ClientError::Connection(ConnectionError::UnsupportedVersion { .. }));
-                is_too_old || error.code().is_some_and(is_final)
+                error.is_unsupported() || error.code().is_some_and(is_final)
             }
         }
     }

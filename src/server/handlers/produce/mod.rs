@@ -32,6 +32,7 @@ use klamm_record::BatchHeader;
 use klamm_replication::{Accepted, Acks, Partition, PartitionError, Topic, Writer};
 use klamm_security::authorization::Operation;
 use klamm_storage::{AppendError, VerificationGuard, VerificationRequest};
+use klamm_types::shipping::is_shipper;
 use klamm_types::{TopicName, Uuid, duration_of_ms};
 
 use self::check::Check;
@@ -255,6 +256,11 @@ impl Job {
         for part in &mut self.parts {
             if let State::Ready(batch) = &part.state {
                 part.state = append_one(broker, batch, self.call.version, acks);
+                if let State::Appended(partition, accepted) = &mut part.state
+                    && self.transactional_id.as_deref().is_some_and(is_shipper)
+                {
+                    partition.require_flush(&mut accepted.durability);
+                }
             }
         }
         self.call.forget_frame();
