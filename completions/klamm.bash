@@ -67,6 +67,9 @@ _klamm() {
             klamm,consume)
                 cmd="klamm__subcmd__consume"
                 ;;
+            klamm,count)
+                cmd="klamm__subcmd__count"
+                ;;
             klamm,dump-segment)
                 cmd="klamm__subcmd__dump__subcmd__segment"
                 ;;
@@ -344,7 +347,7 @@ _klamm() {
 
     case "${cmd}" in
         klamm)
-            opts="-h -V --help --version serve produce consume tail get pipe work dump-segment verify backup audit restore mirror topics configs quotas offsets groups metrics transactions schemas registry users acls log-dirs reassign cluster top check bench man completions"
+            opts="-h -V --help --version serve produce consume tail get count pipe work dump-segment verify backup audit restore mirror topics configs quotas offsets groups metrics transactions schemas registry users acls log-dirs reassign cluster top check bench man completions"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2016,24 +2019,12 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__consume)
-            opts="-g -p -o -e -c -f -D -K -Z -u -b -d -F -X -h --group --commit --partitions --offset --exit --count --tail --idle --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --no-schemas --grep --where --unbuffered --uncommitted --control-records --skip-damaged --decode --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-p -o -e -c -g -f -D -K -Z -u -b -d -F -X -h --partitions --offset --since --until --tail --grep --where --exit --count --idle --uncommitted --control-records --skip-damaged --group --commit --cursor --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --raw --union-branches --legacy-encoding --no-schemas --unbuffered --decode --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
-                --group)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -g)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --commit)
-                    COMPREPLY=($(compgen -W "after before never" -- "${cur}"))
-                    return 0
-                    ;;
                 --partitions)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2050,6 +2041,26 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --since)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --until)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --tail)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --grep)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --where)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --count)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2058,11 +2069,23 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --tail)
+                --idle)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --idle)
+                --group)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -g)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --commit)
+                    COMPREPLY=($(compgen -W "after before never" -- "${cur}"))
+                    return 0
+                    ;;
+                --cursor)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2090,11 +2113,11 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --grep)
+                --jq)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --where)
+                --columns)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2111,6 +2134,92 @@ _klamm() {
                     return 0
                     ;;
                 --audit-as)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bootstrap)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --command-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        klamm__subcmd__count)
+            opts="-p -b -d -F -X -h --by --per --json --partitions --since --until --grep --where --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --by)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --per)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --partitions)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -p)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --since)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --until)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --grep)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --where)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --schemas)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --schemas-user)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2228,7 +2337,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__get)
-            opts="-a -A -p -f -D -K -Z -b -d -F -X -h --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --no-schemas --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            opts="-a -A -p -f -D -K -Z -b -d -F -X -h --table --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --raw --union-branches --legacy-encoding --no-schemas --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2271,6 +2380,14 @@ _klamm() {
                     return 0
                     ;;
                 -K)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --jq)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --columns)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3324,7 +3441,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__produce)
-            opts="-D -K -f -k -p -H -Z -z -a -T -c -b -d -F -X -h --delimiter --key-delimiter --format --json --key --key-field --timestamp-field --decompress --rate --partition --header --timestamp --delay --at --null --keep-partition --compression --acks --partitioner --report --tee --raw --count --schema --key-schema --message --union-branches --transactional-id --commit-every --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-D -K -f -Z -c -k -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --json-array --record-start --decompress --null --count --resume --follow --start-over --key --key-field --timestamp --timestamp-field --header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --acks --rate --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3354,6 +3471,22 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --separator)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --record-start)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --count)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -c)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --key)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3366,19 +3499,11 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --timestamp)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --timestamp-field)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --rate)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --partition)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -p)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3390,7 +3515,27 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --timestamp)
+                --partition)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -p)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --partitioner)
+                    COMPREPLY=($(compgen -W "murmur2 crc32 random round-robin" -- "${cur}"))
+                    return 0
+                    ;;
+                --schema)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --key-schema)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --message)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3418,27 +3563,7 @@ _klamm() {
                     COMPREPLY=($(compgen -W "0 1 all" -- "${cur}"))
                     return 0
                     ;;
-                --partitioner)
-                    COMPREPLY=($(compgen -W "murmur2 crc32 random round-robin" -- "${cur}"))
-                    return 0
-                    ;;
-                --count)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -c)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --schema)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --key-schema)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --message)
+                --rate)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4314,7 +4439,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__tail)
-            opts="-n -p -e -c -f -D -K -Z -b -d -F -X -h --lines --since --partitions --exit --count --idle --window --color --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --no-schemas --grep --where --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            opts="-n -p -e -c -f -D -K -Z -b -d -F -X -h --lines --since --until --partitions --grep --where --exit --count --idle --uncommitted --cut --indent --color --window --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --raw --union-branches --legacy-encoding --no-schemas --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4332,11 +4457,23 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --until)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --partitions)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
                 -p)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --grep)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --where)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4352,12 +4489,12 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --window)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
                 --color)
                     COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                --window)
+                    COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
                 --format)
@@ -4384,11 +4521,11 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --grep)
+                --jq)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --where)
+                --columns)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4752,7 +4889,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__topics__subcmd__list)
-            opts="-e -b -d -F -X -h --regex --internal --json --bootstrap --dir --timeout --command-config --help"
+            opts="-e -l -b -d -F -X -h --regex --internal --long --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

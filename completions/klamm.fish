@@ -30,7 +30,8 @@ complete -c klamm -n "__fish_klamm_needs_command" -f -a "serve" -d 'Run a broker
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "produce" -d 'Send records from standard input or files to a topic'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "consume" -d 'Consume records from topics and print them'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "tail" -d 'Print the last records of topics, and follow them'
-complete -c klamm -n "__fish_klamm_needs_command" -f -a "get" -d 'Print the newest value of a key'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "get" -d 'Print the newest value of a key, or of all keys'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "count" -d 'Count records, in all or by a field and by time'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "pipe" -d 'Transform records from one topic to another with any program, exactly once'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "work" -d 'Run a program for each record of a topic: a job queue with retries and a dead-letter queue'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "dump-segment" -d 'Print the contents of segments and other files of a log directory'
@@ -77,117 +78,137 @@ complete -c klamm -n "__fish_klamm_using_subcommand serve" -l audit-allowed -d '
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l durable -d 'Acknowledge records only when they are flushed to disk, so that they survive a power failure; concurrent requests share one fsync'
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l environment -d 'Read settings from environment variables like Kafka\'s container images: KAFKA_NUM_PARTITIONS=3 is num.partitions=3'
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s D -l delimiter -d 'The record delimiter; if empty, each file is one record. Escapes: \\n \\t \\r \\0 \\xNN' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s D -l delimiter -d 'The record delimiter. If it is empty, each file is one record. Escapes: \\n \\t \\r \\0 \\xNN' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s K -l key-delimiter -d 'The delimiter between key and value' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s f -l format -d 'Parse records using a format string: %k key, %v value, %K %V their lengths, %T timestamp, %H %h{…} headers; \'json\' is the same as --json' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s f -l format -d 'Parse records using a format string. It has %k for the key, %v the value, %K %V their lengths, %T the timestamp, %H %h{…} the headers; \'json\' is the same as --json' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l separator -d 'With --csv, the character between cells. Without it, a comma, a semicolon or a tab is recognized' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l record-start -d 'Begin a record only at lines that match. Other lines, such as those of a stack trace, belong to the record before them. The last record ends after five seconds without input' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s c -l count -d 'Stop after N records' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s k -l key -d 'The key for records that have none' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l key-field -d 'Take the key from this field of the JSON value, such as .user; any jq expression is allowed. A record without the field is an error, unless it has a key of its own or -k is given' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp-field -d 'Take the timestamp from this field of the JSON value, such as .ts: ISO 8601, or epoch seconds, milliseconds, microseconds or nanoseconds. A record without the field is an error, unless it has a timestamp of its own or --timestamp is given' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l rate -d 'Send at most this many records per second, or this much input with a unit of bytes: 100, 10/m, 1MB, 64KiB/s' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l key-field -d 'Take the key from this field of the JSON value. That is any jq expression, such as .user. A record without the field is an error, unless it has a key of its own or -k is given' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp -d 'The timestamp for records that have none. It is ISO 8601, epoch seconds or milliseconds, 09:30 (UTC) or -15m' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp-field -d 'Take the timestamp from this field. It is ISO 8601, RFC 2822, or epoch seconds, milliseconds, microseconds or nanoseconds. A record without the field is an error, unless it has a timestamp of its own or --timestamp is given' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s H -l header -d 'Add a header to every record. Without \'=\' its value is null. May be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s p -l partition -d 'Send every record to this partition' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s H -l header -d 'Add a header to every record; without \'=\' its value is null. May be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp -d 'The timestamp for records that have none: ISO 8601, epoch seconds or milliseconds, 09:30, -15m' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l delay -d 'Delay delivery to share groups (\'klamm work\') by this long; other consumers see the records immediately. Requires klamm.delivery.delay.enable=true on the topic, which is set if this command creates the topic' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l at -d 'Like --delay, but until a given time: ISO 8601 (UTC by default), epoch milliseconds, +2h' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s z -l compression -d 'The compression codec: none, gzip, snappy, lz4 or zstd, with an optional level such as zstd:9' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s a -l acks -d 'The acknowledgements to wait for: 0 (none), 1 (the leader) or all (all in-sync replicas)' -r -f -a "0\t''
-1\t''
-all\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l partitioner -d 'How records are partitioned: murmur2 (as in the Java client), crc32 (as in librdkafka), random, round-robin' -r -f -a "murmur2\t''
 crc32\t''
 random\t''
 round-robin\t''"
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s c -l count -d 'Stop after N records' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schema -d 'Serialize JSON values with the latest schema of this subject; SUBJECT:N selects version N' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schema -d 'Serialize JSON values with this subject\'s schema. That is its latest version; SUBJECT:N selects version N' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l key-schema -d 'Serialize JSON keys with the schema of this subject' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l message -d 'With --schema, the Protobuf message type to use [default: the first in the file]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l transactional-id -d 'Send the whole input in one transaction with this transactional id: read_committed consumers see all of the records or none' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l commit-every -d 'Commit after every N records, or at an interval such as 10s, and continue in a new transaction' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l delay -d 'Delay delivery to \'klamm work\' by this long. That applies to all share groups; other consumers see the records immediately. Requires klamm.delivery.delay.enable=true on the topic, which is set if this command creates the topic' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l at -d 'Like --delay, but until a given time: ISO 8601 (UTC by default), epoch milliseconds, +2h' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s z -l compression -d 'Compress with gzip, snappy, lz4 or zstd. A level may follow, as in zstd:9; the default is none' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s a -l acks -d 'The acknowledgements to wait for: 0 (none), 1 (the leader) or all (all in-sync replicas)' -r -f -a "0\t''
+1\t''
+all\t''"
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l rate -d 'Limit records or bytes of input: 100, 10/m, 1MB. Without a period, it is per second' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l transactional-id -d 'Send the whole input in one transaction. read_committed consumers see all of the records or none. With --resume and --follow, this replaces the id that is made from the topic, the host and the files' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l commit-every -d 'Commit every N records, or at an interval. A new transaction then begins. --resume and --follow commit at least every second by default' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l audit -d 'Count records by topic and minute, and write the counts to this topic for \'klamm audit\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l audit-as -d 'The name to report counts under. Consumers with different names are each expected to read every record [default: the group, or else the client.id]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json -d 'Read one JSON object per line, as printed by \'consume --json\' and \'kcat -J\'. --report then prints JSON too'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decompress -d 'Decompress input that is compressed with gzip or zstd; uncompressed input is read as it is'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json -d 'Read records as \'consume --json\' prints them. That is one JSON object per line, as from \'kcat -J\'. --report then prints JSON too'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l csv -d 'Send each row of CSV as a JSON object. The header names the fields. A cell becomes a number only if that keeps its text, unless --schema says otherwise'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decimal-comma -d 'With --csv, read 2,5 as a number'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json-array -d 'Send each element of a JSON array'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decompress -d 'Decompress gzip and zstd input. Uncompressed input is read as it is'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s Z -l null -d 'Treat an empty key or value as null'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l resume -d 'Send what the files have gained since the last run. Each line arrives once, also through rotation and kills. A FILE may be a pattern in quotes'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l follow -d 'Like --resume, and keep sending. New files that match a pattern are sent too'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l start-over -d 'Forget the positions in these files. They are then sent from their beginnings, as in a first run'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l keep-partition -d 'Send each record to the partition given in the input (--json, or %p in -f)'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l report -d 'Print the topic, partition and offset of every acknowledged record'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l union-branches -d 'With a schema, every Avro union names its branch, as \'klamm consume --union-branches\' prints it'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l report -d 'Print the offset of every acknowledged record. Its topic and partition precede it'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s T -l tee -d 'Copy each record of the input to standard output as it is sent'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l raw -d 'With --tee, do not escape control characters on a terminal'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l union-branches -d 'With a schema, every Avro union names its branch, as \'klamm consume --union-branches\' prints it'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s g -l group -d 'Join this consumer group: start at its committed offsets, and commit the offsets of printed records' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l commit -d 'With -g, when to commit: after records are printed (at least once), before (at most once), or never' -r -f -a "after\t''
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s o -l offset -d 'Where to start and stop: N, -N, N:M, @TIME. All forms: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME [default: beginning]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l tail -d 'Start with the last N records. They are those of all partitions together, in timestamp order' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON or decoded by --schemas; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s c -l count -d 'Stop after N records' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l idle -d 'Stop if no record arrives for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s g -l group -d 'Join this consumer group. Reading starts at its committed offsets, and the offsets of printed records are committed' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l commit -d 'With -g, when to commit. That is after records are printed (at least once), before (at most once), or never' -r -f -a "after\t''
 before\t''
 never\t''"
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s p -l partitions -d 'Read only these partitions: 0,2-4' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s o -l offset -d 'Where to start and stop: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME [default: beginning]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s c -l count -d 'Stop after N records' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l tail -d 'Start with the last N records across all partitions, in timestamp order' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l idle -d 'Stop if no record arrives for this long' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s f -l format -d 'Print records using a format string; \'json\' is the same as --json' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s D -l delimiter -d 'The delimiter to print after each record; may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l cursor -d 'Keep the position in this file, without a group. Reading continues where the last run with this file ended, and nothing else is written. -o or --since says where the first run starts' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s f -l format -d 'Print records using a format string. \'json\' is the same as --json' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s D -l delimiter -d 'The delimiter to print after each record. It may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l grep -d 'Print only records that match [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l where -d 'Print only records that satisfy this jq condition, such as .amount > 100 and .country == "DE". Its input is the value, which must be JSON or decoded by --schemas; $key, $topic, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l audit -d 'Count records by topic and minute, and write the counts to this topic for \'klamm audit\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l audit-as -d 'The name to report counts under. Consumers with different names are each expected to read every record [default: the group, or else the client.id]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s e -l exit -d 'Stop at the current end of the topics'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l control-records -d 'Include control records (transaction markers)'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l skip-damaged -d 'Print every intact batch of a damaged log. It reads up to the current end, lists the offsets that are lost, and exits with 3 if there are any. With -b, only the corrupt batches that the broker sends or reports are detected'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s Z -l null -d 'Print NULL for a null key or value'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l json -d 'Print one JSON object per line; bytes that are not UTF-8 are base64-encoded'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l json-values -d 'Like --json, but print a value that is a JSON object, array, number or boolean as JSON instead of as a string. \'klamm produce --json\' reads it back'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l raw -d 'Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l json -d 'Print one JSON object per line. Bytes that are not UTF-8 are base64-encoded'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l json-values -d 'Like --json, with JSON values as JSON. That applies to objects, arrays, numbers and booleans, which --json prints as strings. \'klamm produce --json\' reads it back'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l csv -d 'Print JSON objects as CSV, with a header row. The columns are the fields of the first record. Text that a spreadsheet would run as a formula gets an apostrophe, which \'klamm produce --csv\' removes'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l raw -d 'Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive the exact bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s u -l unbuffered -d 'Flush the output after each record'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l uncommitted -d 'Also print records of open and aborted transactions (isolation.level=read_uncommitted)'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l control-records -d 'Also print control records (transaction markers)'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l skip-damaged -d 'Print every intact batch up to the current end, list the offsets that are lost, and exit with 3 if there are any. With -b, only the corrupt batches that the broker sends or reports are detected'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l decode -d 'Print the keys and values of internal topics as JSON: __consumer_offsets, __transaction_state, __share_group_state, __remote_log_metadata and, with -d, __cluster_metadata'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s n -l lines -d 'Start with the last N records that pass the filters; +N starts at the Nth offset of each partition [default: 10, or all with --since]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l since -d 'Print only records with a timestamp at or after TIME: 15m, 09:30, yesterday, 2026-01-01' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s p -l partitions -d 'Read only these partitions of the topics that do not list their own: 0,2-4' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l decode -d 'Print the records of internal topics as JSON. These are __consumer_offsets, __transaction_state, __share_group_state, __remote_log_metadata and, with -d, __cluster_metadata'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s n -l lines -d 'Start with the last N selected records. +N starts at the Nth offset of each partition [default: 10, or all with --since]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON or decoded by --schemas; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s c -l count -d 'Stop after N records' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l idle -d 'Stop if no record arrives for this long' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l window -d 'When following several partitions, hold each record for up to this long, so that older ones can precede it' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l color -d 'When to use colors; auto respects NO_COLOR, and always also gives a pipe the format for terminals' -r -f -a "auto\t''
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l color -d 'When to use colors. auto respects NO_COLOR, and always also gives a pipe the format for terminals' -r -f -a "auto\t''
 always\t''
 never\t''"
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s f -l format -d 'Print records using a format string; \'json\' is the same as --json' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s D -l delimiter -d 'The delimiter to print after each record; may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l window -d 'Hold each new record for up to this long. When following several partitions, older records can then precede it' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s f -l format -d 'Print records using a format string. \'json\' is the same as --json' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s D -l delimiter -d 'The delimiter to print after each record. It may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l grep -d 'Print only records that match [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l where -d 'Print only records that satisfy this jq condition, such as .amount > 100 and .country == "DE". Its input is the value, which must be JSON or decoded by --schemas; $key, $topic, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s e -l exit -d 'Stop at the current end of the topics instead of following them'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s e -l exit -d 'Stop at the current end of the topics'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l cut -d 'Cut each record to one line of the terminal'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l indent -d 'Indent JSON values, with one field on each line'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s Z -l null -d 'Print NULL for a null key or value'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json -d 'Print one JSON object per line; bytes that are not UTF-8 are base64-encoded'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json-values -d 'Like --json, but print a value that is a JSON object, array, number or boolean as JSON instead of as a string. \'klamm produce --json\' reads it back'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l raw -d 'Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json -d 'Print one JSON object per line. Bytes that are not UTF-8 are base64-encoded'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json-values -d 'Like --json, with JSON values as JSON. That applies to objects, arrays, numbers and booleans, which --json prints as strings. \'klamm produce --json\' reads it back'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l csv -d 'Print JSON objects as CSV, with a header row. The columns are the fields of the first record. Text that a spreadsheet would run as a formula gets an apostrophe, which \'klamm produce --csv\' removes'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l raw -d 'Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive the exact bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l uncommitted -d 'Also print records of open and aborted transactions (isolation.level=read_uncommitted)'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s p -l partitions -d 'Search these partitions: 0,2-4' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l partitioner -d 'The producer\'s partitioner: murmur2 (as in the Java client), crc32 (as in librdkafka); with random or round-robin, all partitions are searched' -r -f -a "murmur2\t''
@@ -197,27 +218,48 @@ round-robin\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l key-encoding -d 'How KEY is written' -r -f -a "text\t''
 hex\t''
 base64\t''"
-complete -c klamm -n "__fish_klamm_using_subcommand get" -s f -l format -d 'Print records using a format string; \'json\' is the same as --json' -r
-complete -c klamm -n "__fish_klamm_using_subcommand get" -s D -l delimiter -d 'The delimiter to print after each record; may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s f -l format -d 'Print records using a format string. \'json\' is the same as --json' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s D -l delimiter -d 'The delimiter to print after each record. It may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
-complete -c klamm -n "__fish_klamm_using_subcommand get" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand get" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand get" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l table -d 'Print the newest value of every key that has one. The topic is read twice, and only its keys are kept in memory. Of a key in several partitions, the record with the highest timestamp is the newest'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s a -l all -d 'Print every record of the key, oldest first, including tombstones'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s A -l all-partitions -d 'Search all partitions; the record with the highest timestamp is the newest'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s Z -l null -d 'Print NULL for a null key or value'
-complete -c klamm -n "__fish_klamm_using_subcommand get" -l json -d 'Print one JSON object per line; bytes that are not UTF-8 are base64-encoded'
-complete -c klamm -n "__fish_klamm_using_subcommand get" -l json-values -d 'Like --json, but print a value that is a JSON object, array, number or boolean as JSON instead of as a string. \'klamm produce --json\' reads it back'
-complete -c klamm -n "__fish_klamm_using_subcommand get" -l raw -d 'Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l json -d 'Print one JSON object per line. Bytes that are not UTF-8 are base64-encoded'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l json-values -d 'Like --json, with JSON values as JSON. That applies to objects, arrays, numbers and booleans, which --json prints as strings. \'klamm produce --json\' reads it back'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l csv -d 'Print JSON objects as CSV, with a header row. The columns are the fields of the first record. Text that a spreadsheet would run as a formula gets an apostrophe, which \'klamm produce --csv\' removes'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l raw -d 'Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive the exact bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l uncommitted -d 'Also consider records of open and aborted transactions (isolation.level=read_uncommitted)'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l by -d 'Count by the result of this jq expression, such as .level or $key. The most frequent value comes first. A record counts once for each result, and as null if the expression fails on it' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l per -d 'Count by periods of the local time: 1m, 1h, 1d. Weeks begin on Mondays' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON or decoded by --schemas; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l json -d 'Print one JSON object per line: time, value, count'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s g -l group -d 'The consumer group that stores the progress and divides the partitions among instances' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l batch -d 'The maximum number of records for one run of the command' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l every -d 'Collect records for this long before running the command; by default it runs as soon as records are available' -r
@@ -229,11 +271,11 @@ complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s f -l format -d 'The
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l stdin -d 'The format of the command\'s input only: a format string, or json' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l stdout -d 'The format of the command\'s output only: a format string, or json' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s z -l compression -d 'The compression codec: none, gzip, snappy, lz4 or zstd' -r
-complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s Z -l null -d 'Treat an empty key or value in the command\'s output as null'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l json -d 'Use one JSON object per line in both directions, including key, headers and timestamp'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s e -l exit -d 'Stop at the current end of the source topic'
@@ -248,11 +290,11 @@ complete -c klamm -n "__fish_klamm_using_subcommand work" -s D -l delimiter -d '
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s K -l key-delimiter -d 'Pass the key too, with this delimiter between key and value' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s f -l format -d 'Pass records using a format string, as for \'klamm consume -f\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s c -l count -d 'Stop after N deliveries' -r
-complete -c klamm -n "__fish_klamm_using_subcommand work" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand work" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand work" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l allow-all-failures -d 'Reject and archive failed jobs even if the command has not succeeded yet'
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l json -d 'Pass one JSON object per line, including key, headers and timestamp'
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s e -l exit -d 'Stop when the existing records are finished, except for delayed records that are not yet due, and print a summary to stderr. Waits up to 75 seconds for records held by other workers'
@@ -296,8 +338,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand verify" -l against -d 'Compa
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l against-config -d 'Client properties for the cluster of --against, to which -F and -X do not apply' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s j -l threads -d 'The number of threads [default: the number of cores]; with -b, the number of partitions compared concurrently [default: 8]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l timeout -d 'With -b, fail if a broker does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand verify" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand verify" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l overlap -d 'Compare only the topics, partitions and offsets that both sides have, as when the original has grown since'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l records -d 'Compare a directory\'s committed records with those of the cluster, whatever their offsets [default: if a backup\'s topic has another ID in the cluster]'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l all -d 'Also compare the topics\' settings, the groups\' offsets and settings, ACLs and quotas'
@@ -311,10 +353,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand backup" -l keep -d 'Delete r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l metrics -d 'When following, serve Prometheus metrics at this address, as in :9309' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l fail-above -d 'With --status, exit with 4 if the last complete run is older than this, as in 26h, or if there is none' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
-complete -c klamm -n "__fish_klamm_using_subcommand backup" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand backup" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand backup" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s f -l follow -d 'Keep copying until SIGTERM or SIGINT'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l cut -d 'Continue a partition whose source has lost copied records, as in an unclean election, or whose copy has lost records in a repair or has a defect. The records from there on move to a topic old.N.TOPIC'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l status -d 'Copy nothing, but show the runs of DIR, the age of the last complete one, gaps, defects and stopped partitions'
@@ -326,11 +368,11 @@ complete -c klamm -n "__fish_klamm_using_subcommand audit" -l consumer -d 'Show 
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l from -d 'Show only minutes from this time on: ISO 8601, 09:30 (today, UTC), epoch milliseconds, -15m' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l until -d 'Show only minutes before this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l grace -d 'How long a minute stays open after it ends' -r
-complete -c klamm -n "__fish_klamm_using_subcommand audit" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand audit" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand audit" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand audit" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand audit" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand audit" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l all -d 'Also show minutes without a difference'
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l json -d 'Print one JSON object per line, one line for each minute'
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -341,10 +383,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand restore" -l as -d 'Restore o
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s r -l replication-factor -d 'Replicas of new topics [default: the source\'s or the target\'s default, whichever is more]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s c -l config -d 'Give the restored topics this setting instead of the backup\'s' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
-complete -c klamm -n "__fish_klamm_using_subcommand restore" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand restore" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand restore" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l produce -d 'Produce the records even into klamm, which does not keep offsets and needs no CLUSTER_ACTION'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l partial -d 'Restore what there is of a backup that was not finished, has a defect, or has lost records in a repair'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-groups -d 'Do not set the offsets of groups'
@@ -364,10 +406,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l metrics -d 'Serve Prometheus metrics at this address, as in :9309' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l from -d 'The source\'s bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l once -d 'Copy what the source has now, and exit'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l cut -d 'Where the source has lost records, as in an unclean election, save them and cut them from the copy'
@@ -381,10 +423,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l fail-above -d 'Exit with 4 if a mirror\'s lag exceeds this number of records or this time (30s, 5m), or a topic of the source has no mirror; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l from -d 'The source\'s bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l partitions -d 'Show each partition'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l json -d 'Print one JSON object for each topic'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -393,10 +435,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l save-to -d 'Where a partition is saved if it has to be copied again' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l from -d 'The source\'s bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l force -d 'Promote even if records, topics or group offsets are missing or transactions are open; with --from, first copy what can be read'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l execute -d 'Promote; without this, only show what would be promoted'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l json -d 'Print one JSON object for each topic'
@@ -408,20 +450,21 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -f -a "alter" -d 'Add partitions to topics'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -f -a "delete" -d 'Delete topics and all their records'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s e -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -l internal -d 'Include internal topics, such as __consumer_offsets'
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s l -l long -d 'Also show records, size, oldest record and retention. Topics of up to 16MiB are read to count their records; of others, ≤ marks the number of offsets. The oldest record is the oldest first record of a partition, in local time'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line: topic, id, partitions, replication_factor, internal'
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s e -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l internal -d 'Include internal topics, such as __consumer_offsets'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l under-replicated -d 'Only under-replicated partitions, which have replicas outside the ISR'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l offline -l unavailable -d 'Only partitions without a leader'
@@ -429,117 +472,117 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l under-min-isr -d 'Only partitions whose ISR size is below min.insync.replicas'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l fail-if-any -d 'Exit with 4 if any partition is shown; for use in scripts, with the filters above'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l json -d 'Print one JSON object per topic'
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s p -l partitions -d 'Number of partitions [default: the broker\'s num.partitions]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s r -l replication-factor -d 'Number of replicas of each partition [default: the broker\'s default.replication.factor]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l replica-assignment -d 'Brokers of each partition: 1:2,2:3 puts partition 0 on brokers 1 and 2, partition 1 on 2 and 3' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l config -d 'Set a topic configuration; may be repeated. Durations and sizes accept units: 7d, 1GiB' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l if-not-exists -d 'Do not fail if a topic already exists'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l validate-only -d 'Only validate the request; do not create the topics'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l json -d 'Print one JSON object per topic'
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s e -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s p -l partitions -d 'New number of partitions; it can only increase' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l replica-assignment -d 'Brokers of each new partition: 1:2,2:3' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l internal -d 'Include internal topics, such as __consumer_offsets'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l validate-only -d 'Only validate the request; do not add partitions'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l json -d 'Print one JSON object per topic'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s e -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l internal -d 'Include internal topics, such as __consumer_offsets'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l execute -d 'Delete the topics; without this, only show what would be deleted'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l if-exists -d 'Do not fail if a topic does not exist'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l json -d 'Print one JSON object per topic'
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and not __fish_seen_subcommand_from get set unset" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and not __fish_seen_subcommand_from get set unset" -f -a "get" -d 'Show configuration values and their sources'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and not __fish_seen_subcommand_from get set unset" -f -a "set" -d 'Set configuration values without restarting brokers'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and not __fish_seen_subcommand_from get set unset" -f -a "unset" -d 'Remove configuration overrides, so that the broker\'s setting or the default applies again'
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s a -l all -d 'Include keys that have their default value'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -l json -d 'Print one JSON object per line, with synonyms and documentation'
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l validate-only -d 'Only validate the change; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l json -d 'Print one JSON object for each change: entity, key, operation, value, applied'
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l validate-only -d 'Only validate the change; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l json -d 'Print one JSON object for each change: entity, key, operation, value, applied'
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -f -a "list" -d 'List quotas'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -f -a "set" -d 'Set quotas. They take effect immediately'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -f -a "unset" -d 'Remove quotas'
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per quota: entity, quota, value'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l validate-only -d 'Only validate the change; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l json -d 'Print one JSON object for each change: entity, quota, value, applied'
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l validate-only -d 'Only validate the change; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l json -d 'Print one JSON object for each change: entity, quota, value, applied'
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen_subcommand_from get trim" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen_subcommand_from get trim" -f -a "get" -d 'Look up the start or end offsets of partitions, or the offsets at a time'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen_subcommand_from get trim" -f -a "trim" -d 'Delete all records before an offset. This cannot be undone'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l at -d 'earliest, latest, max-timestamp, or a time (the first record at or after it); may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l json -d 'Print one JSON object per line'
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l execute -d 'Delete the records; without this, only show what would be deleted'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l json -d 'Print one JSON object per line'
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and not __fish_seen_subcommand_from list describe members lag reset delete delete-offsets export" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and not __fish_seen_subcommand_from list describe members lag reset delete delete-offsets export" -f -a "list" -d 'List groups with their type and state'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and not __fish_seen_subcommand_from list describe members lag reset delete delete-offsets export" -f -a "describe" -d 'Describe groups: state, members and lag'
@@ -551,91 +594,91 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and not __fish_seen_
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and not __fish_seen_subcommand_from list describe members lag reset delete delete-offsets export" -f -a "export" -d 'Print the committed offsets of groups, for a backup or to copy them to another cluster'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l state -d 'Only groups in these states: stable, empty, dead, preparing-rebalance, …' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l type -d 'Only groups of these types: classic, consumer, share, streams, or simple (offsets committed without group membership)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line: group, type, state, protocol_type, coordinator'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -l all -d 'All groups'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -l json -d 'Print one JSON object per group'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -l all -d 'All groups'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -l json -d 'Print one JSON object per member'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l topic -d 'Only these topics and partitions; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l fail-above -d 'Exit with 4 if a group\'s lag exceeds this number of records or this time (30s, 5m), or is unknown; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l watch -d 'Repeat until interrupted or until the lag exceeds --fail-above' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l total -d 'Print one line per group instead of one per partition'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l json -d 'Print one JSON object per line: group, topic, partition, current, start, end, lag, member, client, host, lag_seconds, and transaction if one blocks the group'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l to -d 'New position: earliest, latest, current, an offset, or a time such as @2026-01-01T00:00:00Z or @-15m' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l shift-by -d 'Shift the offsets by this many records; negative values move back' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l from-file -d 'Read the offsets from the output of \'klamm groups export\' or from Kafka\'s CSV; - is standard input' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l all-topics -d 'All partitions for which the group has committed offsets'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l share -d 'If the group does not exist, create it as a share group, for \'klamm work\''
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l execute -d 'Commit the offsets; without this, only show what would change'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l json -d 'Print one JSON object per line'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l csv -d 'Print Kafka\'s CSV format: topic,partition,offset'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l execute -d 'Delete the groups; without this, only show what would be deleted'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l json -d 'Print one JSON object per line'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l execute -d 'Delete the offsets; without this, only show what would be deleted'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l json -d 'Print one JSON object per line'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l topic -d 'Only these topics and partitions; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l all -d 'All groups'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l csv -d 'Print Kafka\'s CSV format, topic,partition,offset; with several groups, the group comes first'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l json -d 'No effect: JSON is the default'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l listen -d 'Serve the metrics over HTTP until stopped, instead of printing them; without a host, listen on all addresses' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l topics -d 'Only topics whose name matches this pattern' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l exclude-topics -d 'Exclude topics whose name matches this pattern' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l groups -d 'Only groups whose name matches this pattern' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l exclude-groups -d 'Exclude groups whose name matches this pattern' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l topic-config -d 'Also export this configuration key for each topic; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and not __fish_seen_subcommand_from list describe producers terminate find-hanging abort" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and not __fish_seen_subcommand_from list describe producers terminate find-hanging abort" -f -a "list" -d 'List transactional ids and their transaction states'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and not __fish_seen_subcommand_from list describe producers terminate find-hanging abort" -f -a "describe" -d 'Describe transactional ids and the partitions of their open transactions'
@@ -646,51 +689,51 @@ complete -c klamm -n "__fish_klamm_using_subcommand transactions; and not __fish
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l state -d 'Only ids in this state; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l longer-than -d 'Only transactions that have been open for longer than this; requires Kafka 3.8 or later' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l pattern -d 'Only ids that match this regular expression in full' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed. KLAMM_DIR is not read' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line: id, state, producer_id, coordinator'
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed. KLAMM_DIR is not read' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -l json -d 'Print one JSON object per line: id, state, producer_id, producer_epoch, coordinator, timeout_ms, started, partitions'
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l broker -d 'Query the replicas on this broker instead of the leaders' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed. KLAMM_DIR is not read' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l open -d 'Only producers with an open transaction'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l json -d 'Print one JSON object per line: topic, partition, producer_id, producer_epoch, coordinator_epoch, last_sequence, last_timestamp, start_offset'
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed. KLAMM_DIR is not read' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -l execute -d 'Abort the transactions; without this, only show what would be aborted'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -l json -d 'Print one JSON object per line, with the fields of \'klamm transactions describe\''
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l broker -d 'Check only the replicas on this broker, using its own producer state' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l longer-than -d 'Maximum transaction timeout (the brokers\' transaction.max.timeout.ms)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed. KLAMM_DIR is not read' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l json -d 'Print one JSON object per line, with the fields of \'klamm transactions producers\''
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed. KLAMM_DIR is not read' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l execute -d 'Abort the transactions; without this, only show what would be aborted'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l force -d 'Abort even if the coordinator still tracks the transaction; it can then no longer complete it in this partition'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l json -d 'Print one JSON object per line, with the fields of \'klamm transactions producers\''
@@ -704,56 +747,56 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and not __fish_seen
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -l deleted -d 'Include soft-deleted subjects and versions'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per version'
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l id -d 'Look up the schema by the id that records carry' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l json -d 'Print the registry\'s full response as one JSON object'
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l type -d 'AVRO, JSON or PROTOBUF, if the type cannot be inferred from the file extension' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l reference -d 'A reference to another schema; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l normalize -d 'Normalize the schema, so that the order of its properties does not matter'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l json -d 'Print the registry\'s response as one JSON object'
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l type -d 'AVRO, JSON or PROTOBUF, if the type cannot be inferred from the file extension' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l reference -d 'A reference to another schema; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l normalize -d 'Normalize the schema, so that the order of its properties does not matter'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l json -d 'Print the registry\'s response as one JSON object'
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l permanent -d 'Permanently delete a subject or version that is already soft-deleted'
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l listen -d 'Address to listen on; port 0 chooses a free port' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l advertise -d 'Host name under which other registries reach this one [default: the address of --listen, or the host name for 0.0.0.0]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l certificate -d 'Enable TLS with the certificate in this file, PEM or PKCS12' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l key -d 'The certificate\'s private key, if it is in a separate file' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l topic -d 'Topic that stores the schemas' -r
-complete -c klamm -n "__fish_klamm_using_subcommand registry" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand registry" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand registry" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand registry" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand registry" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand registry" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l login -d 'Authenticate clients as users of the cluster; reading and changing schemas requires the Read and Write permissions on the topic'
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_subcommand_from list describe add passwd delete" -s h -l help -d 'Print help'
@@ -762,49 +805,49 @@ complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_s
 complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_subcommand_from list describe add passwd delete" -f -a "add" -d 'Add a user. The password is prompted for or read from a file'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_subcommand_from list describe add passwd delete" -f -a "passwd" -d 'Change a user\'s password. Authenticated connections stay open'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_subcommand_from list describe add passwd delete" -f -a "delete" -d 'Delete users, so that they can no longer authenticate. Authenticated connections stay open'
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line: user, mechanisms'
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -l json -d 'Print one JSON object per line: user, mechanisms'
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l password-file -d 'Read the password from the first line of a file; - is standard input' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l client-files -d 'Write client-USER.properties and librdkafka-USER.properties into DIR, with the user\'s credentials and this command\'s address and trusted certificates' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l mechanism -d 'SASL mechanisms to create credentials for' -r -f -a "SCRAM-SHA-256\t''
 SCRAM-SHA-512\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l iterations -d 'SCRAM iteration count; higher values slow down password guessing, and each authentication too' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l generate -d 'Generate a random password, which only the client files will contain'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l password-file -d 'Read the password from the first line of a file; - is standard input' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l client-files -d 'Write client-USER.properties and librdkafka-USER.properties into DIR, with the user\'s credentials and this command\'s address and trusted certificates' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l generate -d 'Generate a random password, which only the client files will contain'
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -l execute -d 'Delete the users; without this, only show what would be deleted'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -l json -d 'Print one JSON object per line: user, deleted'
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -f -a "list" -d 'List ACLs, optionally filtered by principal, operation or resource'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -f -a "allow" -d 'Add ACLs that allow operations. They take effect immediately'
@@ -812,70 +855,70 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -f -a "revoke" -d 'Remove ACLs'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -f -a "can" -d 'Check whether a principal is authorized for an operation, and show why. Exit 4 if it is not'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -f -a "of" -d 'Show the effective permissions of a principal'
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -l host -d 'Apply only to this client address or CIDR range; may be repeated [default: any address]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -l json -d 'Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host, added'
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -l host -d 'Apply only to this client address or CIDR range; may be repeated [default: any address]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -l json -d 'Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host, added'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l host -d 'Only ACLs for this client address or CIDR range' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l denials -d 'Also remove deny ACLs'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l execute -d 'Remove all matching ACLs, even if the principal, operations or resources are omitted'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l json -d 'Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host, removed'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l host -d 'Client address [default: an address that no ACL names]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l json -d 'Print one JSON object per line: operation, resource_type, resource_name, pattern_type, principal, allowed, by, reason'
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -l host -d 'Client address [default: an address that no ACL names]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -l json -d 'Print one JSON object per line: operation, resource_type, resource_name, pattern_type, principal, allowed, by, reason'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -l broker -d 'Only these brokers [default: all]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s p -l partitions -d 'Print one line per partition instead of one per directory'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -l json -d 'Print one JSON object per directory'
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -a "move" -d 'Move partitions to another log directory of their broker, without interrupting clients'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l broker -d 'Broker whose replicas to move; required if a partition has several replicas' -r
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l no-wait -d 'Do not wait until the moves are complete'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l json -d 'Print one JSON object for each partition: topic, partition, broker, directory, moved'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -887,10 +930,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and not __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s r -l replication-factor -d 'Change the number of replicas of each partition' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l decommission -d 'Move all replicas away from this broker; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l brokers -d 'Use these brokers only [default: all]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l balance -d 'Also move replicas that could stay, to balance the brokers'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l ignore-racks -d 'Ignore racks'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s q -l quiet -d 'Print only the JSON, and no summary on stderr'
@@ -898,24 +941,24 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l throttle -d 'Limit reassignment traffic to this many bytes per second on each broker' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l rollback -d 'First save the current assignment to a new file, as reassignment JSON that restores it' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l give-up-after -d 'Stop waiting after this time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l preserve-throttles -d 'Do not remove throttles on completion'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l no-wait -d 'Do not wait for completion; throttles then remain in place'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l json -d 'Print one JSON object per line for each completed partition: topic, partition, replicas, moved'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -l json -d 'Print one JSON object per line: topic, partition, state, replicas, adding, removing, size_bytes, left_bytes, waits_for'
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l all -d 'Cancel all reassignments'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l execute -d 'Cancel the reassignments; without this, only show what would be canceled'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l preserve-throttles -d 'Do not remove throttles'
@@ -932,98 +975,98 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "set-feature" -d 'Upgrade or downgrade a feature for the whole cluster'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "elect-leaders" -d 'Move leadership back to the preferred leaders'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "unregister" -d 'Unregister a broker that has been removed permanently'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l fail-if-fenced -d 'Exit with 4 if a broker is fenced or does not respond, and with 1 if the quorum has no leader'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l programs -d 'Add the column PROGRAM, which a terminal always gets'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l json -d 'Print one JSON object per line: node, host, port, rack, state, fenced, quorum, replicas, leaders, program, version'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -l timeout -d 'Exit with 4 if it is not safe after this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -l allow-downtime -d 'Only warn of partitions and a quorum that would be unavailable during a stop'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -l json -d 'Print one JSON object at the end: safe, waited_ms, waiting_for, obstacles, warnings'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -l json -d 'Print one JSON object: cluster'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l fail-above -d 'Exit with 4 if a voter lags by more than this many records' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l json -d 'Print one JSON object per line: node, role, directory, end_offset, lag, last_fetch_ms, last_caught_up_ms, leader_epoch, high_watermark'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l directory -d 'Directory id, as shown by \'klamm cluster quorum\' [default: the observer\'s current directory id]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l listener -d 'Address of its controller listener; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l json -d 'Print one JSON object: node, directory, voter'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l directory -d 'Directory id [default: the voter\'s current directory id]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l execute -d 'Remove the voter; without this, only show what would change'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l json -d 'Print one JSON object: node, directory, voter'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -l json -d 'Print one JSON object per line: feature, level, min, max, brokers'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l downgrade -d 'Allow downgrades'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l unsafe-downgrade -d 'Allow downgrades that lose metadata'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l execute -d 'Apply the change; without this, the controller only validates it'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l json -d 'Print one JSON object per line: feature, level, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l unclean -d 'Elect an out-of-sync replica if a partition has no leader; acknowledged records may be lost'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l execute -d 'Run the election; required only with --unclean, which may lose records'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l json -d 'Print one JSON object per line for each partition whose leader changed: topic, partition, elected'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l execute -d 'Unregister the broker; without this, only show what would change'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l json -d 'Print one JSON object: broker, replicas, unregistered'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s i -l interval -d 'Refresh interval' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s c -l count -d 'Print this many refreshes and exit, without taking over the terminal' -r
-complete -c klamm -n "__fish_klamm_using_subcommand top" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand top" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand top" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand top" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand top" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand top" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -l json -d 'Print one JSON object per refresh, until interrupted or -c is reached'
-complete -c klamm -n "__fish_klamm_using_subcommand top" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand top" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l topic -d 'Also check a topic: its leaders, and your permission to read or write it; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l group -d 'Also check a consumer group; the topics must then be readable' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l replace -d 'Check whether the node with this server.properties can be replaced now' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l with -d 'The program that replaces the node' -r -f -a "klamm\t''
 kafka\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l set -d 'Override a key of the file, as \'klamm serve --set\' does' -r
-complete -c klamm -n "__fish_klamm_using_subcommand check" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand check" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
-complete -c klamm -n "__fish_klamm_using_subcommand check" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand check" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand check" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand check" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l allow-downtime -d 'Only warn of partitions and a quorum that would be unavailable during the stop'
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l json -d 'Print one JSON object per line: step, ok, found, remedy, and warning if it is one'
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1042,8 +1085,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -l timeout -d 'Fail if no broker responds within this time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s n -l records -d 'Stop after this many records over all connections, rounded up to whole batches' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -l batch -d 'Records per batch; each request carries one batch' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s s -l record-size -d 'Size of each record\'s value' -r
@@ -1062,8 +1105,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -l timeout -d 'Fail if no broker responds within this time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s n -l records -d 'Stop after at least this many records over all connections; whole responses are counted' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -l max-bytes -d 'Maximum bytes to fetch from a partition per request' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -l min-bytes -d 'Minimum bytes that the broker accumulates before it responds' -r
@@ -1081,8 +1124,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -l timeout -d 'Fail if no broker responds within this time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -l rate -d 'Requests per second over all connections, sent on schedule; without this, each request waits for the previous response' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -l batch -d 'Records per batch; each request carries one batch' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s s -l record-size -d 'Size of each record\'s value' -r
@@ -1099,8 +1142,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -l timeout -d 'Fail if no broker responds within this time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s n -l transactions -d 'Stop after this many transactions on each connection' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -l batch -d 'Records per transaction' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s s -l record-size -d 'Size of each record\'s value' -r
@@ -1114,8 +1157,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l timeout -d 'Fail if no broker responds within this time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l max-records -d 'Maximum records per fetch' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l rate -d 'Start at the end of the log, produce this many records per second, and measure their delivery latency' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s s -l record-size -d 'With --rate, the size of each record\'s value; at least 8 bytes' -r
@@ -1131,8 +1174,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -l timeout -d 'Fail if no broker responds within this time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -l json -d 'Print one JSON object'
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand man" -s h -l help -d 'Print help'

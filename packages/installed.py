@@ -30,4 +30,5 @@ def licences() -> bytes:
 
 def units() -> dict[str, str]:
     """systemd's unit files by their names, for /usr."""
-    return {name: (HERE / "system" / name).read_text() for name in ("klamm.service", "klamm-backup.service", "klamm-backup.timer")}
+    names = ("klamm.service", "klamm-backup.service", "klamm-backup.timer", "klamm-ship@.service")
+    return {name: (HERE / "system" / name).read_text() for name in names}

@@ -7,10 +7,11 @@ use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
+use klamm_cli_base::times::parse_utc;
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
 use klamm_client::{ClientError, Cluster};
 use klamm_protocol::ErrorCode;
-use klamm_types::{Clock, Offset, SystemClock, TopicPartition, UnitError, parse_time};
+use klamm_types::{Clock, Offset, SystemClock, TopicPartition, UnitError};
 use serde_json::json;
 
 /// The DeleteRecords offset that means the high watermark.
@@ -97,7 +98,7 @@ fn parse_point(text: &str) -> Result<Point, UnitError> {
         "earliest" | "beginning" => EARLIEST,
         "latest" | "end" => LATEST,
         "max-timestamp" => MAX_TIMESTAMP,
-        time => parse_time(time, SystemClock::new().now_ms()).map_err(|error| UnitError {
+        time => parse_utc(time, SystemClock::new().now_ms()).map_err(|error| UnitError {
             expected: "earliest, latest, max-timestamp, ISO 8601, epoch milliseconds, or relative to now (-15m)",
             ..error
         })?,

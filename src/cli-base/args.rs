@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, Command};
-use klamm_client::{Backoff, Bootstrap, ClientConfig, ClientOptions, Cluster};
+use klamm_client::{Backoff, Bootstrap, ClientConfig, ClientError, ClientOptions, Cluster};
 use klamm_types::parse_duration;
 
 use crate::client_settings::{Properties, RegistryProperties, variable};
@@ -19,6 +19,7 @@ use crate::java_options::JavaOptions;
 use crate::named_clusters::NamedCluster;
 use crate::output::Output;
 use crate::providers;
+use crate::transactions::shippers::abort_abandoned;
 
 /// Used if neither a flag nor the environment selects a target.
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
@@ -32,7 +33,7 @@ pub const CONNECTION_HEADING: &str = "Connection";
 /// Selects a cluster or a log directory. Commands include it with `#[command(flatten)]`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Connection {
-    /// Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
+    /// The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = CONNECTION_HEADING)]
     pub bootstrap: Option<String>,
 
@@ -41,7 +42,7 @@ pub struct Connection {
     pub dir: Option<PathBuf>,
 
     /// Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = TimeoutParser,
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = TimeoutParser, hide_short_help = true,
           help_heading = CONNECTION_HEADING)]
     pub timeout: Timeout,
 
@@ -93,12 +94,12 @@ impl TypedValueParser for TimeoutParser {
 /// Client properties from `-F` and `-X`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ClientProperties {
-    /// Read client properties from a file, as Kafka's tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]
+    /// Read client properties from a file. It is the file of Kafka's tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]
     #[arg(short = 'F', long, value_name = "FILE",
           value_parser = PathBufValueParser::new().map(|path| Properties::read(&path)), help_heading = CONNECTION_HEADING)]
     pub command_config: Option<Result<Properties, String>>,
 
-    /// Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file
+    /// Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file
     #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = parse_property, help_heading = CONNECTION_HEADING)]
     pub x: Vec<(String, String)>,
 }
@@ -344,7 +345,13 @@ impl Connection {
             // Another process takes over a released directory within milliseconds.
             options.backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_millis(200) };
         }
-        match Cluster::connect(embedded.bootstrap.clone(), options).await {
+        let connect = async {
+            let cluster = Cluster::connect(embedded.bootstrap.clone(), options).await?;
+            // If this fails, such a transaction still times out, and the command meets the cause by itself.
+            let _ = abort_abandoned(&cluster, &dir).await;
+            Ok::<_, ClientError>(cluster)
+        };
+        match connect.await {
             Ok(cluster) => Ok((cluster, Some(embedded))),
             Err(error) => {
                 embedded.stop().await?;

@@ -15,7 +15,7 @@ pub(crate) fn directory_flag(dir: &Path) -> String {
     format!(" -d {}", shell_word(&dir.display().to_string()))
 }
 
-pub(crate) fn shell_word(text: &str) -> String {
+pub fn shell_word(text: &str) -> String {
     if text.chars().all(|c| c.is_alphanumeric() || "/.,:_-".contains(c)) {
         return text.to_owned();
     }

@@ -81,16 +81,38 @@ pub fn password_warning(password: &str) -> Option<&'static str> {
 fn characters(bytes: &[u8]) -> Result<String, String> {
     let mark = ByteOrderMark::of(bytes);
     let text = &bytes[mark.map_or(0, |mark| mark.bytes().len())..];
-    let unit: fn([u8; 2]) -> u16 = match mark {
-        Some(ByteOrderMark::Utf16Little) => u16::from_le_bytes,
-        Some(ByteOrderMark::Utf16Big) => u16::from_be_bytes,
-        Some(ByteOrderMark::Utf8) | None => return utf8(text),
-    };
-    let (pairs, rest) = text.as_chunks();
-    let decoded: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    match decoded {
-        Ok(text) if rest.is_empty() => Ok(text),
-        _ => Err("invalid UTF-16 after a UTF-16 byte-order mark; save it as UTF-8".to_owned()),
+    match mark.and_then(Utf16Decoder::new) {
+        Some(mut decoder) => decoder.decode(text, true).map_err(str::to_owned),
+        None => utf8(text),
+    }
+}
+
+/// Decodes UTF-16 that arrives in pieces.
+#[derive(Debug)]
+pub struct Utf16Decoder {
+    unit: fn([u8; 2]) -> u16,
+    /// The start of a character whose end is in the next piece.
+    rest: Vec<u8>,
+}
+
+impl Utf16Decoder {
+    /// `None` for the mark of UTF-8.
+    pub fn new(mark: ByteOrderMark) -> Option<Self> {
+        let unit: fn([u8; 2]) -> u16 = match mark {
+            ByteOrderMark::Utf16Little => u16::from_le_bytes,
+            ByteOrderMark::Utf16Big => u16::from_be_bytes,
+            ByteOrderMark::Utf8 => return None,
+        };
+        Some(Self { unit, rest: Vec::new() })
+    }
+
+    pub fn decode(&mut self, piece: &[u8], is_last: bool) -> Result<String, &'static str> {
+        self.rest.extend_from_slice(piece);
+        let mut units: Vec<u16> = self.rest.as_chunks().0.iter().copied().map(self.unit).collect();
+        units.pop_if(|last| (0xd800..0xdc00).contains(last));
+        self.rest.drain(..2 * units.len());
+        let text = String::from_utf16(&units).ok().filter(|_| !is_last || self.rest.is_empty());
+        text.ok_or("invalid UTF-16 after a UTF-16 byte-order mark; save it as UTF-8")
     }
 }
 

@@ -11,17 +11,26 @@ use klamm_storage::disk::read_small;
 /// Kafka's defaults, with the topic defaults that `dir` has recorded and the dynamic settings of `broker`, or else of
 /// the directory's node.
 pub fn broker_config(dir: &Path, image: &Image, broker: Option<i32>) -> BrokerConfig {
+    let (broker, recorded) = recorded(dir, image, broker);
+    let config = BrokerConfig::default();
+    match recorded {
+        Some(recorded) => image.broker_config(&config.with_recorded(&recorded), broker),
+        None => image.broker_config(&config, broker),
+    }
+}
+
+/// Whether `dir` has recorded all defaults with which it is served.
+pub fn are_known(dir: &Path, image: &Image) -> bool {
+    recorded(dir, image, None).1.is_some_and(|recorded| recorded.is_complete)
+}
+
+/// `broker` or else the directory's node, and the defaults if they are its.
+fn recorded(dir: &Path, image: &Image, broker: Option<i32>) -> (Option<i32>, Option<RecordedDefaults>) {
     // Whoever needs these files to write, or checks them, reports their damage.
     let read = |name: &str| read_small(&*RealDisk::new(), &dir.join(name)).ok().flatten();
     let node = read(META_PROPERTIES_FILE).and_then(|bytes| MetaProperties::parse(&bytes).ok()?.node_id);
     let broker = broker.or(node);
     // Another program leaves the file as it was, whatever its own settings are.
     let is_current = broker == node && node.and_then(|node| image.runs_klamm(node)) != Some(false);
-    let recorded =
-        read(TOPIC_DEFAULTS_FILE).filter(|_| is_current).and_then(|it| RecordedDefaults::parse(&it));
-    let config = BrokerConfig::default();
-    match recorded {
-        Some(recorded) => image.broker_config(&config.with_recorded(&recorded), broker),
-        None => image.broker_config(&config, broker),
-    }
+    (broker, read(TOPIC_DEFAULTS_FILE).filter(|_| is_current).and_then(|it| RecordedDefaults::parse(&it)))
 }

@@ -1,8 +1,10 @@
-//! The commands that write and read records: `produce`, `consume`, `tail`, `get`, `pipe`, `work` and `audit`.
+//! The commands that write and read records: `produce`, `consume`, `tail`, `get`, `count`, `pipe`,
+//! `work` and `audit`.
 
 pub mod audit;
 mod audit_tally;
 pub mod consume;
+pub mod count;
 pub mod get;
 mod member;
 pub mod pipe;

@@ -9,6 +9,7 @@
 pub mod completion;
 mod embedded;
 pub mod flag_aliases;
+mod help;
 pub mod manual;
 pub mod registry;
 mod scripts;
@@ -29,14 +30,13 @@ use klamm_cli_base::output::Output;
 use klamm_cli_copy::{backup, mirror, restore};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
-use klamm_cli_records::{audit, consume, get, pipe, produce, tail, work};
+use klamm_cli_records::{audit, consume, count, get, pipe, produce, tail, work};
 use klamm_observe::printable;
 
 /// Apache Kafka's core as one Unix program.
 ///
-/// One binary: a broker that uses Kafka's log directory format and wire protocol, and the tools around it. Commands
-/// connect to any Kafka cluster with -b. Most also work directly on a log directory with -d, without a server and
-/// concurrently with each other.
+/// Pipe lines into topics, tail them and inspect their files: in a log directory with -d, without a server, or on any
+/// Kafka cluster with -b. The same binary is a broker with Kafka's log directory format and wire protocol.
 #[derive(Debug, Parser)]
 #[command(
     name = "klamm",
@@ -51,16 +51,17 @@ Exit codes: 0 success, 1 full or partial failure, 2 usage error, 3 corruption or
 is not met, 130 interrupted.
 
 Examples:
-  klamm topics list
-  klamm topics create orders -p 6 -b kafka1:9092
-  klamm topics describe orders -d /var/lib/klamm --json"
+  klamm produce logs -d data < app.log
+  klamm tail logs --grep timeout -d data
+  klamm count logs --per 1h -d data
+  klamm serve -d data"
 )]
 struct Cli {
     #[command(subcommand)]
     command: Command,
 }
 
-/// Every command, in the order in which `--help` shows them.
+/// Every command. `help` lists them by task.
 #[derive(Debug, Subcommand)]
 enum Command {
     Serve(serve::Args),
@@ -68,6 +69,7 @@ enum Command {
     Consume(Box<consume::Args>),
     Tail(Box<tail::Args>),
     Get(Box<get::Args>),
+    Count(Box<count::Args>),
     Pipe(Box<pipe::Args>),
     Work(Box<work::Args>),
     DumpSegment(dump_segment::Args),
@@ -105,6 +107,7 @@ impl Command {
             Self::Consume(args) => consume::run(*args, output),
             Self::Tail(args) => tail::run(&args, output),
             Self::Get(args) => get::run(&args, output),
+            Self::Count(args) => count::run(&args, output),
             Self::Pipe(args) => pipe::run(&args, output),
             Self::Work(args) => work::run(&args, output),
             Self::DumpSegment(args) => dump_segment::run(args, output),
@@ -213,14 +216,31 @@ fn parse(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
         tree.try_get_matches_from(line)
     };
     attempt(line).or_else(|error| {
+        if matches!(
+            error.kind(),
+            ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+        ) {
+            return Err(help_for(line).unwrap_or(error));
+        }
         if !error.use_stderr() {
             return Err(error);
         }
         match flag_aliases::translate(&command(), line)? {
-            Some(line) => attempt(&line),
+            Some(line) => attempt(&line).map_err(|error| match error.kind() {
+                ErrorKind::DisplayHelp => help_for(&line).unwrap_or(error),
+                _ => error,
+            }),
             None => Err(error),
         }
     })
+}
+
+/// The help that `line` asks for. Other command lines are spared the work of laying it out.
+fn help_for(line: &[OsString]) -> Option<clap::Error> {
+    let tree = help::with_overview(command());
+    let is_short = line.iter().any(|word| word == "-h");
+    let tree = if is_short { help::with_summaries(tree) } else { tree };
+    tree.try_get_matches_from(flag_aliases::with_tail_habits(&command(), line)).err()
 }
 
 /// Prints an error if it needs a message, and returns its exit code.

@@ -1,26 +1,14 @@
 //! The offsets CSV, `[group,]topic,partition,offset`. It is written according to RFC 4180, and also read in the
 //! variants that spreadsheets save.
 //!
-//! A name that a spreadsheet would interpret as a formula is prefixed with an apostrophe and always quoted. A leading
-//! apostrophe in an unquoted cell is therefore part of the name, as in files from versions that did not quote.
-//!
-//! ```text
-//! billing      billing            =1+1     "'=1+1"
-//! billing,eu   "billing,eu"       '=1+1    "''=1+1"
-//! say "hi"     "say ""hi"""       'tis     'tis
-//! ```
+//! A name that is escaped as a formula is always quoted. A leading apostrophe in an unquoted cell is therefore part of the
+//! name, as in files from versions that did not quote.
 
-use std::borrow::Cow;
 use std::io::{self, Write as _};
 
+use klamm_cli_base::csv::{cell, unescaped};
 use klamm_cli_base::output::Output;
-use klamm_observe::acts;
 use klamm_types::TopicName;
-
-/// Characters that start a spreadsheet formula.
-const FORMULA_STARTS: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
-/// Kafka's separator, and those that spreadsheets use.
-pub(super) const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Row {
@@ -94,38 +82,6 @@ impl Row {
             offset: number(offset)?,
         }))
     }
-}
-
-/// Parses a spreadsheet's `sep=;` line.
-pub(super) fn named_separator(line: &str) -> Option<char> {
-    let line = line.trim_matches('"');
-    let (key, value) = line.split_once('=')?;
-    let mut characters = value.chars();
-    // Saving such a file again pads the line with empty cells.
-    let separator = characters.next().filter(|&first| characters.all(|other| other == first))?;
-    (key.eq_ignore_ascii_case("sep") && separator.is_ascii() && separator != '"').then_some(separator)
-}
-
-/// Removes the apostrophe that escapes a formula.
-pub(super) fn unescaped(name: &str) -> &str {
-    name.strip_prefix('\'').filter(|rest| needs_apostrophe(rest)).unwrap_or(name)
-}
-
-/// Names that already look escaped are escaped again, so that unescaping is unambiguous.
-fn needs_apostrophe(name: &str) -> bool {
-    name.trim_start_matches(['\'', ' ']).starts_with(FORMULA_STARTS)
-}
-
-fn cell(name: &str) -> Cow<'_, str> {
-    let apostrophe = if needs_apostrophe(name) { "'" } else { "" };
-    let needs_quotes = !apostrophe.is_empty()
-        || name.contains(|character| matches!(character, ',' | '"') || acts(character))
-        // Readers trim whitespace, drop a byte-order mark, and treat a brace as the start of JSON.
-        || name.trim() != name
-        || name.starts_with(['\u{feff}', '{'])
-        // If `;` is the separator, a new cell starts after it.
-        || name.split(';').skip(1).any(needs_apostrophe);
-    if needs_quotes { format!("\"{apostrophe}{}\"", name.replace('"', "\"\"")).into() } else { name.into() }
 }
 
 struct Cell {

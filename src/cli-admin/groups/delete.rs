@@ -16,6 +16,7 @@ use serde_json::json;
 
 use super::show::views;
 use super::source::Source;
+use super::undo::Before;
 
 /// Delete groups and their committed offsets.
 #[derive(Debug, clap::Args)]
@@ -103,17 +104,44 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
     args.connection.for_changing(output, async |cluster, output| {
         let mut failed = false;
         for name in &args.groups {
+            let before = committed_of(&Source::Cluster(cluster.clone()), name).await;
             match delete_group(&cluster, name).await {
                 Ok(()) if args.json => output.json(&json!({ "group": name, "deleted": true }))?,
                 Ok(()) => output.info(format_args!("group {name} deleted")),
                 Err(error) => {
                     failed = true;
                     output.error(in_one_line(&error));
+                    continue;
                 }
+            }
+            if let Some((view, committed)) = before {
+                print_undo(&view, committed.iter(), &args.connection, output);
             }
         }
         Ok(Exit::failed_if(failed))
     })
+}
+
+/// `None` if they cannot be read, which does not prevent a deletion.
+async fn committed_of(
+    source: &Source,
+    group: &str,
+) -> Option<(GroupView, BTreeMap<TopicPartition, Committed>)> {
+    let view = source.describe(group).await.ok()??;
+    let (committed, _) = source.committed(&view, &mut Output::discard()).await.ok()?;
+    Some((view, committed))
+}
+
+fn print_undo<'a>(
+    view: &'a GroupView,
+    deleted: impl Iterator<Item = (&'a TopicPartition, &'a Committed)>,
+    connection: &Connection,
+    output: &mut Output,
+) {
+    let offsets =
+        deleted.map(|(it, committed)| (it.topic.as_str(), it.partition, Some(committed.offset))).collect();
+    Before { group: &view.group, is_share: view.is_share(), offsets }
+        .print_undo(&connection.target_flag(), output);
 }
 
 fn is_in_use(view: &GroupView, output: &mut Output) -> bool {
@@ -176,6 +204,9 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
                 }
             }
         }
+        let deleted =
+            selected.iter().filter(|(partition, _)| outcomes.get(*partition) == Some(&ErrorCode::None));
+        print_undo(&view, deleted, &args.connection, output);
         Ok(Exit::failed_if(failed))
     })
 }

@@ -11,6 +11,7 @@ mod plan;
 mod reset;
 mod show;
 mod source;
+mod undo;
 
 use clap::Subcommand;
 use klamm_cli_base::exit::Exit;

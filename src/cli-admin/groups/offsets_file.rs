@@ -7,7 +7,8 @@ use klamm_observe::printable;
 use klamm_types::{TopicName, TopicPartition};
 use serde::Deserialize;
 
-use super::csv::{Row, SEPARATORS, named_separator, unescaped};
+use super::csv::Row;
+use klamm_cli_base::csv::{SEPARATORS, named_separator, unescaped};
 
 /// A line of `groups export` or `groups lag --json`.
 #[derive(Debug, Deserialize)]

@@ -1,6 +1,7 @@
 //! The targets of `groups reset`, and the resulting change for each partition.
 
-use klamm_types::{TopicPartition, parse_time};
+use klamm_cli_base::times::parse_utc;
+use klamm_types::TopicPartition;
 use serde::Serialize;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +27,7 @@ impl Target {
             _ => {}
         }
         if let Some(time) = text.strip_prefix('@') {
-            return parse_time(time, now_ms).map(Self::TimeMs).map_err(|error| error.to_string());
+            return parse_utc(time, now_ms).map(Self::TimeMs).map_err(|error| error.to_string());
         }
         let offset = text.parse().ok().filter(|&offset: &i64| offset >= 0);
         offset.map(Self::Offset).ok_or_else(|| {

@@ -10,14 +10,16 @@ use klamm_cli_base::groups::view::GroupView;
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand};
 use klamm_cli_base::text_file;
+use klamm_cli_base::times::parse_utc;
 use klamm_client::{Committed, ConsumerGroupMetadata, Group};
 use klamm_protocol::ErrorCode;
-use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, parse_duration, parse_time};
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, parse_duration};
 
 use super::csv::Row;
 use super::offsets_file::{FileOffsets, parse_file};
 use super::plan::{Change, Target};
 use super::source::Source;
+use super::undo::Before;
 
 /// Reset a group's committed offsets.
 #[derive(Debug, clap::Args)]
@@ -124,7 +126,7 @@ impl ResetOptions {
         } else if let Some(offset) = self.to_offset {
             Target::parse(&offset.to_string(), now_ms).map_err(|error| wrong("to-offset", &error))?
         } else if let Some(time) = &self.to_datetime {
-            Target::TimeMs(parse_time(time, now_ms).map_err(|error| wrong("to-datetime", &error))?)
+            Target::TimeMs(parse_utc(time, now_ms).map_err(|error| wrong("to-datetime", &error))?)
         } else if let Some(text) = &self.by_duration {
             Target::TimeMs(now_ms - duration_ms(text).map_err(|error| wrong("by-duration", &error))?)
         } else if let Some(file) = &self.from_file {
@@ -196,6 +198,9 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
         let is_share = view.map_or(args.share, |view| view.is_share());
         let (done, rejected) = commit(&group, is_share, changes, output).await?;
         show(args, &done, output)?;
+        let moved = done.iter().filter(|change| change.current != Some(change.offset));
+        let offsets = moved.map(|change| (change.topic.as_str(), change.partition, change.current)).collect();
+        Before { group: &args.group, is_share, offsets }.print_undo(&args.connection.target_flag(), output);
         Ok(Exit::failed_if(failed || rejected))
     })
 }

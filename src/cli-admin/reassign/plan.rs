@@ -179,7 +179,9 @@ fn explain(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change],
         return;
     }
     let mut table = Table::new(["TOPIC", ">PARTITION", "FROM", "TO", ">COPIES", ">SIZE"]);
-    for change in changes.iter().take(ROWS_MAX) {
+    let mut shown: Vec<&Change> = changes.iter().collect();
+    shown.sort_by_key(|change| change.partition.topic.is_internal());
+    for change in shown.into_iter().take(ROWS_MAX) {
         table.row([
             change.partition.topic.to_string(),
             change.partition.partition.to_string(),

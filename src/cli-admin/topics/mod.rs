@@ -4,6 +4,7 @@
 //! log directory.
 
 mod change;
+mod overview;
 mod show;
 
 use clap::Subcommand;

@@ -1,5 +1,7 @@
 //! `topics list` and `topics describe`.
 
+use std::sync::Arc;
+
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::{Exit, block_on};
@@ -8,6 +10,7 @@ use klamm_cli_base::topics::{self as view, PartitionView, TopicView};
 use klamm_client::Topics;
 use klamm_types::{ByteSize, TopicName, TopicPartition};
 
+use super::overview::{self, Overview};
 use super::{Selected, Selection, keep};
 
 /// List topics, one per line.
@@ -15,11 +18,17 @@ use super::{Selected, Selection, keep};
 #[command(after_help = "\
 Examples:
   klamm topics list
+  klamm topics list -l -d /var/lib/klamm
   klamm topics list -e 'orders\\..*' -b kafka1:9092
   klamm topics list -d /var/lib/klamm --json")]
 pub struct ListArgs {
     #[command(flatten)]
     selection: Selection,
+
+    /// Also show records, size, oldest record and retention. Topics of up to 16MiB are read to count their records; of
+    /// others, ≤ marks the number of offsets. The oldest record is the oldest first record of a partition, in local time
+    #[arg(short, long)]
+    long: bool,
 
     /// Print one JSON object per line: topic, id, partitions, replication_factor, internal
     #[arg(long)]
@@ -74,39 +83,78 @@ pub struct DescribeArgs {
 pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let (topics, selected) = keep(&args.selection, Directory::open(&dir)?.topics()?);
-            print_list(args, &topics, &selected, output)
+            let directory = Arc::new(Directory::open(&dir)?);
+            let (mut topics, selected) = keep(&args.selection, directory.topics()?);
+            let mut errors = Vec::new();
+            let mut overviews = Vec::new();
+            if args.long {
+                errors = directory.complete(&mut topics);
+                directory.report_damage(&partitions_of(&topics));
+                overviews = overview::of_directory(&directory, &topics);
+            }
+            print_list(args, &topics, &overviews, output)?;
+            Ok(report(&selected, &errors, output))
         }
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
             let topics = view::outline(&*cluster.metadata(Topics::All).await?);
-            let (topics, mut selected) = keep(&args.selection, topics);
+            let (mut topics, mut selected) = keep(&args.selection, topics);
             selected.find_unauthorized(&cluster).await?;
-            print_list(args, &topics, &selected, output)
+            let mut errors = Vec::new();
+            let mut overviews = Vec::new();
+            if args.long {
+                errors = view::complete(&cluster, &mut topics).await;
+                overviews = overview::of_cluster(&cluster, &topics).await;
+            }
+            print_list(args, &topics, &overviews, output)?;
+            Ok(report(&selected, &errors, output))
         }),
     }
 }
 
+/// `overviews` is empty without `-l`.
 fn print_list(
     args: &ListArgs,
     topics: &[TopicView],
-    selected: &Selected,
+    overviews: &[Overview],
     output: &mut Output,
-) -> anyhow::Result<Exit> {
-    for topic in topics {
+) -> anyhow::Result<()> {
+    if args.long && !args.json {
+        return Ok(overview::print(topics, overviews, output)?);
+    }
+    for (index, topic) in topics.iter().enumerate() {
         if args.json {
-            output.json(&serde_json::json!({
-                "topic": topic.topic,
-                "id": topic.id,
-                "partitions": topic.partitions.len(),
-                "replication_factor": topic.replication_factor(),
-                "internal": topic.internal,
-            }))?;
+            output.json(&Listed {
+                topic: &topic.topic,
+                id: topic.id.as_deref(),
+                partitions: topic.partitions.len(),
+                replication_factor: topic.replication_factor(),
+                internal: topic.internal,
+                overview: overviews.get(index),
+            })?;
         } else {
             output.line(&topic.topic)?;
         }
     }
-    Ok(selected.report_missing(output))
+    Ok(())
+}
+
+#[derive(serde::Serialize)]
+struct Listed<'a> {
+    topic: &'a str,
+    id: Option<&'a str>,
+    partitions: usize,
+    replication_factor: usize,
+    internal: bool,
+    #[serde(flatten)]
+    overview: Option<&'a Overview>,
+}
+
+/// Reports what is missing from the result.
+fn report<E: std::fmt::Display>(selected: &Selected, errors: &[E], output: &mut Output) -> Exit {
+    errors.iter().for_each(|error| output.error(error));
+    let exit = selected.report_missing(output);
+    if errors.is_empty() { exit } else { Exit::Failed }
 }
 
 pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
@@ -184,17 +232,10 @@ fn print_descriptions<E: std::fmt::Display>(
             print_description(topic, output)?;
         }
     }
-    for error in errors {
-        output.error(error);
-    }
-    let exit = selected.report_missing(output);
+    let exit = report(selected, errors, output);
     let is_any_shown = topics.iter().any(|topic| !topic.partitions.is_empty());
-    Ok(match (errors.is_empty(), exit) {
-        // An incomplete result takes precedence over --fail-if-any.
-        (false, _) => Exit::Failed,
-        (true, Exit::Done) if args.fail_if_any && is_any_shown => Exit::Condition,
-        (true, exit) => exit,
-    })
+    // An incomplete result takes precedence over --fail-if-any.
+    Ok(if exit == Exit::Done && args.fail_if_any && is_any_shown { Exit::Condition } else { exit })
 }
 
 fn print_description(topic: &TopicView, output: &mut Output) -> std::io::Result<()> {

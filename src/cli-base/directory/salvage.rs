@@ -82,12 +82,12 @@ impl Salvage {
 }
 
 impl Directory {
-    /// Opens the partitions of `topics` in the log directory `dir` that `is_requested` selects by number, to read every
+    /// Opens the partitions of `topics` in the log directory `dir` that `is_requested` selects, to read every
     /// intact batch. Damage to the directory's other files is reported, and does not prevent that.
     pub fn for_salvage(
         dir: &Path,
         topics: &[TopicName],
-        is_requested: impl Fn(i32) -> bool,
+        is_requested: impl Fn(&TopicPartition) -> bool,
     ) -> anyhow::Result<Self> {
         let mut directory = Self::blank(dir)?;
         let partition_dirs = directory.reader.dirs()?;
@@ -104,15 +104,15 @@ impl Directory {
             let known = whole.as_ref().and_then(|whole| whole.image.as_ref()?.topic(topic.as_str()));
             let numbers: Vec<i32> = known.iter().flat_map(|known| known.partitions.keys().copied()).collect();
             anyhow::ensure!(!here.is_empty() || !numbers.is_empty(), no_such_topic(topic.as_str()));
-            for number in numbers.into_iter().filter(|number| is_requested(*number)) {
-                let partition = TopicPartition::new(topic.clone(), number);
+            let partitions = numbers.into_iter().map(|number| TopicPartition::new(topic.clone(), number));
+            for partition in partitions.filter(&is_requested) {
                 if here.binary_search_by(|partition_dir| partition_dir.partition.cmp(&partition)).is_err() {
                     let text = whole.as_ref().map(|whole| whole.absence(&partition).text).unwrap_or_default();
                     Finding::new(Severity::Damage, text).report();
                 }
             }
             for partition_dir in
-                here.into_iter().filter(|partition_dir| is_requested(partition_dir.partition.partition))
+                here.into_iter().filter(|partition_dir| is_requested(&partition_dir.partition))
             {
                 if known
                     .is_some_and(|known| !known.partitions.contains_key(&partition_dir.partition.partition))

@@ -12,6 +12,7 @@ mod verbs;
 
 use std::borrow::Cow;
 
+use klamm_query::Input;
 use klamm_record::{BatchHeader, HeaderRef, RecordRef, TimestampType};
 use klamm_schemas::prefix::SchemaId;
 pub use record::RecordFormat;
@@ -47,6 +48,12 @@ pub struct RecordView<'a> {
 }
 
 impl<'a> RecordView<'a> {
+    #[inline]
+    pub fn input(&self) -> Input<'_> {
+        let Self { topic, partition, offset, timestamp_ms, key, value, .. } = *self;
+        Input { topic, partition, offset, timestamp_ms, key, value, headers: &self.headers }
+    }
+
     /// A record that is not decoded, in a log whose offsets are unknown.
     #[inline]
     pub fn new(topic: &'a str, partition: i32, batch: &BatchHeader, record: &RecordRef<'a>) -> Self {

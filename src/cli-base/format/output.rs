@@ -21,6 +21,9 @@ pub enum FormatError {
     /// A value does not fit its encoding.
     #[error("{0}")]
     Encoding(String),
+    /// This record cannot be printed, but others can.
+    #[error("{0}")]
+    Record(String),
     #[error(transparent)]
     Query(#[from] QueryError),
 }

@@ -66,8 +66,10 @@ impl Conditions {
         let with_numbers = decoded.with_numbers(record);
         for query in &self.queries {
             let outcome = match &with_numbers {
-                Some(numbers) => test_either(query, topic, numbers, &printed, &mut self.has_warned_of_types),
-                None => query.test(topic, &printed),
+                Some(numbers) => {
+                    test_either(query, topic, partition, numbers, &printed, &mut self.has_warned_of_types)
+                }
+                None => query.test(topic, partition, &printed),
             };
             match outcome {
                 Ok(Outcome::Selected) => continue,
@@ -133,22 +135,23 @@ impl Conditions {
 #[cold]
 fn failure(query: &Query, topic: &str, partition: i32, record: &RecordRef<'_>) -> String {
     let of = if partition < 0 { String::new() } else { format!(" of {topic}-{partition}") };
-    format!("offset {}{of}: {}", record.offset, query.failure(topic, record).unwrap_or_default())
+    format!("offset {}{of}: {}", record.offset, query.failure(topic, partition, record).unwrap_or_default())
 }
 
 /// Tests a record with its decimals as numbers, or as it is printed if only that has the types that `query` expects.
 fn test_either(
     query: &Query,
     topic: &str,
+    partition: i32,
     with_numbers: &RecordRef<'_>,
     printed: &RecordRef<'_>,
     has_warned: &mut bool,
 ) -> Result<Outcome, QueryError> {
-    let first = query.judge(topic, with_numbers)?;
+    let first = query.judge(topic, partition, with_numbers)?;
     if first.has_expected_types {
         return Ok(first.outcome);
     }
-    let second = query.judge(topic, printed)?;
+    let second = query.judge(topic, partition, printed)?;
     if second.has_expected_types {
         return Ok(second.outcome);
     }

@@ -3,17 +3,24 @@
 //! Every command that prints records, or gives them to another program, does it with a [`Renderer`].
 
 mod conditions;
+mod counts;
 mod record;
 mod selection;
+mod table;
 mod view;
 
 pub use conditions::{Conditions, Skipped};
+pub use counts::{Counter, Counts, Group};
+use klamm_query::Query;
 pub use record::LogRecord;
 pub use selection::{Filter, Selection};
-pub use view::View;
+pub use table::CsvTable;
+pub use view::{LongValues, View};
 
 use crate::format::output::FormatError;
+use crate::format::terminal::{escape_from, escape_text};
 use crate::format::{RecordFormat, RecordView};
+use crate::output::Output;
 use crate::schemas::Decoded;
 
 /// Each thread that renders records has its own clone.
@@ -29,6 +36,25 @@ enum Layout {
     Value(Vec<u8>),
     Format(RecordFormat),
     View(View),
+    /// `--jq`.
+    Program {
+        program: Query,
+        is_for_terminal: bool,
+    },
+    Csv {
+        table: CsvTable,
+        is_for_terminal: bool,
+    },
+    /// Prints nothing.
+    Counter(Counter),
+    Nothing,
+}
+
+/// What a renderer has gathered besides its output.
+#[derive(Default)]
+pub struct Totals {
+    skipped: Skipped,
+    counts: Counts,
 }
 
 impl Renderer {
@@ -38,6 +64,63 @@ impl Renderer {
             RecordFormat::Json { .. } => None,
         };
         Self { selection, layout: delimiter.map_or(Layout::Format(format), Layout::Value) }
+    }
+
+    /// Prints each result of `program` on a line.
+    pub fn of_program(program: Query, is_for_terminal: bool, selection: Selection) -> Self {
+        Self { selection, layout: Layout::Program { program, is_for_terminal } }
+    }
+
+    pub fn of_table(table: CsvTable, is_for_terminal: bool, selection: Selection) -> Self {
+        Self { selection, layout: Layout::Csv { table, is_for_terminal } }
+    }
+
+    /// From now on, selected records are only counted: in groups, if there is a `counter`.
+    pub fn set_counter(&mut self, counter: Option<Counter>) {
+        self.layout = counter.map_or(Layout::Nothing, Layout::Counter);
+    }
+
+    pub fn take_counts(&mut self) -> Counts {
+        let Layout::Counter(counter) = &mut self.layout else { return Counts::default() };
+        std::mem::take(&mut counter.counts)
+    }
+
+    /// For [`Self::add_totals`] of the renderer that this is a clone of.
+    pub fn take_totals(&mut self) -> Totals {
+        Totals { skipped: std::mem::take(&mut self.selection.conditions.skipped), counts: self.take_counts() }
+    }
+
+    pub fn add_totals(&mut self, later: Totals) {
+        self.selection.conditions.skipped.add(later.skipped);
+        if let Layout::Counter(counter) = &mut self.layout {
+            counter.counts.add(later.counts);
+        }
+    }
+
+    /// Warns, once for each reason, of what is left out. For commands that may never end.
+    pub fn report_early(&mut self, output: &mut Output) {
+        self.selection.conditions.report_early(output);
+        if let Layout::Csv { table, .. } = &mut self.layout {
+            table.report_left_out(output);
+        }
+    }
+
+    /// Warns of what was left out since the last report.
+    pub fn report(&mut self, output: &mut Output) {
+        self.selection.conditions.report(output);
+        if let Layout::Csv { table, .. } = &mut self.layout {
+            table.report_left_out(output);
+            table.report_unused_columns(output);
+        }
+    }
+
+    /// The output that is due even if there was no record.
+    pub fn remaining_output(&mut self) -> Vec<u8> {
+        let mut out = Vec::new();
+        if let Layout::Csv { table, .. } = &mut self.layout {
+            table.write_header(&mut out);
+        }
+        out
     }
 
     /// Replaces the format that the flags select.
@@ -54,7 +137,8 @@ impl Renderer {
         match &self.layout {
             Layout::Format(RecordFormat::Format(format)) => !format.counts_records(),
             Layout::Value(_) | Layout::Format(RecordFormat::Json { .. }) => true,
-            Layout::View(_) => false,
+            Layout::Program { .. } | Layout::Counter(_) | Layout::Nothing => true,
+            Layout::View(_) | Layout::Csv { .. } => false,
         }
     }
 
@@ -82,8 +166,10 @@ impl Renderer {
         iteration: u64,
         out: &mut Vec<u8>,
     ) -> Result<(), FormatError> {
-        let Layout::Value(delimiter) = &self.layout else {
-            return self.write(&record.view(decoded), iteration, out);
+        let delimiter = match &self.layout {
+            Layout::Value(delimiter) => delimiter,
+            Layout::Nothing => return Ok(()),
+            _ => return self.write(&record.view(decoded), iteration, out),
         };
         out.extend_from_slice(decoded.value.as_deref().or(record.record.value).unwrap_or_default());
         out.extend_from_slice(delimiter);
@@ -97,6 +183,7 @@ impl Renderer {
         iteration: u64,
         out: &mut Vec<u8>,
     ) -> Result<(), FormatError> {
+        let start = out.len();
         match &mut self.layout {
             Layout::Value(delimiter) => {
                 out.extend_from_slice(record.value.unwrap_or_default());
@@ -104,6 +191,23 @@ impl Renderer {
             }
             Layout::Format(format) => format.write(record, iteration, out)?,
             Layout::View(view) => view.write(record, out),
+            // As for `--where`, a tombstone is no input.
+            Layout::Program { program, .. } if record.value.is_none() && program.reads_value() => {}
+            Layout::Program { program, .. } => {
+                let evaluated = program.each(&record.input(), |result| {
+                    out.extend_from_slice(result.bytes());
+                    out.push(b'\n');
+                })?;
+                evaluated.map_err(|why| FormatError::Record(format!("'--jq': {why}")))?;
+            }
+            Layout::Csv { table, .. } => table.write(&record.input(), out)?,
+            Layout::Counter(counter) => counter.count(&record.input())?,
+            Layout::Nothing => {}
+        }
+        if let Layout::Program { is_for_terminal: true, .. } | Layout::Csv { is_for_terminal: true, .. } =
+            self.layout
+        {
+            escape_from(out, start, escape_text);
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Which records are printed: `--grep`, `--where`, time ranges, and the key of `get`.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use klamm_query::QueryError;
@@ -13,6 +14,8 @@ use crate::schemas::Decoded;
 pub struct Selection {
     /// Selects only the records with this key. The sink tests it first, so that no other record's value is decoded.
     pub key: Option<Vec<u8>>,
+    /// Selects only the records at these offsets, which are sorted, of each partition. Tested like the key.
+    pub offsets: Option<BTreeMap<i32, Vec<i64>>>,
     pub filters: Vec<Filter>,
     pub conditions: Conditions,
 }

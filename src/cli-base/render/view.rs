@@ -1,6 +1,6 @@
 //! The format for terminals: local time, partition and offset, key, and the value with highlighted JSON.
 //!
-//! A record begins a line, and nothing is cut off: the terminal wraps long lines, so that they can be copied and
+//! A record begins a line. By default nothing is cut off: the terminal wraps long lines, so that they can be copied and
 //! searched. The further lines of a value are indented, so that they cannot pass for records.
 
 use std::io::Write as _;
@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use klamm_types::{Clock, SystemClock, TopicPartition};
 use serde::de::IgnoredAny;
-use unicode_width::UnicodeWidthStr as _;
+use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use crate::format::RecordView;
 use crate::format::terminal::{escape_json, escape_text};
@@ -31,10 +31,24 @@ const KEY: Style = Style::new().bold();
 
 /// A longer key does not widen the column.
 const KEY_COLUMNS_MAX: usize = 16;
+/// Deeper values are indented no further, so that the output grows no faster than the value.
+const INDENTED_DEPTH_MAX: usize = 40;
 const CONTINUATION: &[u8] = b"\n  ";
+
+/// How a value is shown that may not fit its line.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum LongValues {
+    #[default]
+    Whole,
+    /// Each record takes one line of this many columns.
+    Cut(usize),
+    /// JSON has one member or element on each line.
+    Indented,
+}
 
 #[derive(Clone)]
 pub struct View {
+    pub long_values: LongValues,
     clock: Arc<dyn Clock>,
     zone: TimeZone,
     has_colors: bool,
@@ -57,6 +71,7 @@ impl View {
             choice => choice == ColorChoice::Always,
         };
         let mut view = Self {
+            long_values: LongValues::Whole,
             clock: SystemClock::new(),
             zone: TimeZone::system(),
             has_colors,
@@ -72,7 +87,13 @@ impl View {
     }
 
     pub(super) fn write(&mut self, record: &RecordView<'_>, out: &mut Vec<u8>) {
+        let start = out.len();
         self.write_at(self.clock.now_ms(), record, out);
+        if let LongValues::Cut(columns) = self.long_values {
+            let line = cut_line(&String::from_utf8_lossy(&out[start..]), columns);
+            out.truncate(start);
+            out.extend_from_slice(line.as_bytes());
+        }
     }
 
     fn position(&self, topic: &str, partition: i32, offset: i64) -> String {
@@ -120,8 +141,9 @@ impl View {
         }
     }
 
-    /// Writes valid JSON with its own spacing.
+    /// Writes valid JSON with its own spacing, unless it is to be indented.
     fn write_json(&self, mut json: &[u8], out: &mut Vec<u8>) {
+        let mut depth = 0;
         while let Some(first) = json.first() {
             let is_literal = |byte: &u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
             let length = match first {
@@ -138,6 +160,7 @@ impl View {
                 b't' | b'f' | b'n' => self.paint(PURPLE, token, out),
                 b'-' | b'0'..=b'9' => self.paint(ORANGE, token, out),
                 b'\r' => {}
+                _ if self.long_values == LongValues::Indented => write_indented(*first, &mut depth, out),
                 _ => write_lines(token, out),
             }
             json = rest;
@@ -151,6 +174,52 @@ impl View {
         out.extend_from_slice(text);
         let _ = write!(out, "{style:#}");
     }
+}
+
+/// Writes JSON's punctuation with line breaks, and drops its white space.
+fn write_indented(punctuation: u8, depth: &mut usize, out: &mut Vec<u8>) {
+    let new_line = |depth: usize, out: &mut Vec<u8>| {
+        out.extend_from_slice(CONTINUATION);
+        out.resize(out.len() + 2 * depth.min(INDENTED_DEPTH_MAX), b' ');
+    };
+    match punctuation {
+        b'{' | b'[' | b',' => {
+            *depth += usize::from(punctuation != b',');
+            out.push(punctuation);
+            new_line(*depth, out);
+        }
+        b'}' | b']' => {
+            *depth -= 1;
+            match out.trim_ascii_end() {
+                empty @ [.., b'{' | b'['] => out.truncate(empty.len()),
+                _ => new_line(*depth, out),
+            }
+            out.push(punctuation);
+        }
+        b':' => out.extend_from_slice(b": "),
+        _ => {}
+    }
+}
+
+/// The first line of `text`, with `…` in place of what does not fit `columns`. The escapes of its styles all stay.
+fn cut_line(text: &str, columns: usize) -> String {
+    let text = text.strip_suffix('\n').unwrap_or(text).replace('\t', " ");
+    let plain = anstream::adapter::strip_str(&text).to_string();
+    if plain.width() <= columns && !plain.contains('\n') {
+        return text + "\n";
+    }
+    let mut line = String::new();
+    let mut used = 0;
+    let mut is_escape = false;
+    for character in text.chars() {
+        is_escape |= character == '\x1b';
+        if !is_escape {
+            used += if character == '\n' { columns } else { character.width().unwrap_or(0) };
+        }
+        line.extend((is_escape || used < columns).then_some(character));
+        is_escape &= character != 'm';
+    }
+    line + "…\n"
 }
 
 /// Fills a column, and separates it from the next.
@@ -225,6 +294,18 @@ mod tests {
             show(view, NOW_MS - 86_400_000, Some("k"), None),
             "2025-12-31 09:00:00.123 2@7 k    (tombstone)\n"
         );
+    }
+
+    #[test]
+    fn long_values_are_cut_or_indented() {
+        let view = &mut View { long_values: LongValues::Indented, ..view(ColorChoice::Never) };
+        assert_eq!(
+            show(view, NOW_MS, None, Some(br#"{"a" :[1, { }],"b":"{"}"#)),
+            "09:00:00.123 2@7 {\n    \"a\": [\n      1,\n      {}\n    ],\n    \"b\": \"{\"\n  }\n"
+        );
+        assert_eq!(cut_line("\x1b[1m漢字m\x1b[0m\n", 5), "\x1b[1m漢字m\x1b[0m\n");
+        assert_eq!(cut_line("\x1b[1m漢字m\x1b[0m\n", 4), "\x1b[1m漢\x1b[0m…\n");
+        assert_eq!(cut_line("one\n  two\n", 40), "one…\n");
     }
 
     #[test]

@@ -24,11 +24,12 @@ const RESPONSE_BYTES_MAX: usize = 256 << 20;
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct RegistryArgs {
     /// Schema registry URL; 'auto' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]
-    #[arg(long = "schemas", value_name = "URL", help_heading = crate::args::CONNECTION_HEADING)]
+    #[arg(long = "schemas", value_name = "URL", hide_short_help = true, help_heading = crate::args::CONNECTION_HEADING)]
     url: Option<String>,
 
     /// Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE
-    #[arg(long = "schemas-user", value_name = "NAME=SOURCE", help_heading = crate::args::CONNECTION_HEADING)]
+    #[arg(long = "schemas-user", value_name = "NAME=SOURCE", hide_short_help = true,
+          help_heading = crate::args::CONNECTION_HEADING)]
     user: Option<String>,
 
     /// `USER:PASSWORD`, from the file of a named cluster.

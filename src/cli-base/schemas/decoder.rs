@@ -24,17 +24,17 @@ const KEY_DEPTH_MAX: usize = 128;
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub struct DecodingArgs {
     /// With --schemas, print the value of an Avro union as {"BRANCH":value}, for 'klamm produce --union-branches'
-    #[arg(long)]
+    #[arg(long, hide_short_help = true, help_heading = "Output")]
     union_branches: bool,
 
     /// With --schemas, read records that older klamm releases wrote differently from Confluent's serializers: the Avro
     /// schema "bytes" with a length, and Protobuf message indexes that count map fields
-    #[arg(long)]
+    #[arg(long, hide_short_help = true, help_heading = "Output")]
     legacy_encoding: bool,
 
     /// Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema
     /// registry
-    #[arg(long, conflicts_with = "url")]
+    #[arg(long, conflicts_with = "url", hide_short_help = true, help_heading = "Output")]
     pub no_schemas: bool,
 }
 

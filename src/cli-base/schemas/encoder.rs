@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use klamm_schemas::exact::Json;
 use klamm_schemas::prefix::{self, SchemaId};
 use klamm_schemas::registry::Subject;
-use klamm_schemas::{Parsed, VALUE_DEPTH_MAX, avro, json, protobuf};
+use klamm_schemas::{FieldTypes, Parsed, VALUE_DEPTH_MAX, avro, json, protobuf};
 use serde_json::Value;
 
 use super::client::{Registry, percent_encode};
@@ -87,6 +87,15 @@ impl Encoder {
             }
         };
         Ok([self.prefix.as_slice(), &data].concat())
+    }
+
+    /// The types of a field of the outermost record, if the schema has it.
+    pub fn field_types(&self, name: &str) -> Option<FieldTypes> {
+        match &self.schema {
+            Parsed::Avro(document) => document.field_types(name),
+            Parsed::Json(document) => document.field_types(name),
+            Parsed::Protobuf(document) => document.message(&self.message)?.field_types(name),
+        }
     }
 
     fn validate(&self, value: &Json) -> anyhow::Result<()> {

@@ -10,3 +10,4 @@ pub use client::{Registry, RegistryArgs, RegistryError, percent_encode};
 pub use cluster::RegistryConnection;
 pub use decoder::{Decoded, Decoder, DecodingArgs, Undecodable};
 pub use encoder::{Encoder, EncodingOptions};
+pub use klamm_schemas::FieldTypes;

@@ -14,7 +14,8 @@ use contents::Choice;
 use klamm_cli_base::args::{Connection, parse_property};
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::Output;
-use klamm_types::{Clock as _, SystemClock, TopicName, parse_time};
+use klamm_cli_base::times::parse_utc;
+use klamm_types::{Clock as _, SystemClock, TopicName};
 use plan::Plan;
 
 use crate::copying::{AccessArgs, CopyArgs, SelectionArgs, time_text};
@@ -96,7 +97,7 @@ struct Until {
 }
 
 fn parse_until(text: &str) -> Result<Until, String> {
-    let time_ms = parse_time(text, SystemClock::new().now_ms()).map_err(|error| error.to_string())?;
+    let time_ms = parse_utc(text, SystemClock::new().now_ms()).map_err(|error| error.to_string())?;
     Ok(Until { time_ms, is_relative: text.trim().starts_with(['-', '+']) || text.trim() == "now" })
 }
 

@@ -187,11 +187,11 @@ struct KafkaOptions {
     max_message_size: Option<u64>,
 
     /// The decoder for keys: StringDecoder, IntegerDecoder, LongDecoder or hex
-    #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "string")]
+    #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "string", hide_short_help = true)]
     key_decoder_class: Option<DecoderClass>,
 
     /// The decoder for values: StringDecoder, IntegerDecoder, LongDecoder or hex
-    #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "string")]
+    #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "string", hide_short_help = true)]
     value_decoder_class: Option<DecoderClass>,
 
     /// Decode the log as __consumer_offsets
@@ -211,7 +211,7 @@ struct KafkaOptions {
     share_group_state_decoder: bool,
 
     /// Decode the log as __remote_log_metadata
-    #[arg(long, group = "decoder")]
+    #[arg(long, group = "decoder", hide_short_help = true)]
     remote_log_metadata_decoder: bool,
 }
 

@@ -1,7 +1,8 @@
 //! The range of `--from` and `--to`, by offset or by time. The end is exclusive.
 
+use klamm_cli_base::times::parse_utc;
 use klamm_record::BatchHeader;
-use klamm_types::{Offset, parse_time};
+use klamm_types::Offset;
 
 /// One end of a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,7 +15,7 @@ impl Bound {
     /// Reads `1000` as an offset, `@TIME` as a time.
     pub(super) fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
         match text.strip_prefix('@') {
-            Some(time) => parse_time(time, now_ms).map(Self::TimeMs).map_err(|error| error.to_string()),
+            Some(time) => parse_utc(time, now_ms).map(Self::TimeMs).map_err(|error| error.to_string()),
             None => text
                 .parse()
                 .map(|offset| Self::Offset(Offset(offset)))

@@ -25,12 +25,12 @@ const QUIET_MAX: u32 = 6;
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct AuditArgs {
     /// Count records by topic and minute, and write the counts to this topic for 'klamm audit'
-    #[arg(long, value_name = "TOPIC")]
+    #[arg(long, value_name = "TOPIC", hide_short_help = true)]
     audit: Option<String>,
 
     /// The name to report counts under. Consumers with different names are each expected to read every record [default:
     /// the group, or else the client.id]
-    #[arg(long, value_name = "NAME", requires = "audit")]
+    #[arg(long, value_name = "NAME", requires = "audit", hide_short_help = true)]
     audit_as: Option<String>,
 }
 

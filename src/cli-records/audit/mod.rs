@@ -16,9 +16,10 @@ use jiff::Timestamp;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::times::parse_utc;
 use klamm_client::{ConsumerEvent, Fetched, ReadState};
 use klamm_record::BatchError;
-use klamm_types::{Clock as _, SystemClock, TopicName, parse_duration, parse_time};
+use klamm_types::{Clock as _, SystemClock, TopicName, parse_duration};
 use serde_json::json;
 
 use crate::audit_tally::{Count, Side, VERSION};
@@ -111,7 +112,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let topic = TopicName::new(&args.topic).map_err(|error| usage(error.to_string()))?;
     let now_ms = SystemClock::new().now_ms();
     let time = |flag: &str, text: &Option<String>, otherwise: i64| match text {
-        Some(text) => parse_time(text, now_ms).map_err(|error| usage(format!("'--{flag}': {error}"))),
+        Some(text) => parse_utc(text, now_ms).map_err(|error| usage(format!("'--{flag}': {error}"))),
         None => Ok(otherwise),
     };
     let from = time("from", &args.from, i64::MIN)?;

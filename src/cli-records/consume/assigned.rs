@@ -5,21 +5,23 @@ use std::time::Duration;
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::Filter;
 use klamm_client::{Assignment, ClientConfig};
 use klamm_types::{Clock as _, SystemClock, TopicPartition, Uuid};
 
 use super::{Args, ReadOptions, read_options};
-use crate::read::discovery::{Discovery, Requested};
+use crate::read::cursor_file::CursorFile;
+use crate::read::discovery::Discovery;
 use crate::read::held::Order;
 use crate::read::range::Range;
 use crate::read::reader::Reader;
 use crate::read::sink::Sink;
 use crate::read::source::{Source, Span, from_beginning};
-use crate::read::{backward, follow};
+use crate::read::{backward, follow, topics};
 
 /// How often a following consumer looks for new partitions, and for records that `--where` has skipped.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a cursor is saved.
+const CURSOR_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn run(
     args: &Args,
@@ -31,8 +33,9 @@ pub(super) fn run(
     for name in &config.group_only_properties {
         output.warn(format_args!("{name} has no effect without '-g GROUP'"));
     }
-    let options = read_options(args, SystemClock::new().now_ms())?;
-    sink.renderer.selection.filters.extend(options.range.window().map(Filter::Timestamp));
+    let options = read_options(args, SystemClock::new().now_ms(), output)?;
+    sink.renderer.selection.filters.extend(options.window.clone());
+    sink.cursor = args.cursor.as_deref().map(CursorFile::open).transpose()?;
     if sink.is_done() {
         return Ok(Exit::Done);
     }
@@ -41,31 +44,37 @@ pub(super) fn run(
     }
     Reader::run(&args.connection, files, config, sink, output, |reader| {
         reader.idle = args.idle;
-        consume(&options, reader)
+        consume(options, reader)
     })
 }
 
-fn consume(options: &ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> {
-    let mut partitions = reader.partitions(&options.topics, &options.partitions)?;
-    let mut assignments = take_offline(options, &mut partitions, reader);
+fn consume(options: ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+    let mut partitions = topics::required(&options.requested, options.ends, reader)?;
+    let mut assignments = take_offline(&options, &mut partitions, reader);
     if let Some(count) = options.tail {
-        let spans = reader.stable_spans(partitions, &Range::default())?;
+        let spans = reader.stable_spans(partitions, &options.range)?;
         backward::print_last(reader, &spans, count, Order::Timestamp)?;
         if options.ends || reader.sink.is_done() {
             return Ok(());
         }
         assignments.extend(spans.iter().map(|span| span.assignment(span.latest, None)));
     } else {
-        for span in reader.spans(partitions, &options.range)? {
-            assignments.push(assignment_of(&span, options.ends, reader.output)?);
+        let mut spans = reader.spans(partitions, &options.range)?;
+        if let Some(cursor) = &mut reader.sink.cursor {
+            cursor.resume(&mut spans, &mut reader.notices, reader.output)?;
+        }
+        for span in &spans {
+            assignments.push(assignment_of(span, options.ends, reader.output)?);
         }
     }
-    let discovers = !options.ends && matches!(reader.source, Source::Cluster { .. });
-    let discovery = discovers.then(|| {
-        let requested = Requested::topics(&options.topics, &options.partitions);
-        Discovery::start(&reader.source, requested, CHECK_INTERVAL)
-    });
-    let report_interval = if options.ends { Duration::MAX } else { CHECK_INTERVAL };
+    let may_grow = options.requested.pattern.is_some() || matches!(reader.source, Source::Cluster { .. });
+    let discovery = (may_grow && !options.ends)
+        .then(|| Discovery::start(&reader.source, options.requested, CHECK_INTERVAL));
+    let report_interval = match reader.sink.cursor {
+        Some(_) => CURSOR_INTERVAL,
+        None if options.ends => Duration::MAX,
+        None => CHECK_INTERVAL,
+    };
     follow::print(reader, assignments, follow::Options { discovery, window: Duration::ZERO, report_interval })
 }
 
@@ -79,7 +88,9 @@ fn take_offline(
     let offline = reader.take_offline(partitions);
     let retries_forever =
         matches!(&reader.source, Source::Cluster { options, .. } if options.retries_forever);
-    if retries_forever && !options.ends && options.tail.is_none() && options.range == Range::default() {
+    let is_from_beginning =
+        options.tail.is_none() && options.range == Range::default() && reader.sink.cursor.is_none();
+    if retries_forever && !options.ends && is_from_beginning {
         return offline.into_keys().map(|partition| from_beginning(partition, Uuid::default())).collect();
     }
     reader.skip(offline);

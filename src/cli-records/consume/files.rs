@@ -11,8 +11,8 @@ use klamm_storage::METADATA_TOPIC;
 use klamm_storage::log_files::parse_file_name;
 use klamm_types::TopicName;
 
-use super::{Args, read_options};
-use crate::read::source::is_among;
+use super::Args;
+use crate::read::topics;
 
 /// Opens the files that are read as they are now, if there are any, and rewrites `args` to name their topics.
 pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Option<Directory>> {
@@ -59,11 +59,14 @@ fn open_topics(args: &Args, dir: Option<&Path>) -> anyhow::Result<Option<Directo
             Err(usage(format!("name a topic; 'klamm topics list -d {}' lists them", dir.display())))
         }
         Some(dir) if args.skip_damaged => {
-            let options = read_options(args, 0)?;
-            Directory::for_salvage(dir, &options.topics, |number| is_among(&options.partitions, number))
-                .map(Some)
+            let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
+            if let Some(pattern) = requested.pattern_texts.first() {
+                return Err(usage(format!("{pattern}: '--skip-damaged' needs the names of the topics")));
+            }
+            let names: Vec<TopicName> = requested.named.keys().cloned().collect();
+            Directory::for_salvage(dir, &names, |partition| requested.includes(partition)).map(Some)
         }
-        None if args.topics.iter().any(|topic| topic == METADATA_TOPIC) => {
+        None if super::topic_names(args).iter().any(|topic| topic == METADATA_TOPIC) => {
             anyhow::bail!(
                 "brokers do not serve {METADATA_TOPIC}: read it from a node's first log directory with '-d DIR'"
             )

@@ -8,21 +8,27 @@ mod assigned;
 mod files;
 mod group;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::partitions::parse_ranges;
+use klamm_cli_base::render::Filter;
 use klamm_cli_base::schemas::RegistryArgs;
-use klamm_types::{TopicName, parse_duration};
+use klamm_types::parse_duration;
 
 use crate::audit::{AuditArgs, Auditor};
 use crate::audit_tally::Side;
 use crate::read::decoding::Decoder;
-use crate::read::flags::{FilterFlags, FormatFlags, Setup};
+use crate::read::discovery::Requested;
+use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup};
 use crate::read::range::Range;
 use crate::read::sink::Sink;
+use crate::read::times::TimeFlags;
+use crate::read::topics;
+
+const POSITION_HEADING: &str = "Position";
 
 /// Consume records from topics and print them.
 #[derive(Debug, clap::Args)]
@@ -34,7 +40,7 @@ Formats (-f): %s or %v value, %k key, %h headers (%h{…} formats each one with 
 producer epoch, %i record number. JSON fields and encodings go in braces: %s{.price} %k{hex} %s{base64} %v{json}
 %T{rfc3339} %T{strftime[%F]} %K{big32} %o{hex16}
 
-TIME is a date (2026-01-01, 20260101), a time today (09:30, 18:00:05) or both (2026-01-01T09:30), in UTC unless an offset
+For --since and --until, TIME is local, as in 'klamm tail'. For -o, TIME is a date (2026-01-01, 20260101), a time today (09:30, 18:00:05) or both (2026-01-01T09:30), in UTC unless an offset
 follows (09:30+01:00); seconds or milliseconds since 1970; now, or a time relative to now (-15m).
 
 Without -e, consume follows its topics. If the broker is unavailable or a topic is deleted, it prints a warning and
@@ -51,7 +57,11 @@ Examples:
   klamm consume orders -o @-15m --grep 'k:^user-7$' --json
   klamm consume orders -o '@2026-01-01T00:00:00Z:@2026-01-02T00:00:00Z'
   klamm consume orders -o @09:30:@10:00
+  klamm consume orders:0 '^returns-' --since yesterday --until today
   klamm consume orders --tail 20
+  klamm consume orders -e --jq '{id, amount}'
+  klamm consume orders -e --columns id,amount > orders.csv
+  klamm consume orders -e --cursor orders.cursor -d /mnt/backup
   klamm consume orders -e --json-values | jq .value.amount
   klamm consume orders -e --schemas http://localhost:8081 --where '.amount > 100' -f '%k %s{.amount}\\n'
   klamm consume orders -g billing --json | ./bill
@@ -65,69 +75,82 @@ Examples:
   klamm consume orders -g nightly -e -d DIR      # resumes where the last run stopped"
 )]
 pub struct Args {
-    /// The topics to read; with -g, also patterns such as ^orders-.*. Instead of topics: partition directories, segment
-    /// files, or - for a segment on standard input, which are read to their end
+    /// Topics (orders), partitions (orders:0,2-4), or patterns that begin with ^ (^orders-). Instead of topics:
+    /// partition directories, segment files, or - for a segment on standard input, which are read to their end
     #[arg(required_unless_present = "dir")]
     topics: Vec<String>,
 
-    /// Join this consumer group: start at its committed offsets, and commit the offsets of printed records
-    #[arg(short, long, value_name = "GROUP", conflicts_with_all = ["partitions", "offset", "tail"])]
-    group: Option<String>,
-
-    /// With -g, when to commit: after records are printed (at least once), before (at most once), or never
-    #[arg(long, value_name = "WHEN", requires = "group")]
-    commit: Option<CommitWhen>,
-
-    /// Read only these partitions: 0,2-4
-    #[arg(short, long, value_name = "LIST")]
+    /// Only these partitions: 0,2-4. It applies to the topics that do not list their own
+    #[arg(short, long, value_name = "LIST", help_heading = SELECTION_HEADING)]
     partitions: Option<String>,
 
-    /// Where to start and stop: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME [default: beginning]
-    #[arg(short, long, value_name = "RANGE", allow_hyphen_values = true)]
+    /// Where to start and stop: N, -N, N:M, @TIME. All forms: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME [default: beginning]
+    #[arg(short, long, value_name = "RANGE", allow_hyphen_values = true, conflicts_with_all = ["since", "until"],
+          help_heading = SELECTION_HEADING)]
     offset: Vec<String>,
 
-    /// Stop at the current end of the topics
-    #[arg(short, long)]
-    exit: bool,
-
-    /// Stop after N records
-    #[arg(short = 'c', long, value_name = "N")]
-    count: Option<u64>,
-
-    /// Start with the last N records across all partitions, in timestamp order
-    #[arg(long, value_name = "N", conflicts_with = "offset", allow_negative_numbers = true, value_parser = last)]
-    tail: Option<usize>,
-
-    /// Stop if no record arrives for this long
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-    idle: Option<Duration>,
-
     #[command(flatten)]
-    format: FormatFlags,
+    times: TimeFlags,
+
+    /// Start with the last N records. They are those of all partitions together, in timestamp order
+    #[arg(long, value_name = "N", conflicts_with = "offset", allow_negative_numbers = true, value_parser = last,
+          help_heading = SELECTION_HEADING)]
+    tail: Option<usize>,
 
     #[command(flatten)]
     filters: FilterFlags,
 
-    /// Flush the output after each record
-    #[arg(short, long)]
-    unbuffered: bool,
+    /// Stop at the current end of the topics
+    #[arg(short, long, help_heading = SELECTION_HEADING)]
+    exit: bool,
 
-    /// Also print records of open and aborted transactions (isolation.level=read_uncommitted)
-    #[arg(long)]
+    /// Stop after N records
+    #[arg(short = 'c', long, value_name = "N", help_heading = SELECTION_HEADING)]
+    count: Option<u64>,
+
+    /// Stop if no record arrives for this long
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = SELECTION_HEADING)]
+    idle: Option<Duration>,
+
+    /// Include open and aborted transactions. This is isolation.level=read_uncommitted
+    #[arg(long, help_heading = SELECTION_HEADING)]
     uncommitted: bool,
 
-    /// Also print control records (transaction markers)
-    #[arg(long)]
+    /// Include control records (transaction markers)
+    #[arg(long, hide_short_help = true, help_heading = SELECTION_HEADING)]
     control_records: bool,
 
-    /// Print every intact batch up to the current end, list the offsets that are lost, and exit with 3 if there are any.
-    /// With -b, only the corrupt batches that the broker sends or reports are detected
-    #[arg(long, conflicts_with = "group")]
+    /// Print every intact batch of a damaged log. It reads up to the current end, lists the offsets that are lost, and
+    /// exits with 3 if there are any. With -b, only the corrupt batches that the broker sends or reports are detected
+    #[arg(long, conflicts_with = "group", help_heading = SELECTION_HEADING)]
     skip_damaged: bool,
 
-    /// Print the keys and values of internal topics as JSON: __consumer_offsets, __transaction_state, __share_group_state,
-    /// __remote_log_metadata and, with -d, __cluster_metadata
-    #[arg(long)]
+    /// Join this consumer group. Reading starts at its committed offsets, and the offsets of printed records are
+    /// committed
+    #[arg(short, long, value_name = "GROUP", conflicts_with_all = ["partitions", "offset", "tail", "since", "until"],
+          help_heading = POSITION_HEADING)]
+    group: Option<String>,
+
+    /// With -g, when to commit. That is after records are printed (at least once), before (at most once), or never
+    #[arg(long, value_name = "WHEN", requires = "group", help_heading = POSITION_HEADING)]
+    commit: Option<CommitWhen>,
+
+    /// Keep the position in this file, without a group. Reading continues where the last run with this file ended, and
+    /// nothing else is written. -o or --since says where the first run starts
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["group", "tail", "until", "audit"],
+          help_heading = POSITION_HEADING)]
+    cursor: Option<PathBuf>,
+
+    #[command(flatten)]
+    format: FormatFlags,
+
+    /// Flush the output after each record
+    #[arg(short, long, hide_short_help = true, help_heading = OUTPUT_HEADING)]
+    unbuffered: bool,
+
+    /// Print the records of internal topics as JSON. These are __consumer_offsets, __transaction_state,
+    /// __share_group_state, __remote_log_metadata and, with -d, __cluster_metadata
+    #[arg(long, hide_short_help = true, help_heading = OUTPUT_HEADING)]
     decode: bool,
 
     #[command(flatten)]
@@ -146,10 +169,19 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     setup(args).run(sink(args, output.is_terminal())?, output, |mut config, sink, output| {
         config.consumer.skips_corrupt = args.skip_damaged;
         if args.decode {
-            sink.decoder = Some(Decoder::with_internal_topics(sink.decoder.take(), &args.topics)?);
+            sink.decoder = Some(Decoder::with_internal_topics(sink.decoder.take(), &topic_names(args))?);
         }
         let group_id = args.group.clone().or_else(|| config.group.id.clone());
-        let group = group_id.as_deref().filter(|_| files.is_none() && !args.skip_damaged);
+        let is_assigned =
+            files.is_some() || args.skip_damaged || args.cursor.is_some() || args.times.is_given();
+        let group = group_id.as_deref().filter(|_| !is_assigned);
+        if let Some(topic) =
+            args.topics.iter().find(|it| group.is_some() && it.contains(':') && !it.starts_with('^'))
+        {
+            return Err(usage(format!(
+                "{topic}: a group reads whole topics; '--cursor FILE' resumes single partitions"
+            )));
+        }
         let auditor = Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)?;
         sink.tally = auditor.as_ref().map(Auditor::tally);
         let outcome = match group {
@@ -166,38 +198,42 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 struct ReadOptions {
-    topics: Vec<TopicName>,
-    /// Inclusive ranges; none means all.
-    partitions: Vec<(i32, i32)>,
+    requested: Requested,
     range: Range,
+    /// The timestamps that are selected.
+    window: Option<Filter>,
     ends: bool,
     tail: Option<usize>,
 }
 
-fn read_options(args: &Args, now_ms: i64) -> anyhow::Result<ReadOptions> {
-    let range =
-        Range::parse_all(&args.offset, now_ms).map_err(|error| usage(format!("'--offset': {error}")))?;
-    let partitions = match &args.partitions {
-        Some(list) => parse_ranges(list).map_err(|error| usage(format!("'--partitions': {error}")))?,
-        None => Vec::new(),
+fn read_options(args: &Args, now_ms: i64, output: &mut Output) -> anyhow::Result<ReadOptions> {
+    let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
+    let times = args.times.parse(output)?;
+    let range = match args.offset.as_slice() {
+        [] => Range::beginning_at(times.start()),
+        given => Range::parse_all(given, now_ms).map_err(|error| usage(format!("'--offset': {error}")))?,
     };
-    let mut topics = Vec::with_capacity(args.topics.len());
-    for name in &args.topics {
-        let topic = TopicName::new(name).map_err(|error| {
-            let hint = match name {
-                name if name.contains(',') => "; separate topics with a space",
-                name if name.contains(['^', '$', '*', '+', '|', '(', '[']) => "; patterns need '-g GROUP'",
-                name if name.contains('/') => "; there is no such file either",
-                _ => "",
-            };
-            usage(format!("{error}{hint}"))
-        })?;
-        // A topic that is named twice is read once.
-        if !topics.contains(&topic) {
-            topics.push(topic);
-        }
+    if !args.offset.is_empty() && range.time().is_some_and(|start_ms| start_ms > now_ms) {
+        output.warn(
+            "'--offset' starts in the future; its times are in UTC unless they have an offset, and '--since' takes a \
+             local time",
+        );
     }
-    Ok(ReadOptions { topics, partitions, ends: args.exit || range.end.is_some(), range, tail: args.tail })
+    if args.cursor.is_some() && range.end.is_some() {
+        return Err(usage(
+            "with '--cursor', '--offset' can only say where to start; '-e' and '-c N' end a run",
+        ));
+    }
+    let ends = args.exit || range.end.is_some() || times.until_ms.is_some();
+    // A cursor would move past the records that a filter drops.
+    let window =
+        range.window().map(Filter::Timestamp).or_else(|| times.filter()).filter(|_| args.cursor.is_none());
+    Ok(ReadOptions { requested, range, window, ends, tail: args.tail })
+}
+
+/// The arguments without their partitions.
+fn topic_names(args: &Args) -> Vec<String> {
+    args.topics.iter().map(|topic| topic.split(':').next().unwrap_or_default().to_owned()).collect()
 }
 
 /// Parses the N of `--tail`, accepting -N as `tail` does.
@@ -215,6 +251,7 @@ fn setup(args: &Args) -> Setup<'_> {
         count: args.count,
         is_uncommitted: args.uncommitted,
         is_for_people: false,
+        reads_json: false,
     }
 }
 
@@ -246,16 +283,14 @@ mod tests {
 
     fn parse(line: &[&str]) -> anyhow::Result<(ReadOptions, Sink)> {
         let args = Command::try_parse_from(std::iter::once("consume").chain(line.iter().copied()))?.args;
-        Ok((read_options(&args, 0)?, sink(&args, false)?))
+        Ok((read_options(&args, 0, &mut Output::discard())?, sink(&args, false)?))
     }
 
     #[test]
     fn flags_set_the_read_options() {
         let (read_options, sink) = parse(&["a", "b", "-p", "0,2-4", "-o", "-5", "-e", "-c", "3"]).unwrap();
-        assert_eq!(
-            (read_options.topics.len(), read_options.partitions, read_options.ends),
-            (2, vec![(0, 0), (2, 4)], true)
-        );
+        let ranges: Vec<_> = read_options.requested.named.into_values().flatten().collect();
+        assert_eq!((ranges, read_options.ends), (vec![vec![(0, 0), (2, 4)]; 2], true));
         assert_eq!(sink.remaining(), 3);
         assert!(parse(&["a", "-o", "1:5"]).unwrap().0.ends);
         assert!(!parse(&["a"]).unwrap().0.ends);

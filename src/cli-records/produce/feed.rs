@@ -1,7 +1,6 @@
 //! The input loop of `produce`. One thread reads, parses and appends records, and handles delivery reports, idle input
 //! and signals between blocks.
 
-use std::io::Write as _;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,25 +9,28 @@ use std::time::Duration;
 use anyhow::Context as _;
 use indicatif::ProgressBar;
 use klamm_cli_base::exit::Exit;
-use klamm_cli_base::format::input::{Splitter, Take};
-use klamm_cli_base::format::terminal::escape_text;
+use klamm_cli_base::format::input::{RECORD_IDLE, Splitter};
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::Encoder;
-use klamm_cli_base::text_file::ByteOrderMark;
+use klamm_cli_base::text_file::{ByteOrderMark, Utf16Decoder};
 use klamm_client::{Cluster, Delivery, Producer, ProducerOptions, TopicHandle};
 use klamm_types::Clock;
+use klamm_types::shipping::POSITIONS_TOPIC;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
+use super::csv::{CsvOptions, Table};
 use super::decompress::check_format;
 use super::encoding::{HEAD_BYTES, not_text, reject_utf16, returns_only};
 use super::fields::Fields;
 use super::interrupt::Interrupt;
+use super::json_array::{Expected, is_array};
 use super::oversize::SizeLimit;
 use super::rate::{Pace, Rate};
 use super::record::Fixed;
 use super::report::Reporter;
+use super::ship::{Outcome, Shipping, is_transient};
 use super::signatures::Compressed;
 use super::source::{Source, Wake};
 use super::transaction::{TransactionOptions, TransactionState};
@@ -39,10 +41,22 @@ use crate::retention::Retentions;
 /// How long `--json` waits for its first line before creating the topic anyway, for consumers that start early.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Input whose records depend on what precedes them, so that no [`Splitter`] can parse it.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Structure {
+    Csv(CsvOptions),
+    JsonArray,
+}
+
 /// The inputs and options of one `produce` command.
 pub(super) struct Feed {
     pub(super) splitter: Splitter,
+    /// With one, `splitter` is that of lines, and only tells that the input is text.
+    pub(super) structure: Option<Structure>,
     pub(super) files: Vec<PathBuf>,
+    /// `--resume` or `--follow`.
+    pub(super) shipping: Option<Shipping>,
+    pub(super) has_commit_interval: bool,
     /// The topic of all records; `None` uses each record's own.
     pub(super) topic: Option<String>,
     pub(super) fixed: Fixed,
@@ -83,11 +97,22 @@ pub(super) struct Run<'a> {
     /// The number of records, blank lines and errors so far. It tags each record with its position in the input.
     pub(super) tag: u64,
     pub(super) sent: u64,
-    not_sent: u64,
+    pub(super) not_sent: u64,
     /// The number of records that end in `\r`.
     pub(super) returns: u64,
     /// Whether the current input has been reported as not being lines of text.
-    is_no_lines: bool,
+    pub(super) is_no_lines: bool,
+    /// The name of the current input, and whether what has been read from it cannot be read again.
+    pub(super) input_name: String,
+    pub(super) is_pipe: bool,
+    /// Whether the current input begins like a JSON array, although it is read as lines.
+    is_array: bool,
+    /// The state of the current input, with `--csv` and with `--json-array`.
+    pub(super) table: Option<Table>,
+    pub(super) expected: Expected,
+    /// Why a shipper has to repeat its transaction, and whether that would be in vain.
+    pub(super) setback: Option<String>,
+    pub(super) has_rejected_batch: bool,
     pub(super) has_warned_of_seconds: bool,
     pub(super) retentions: Retentions,
     /// The tags and the error of deferred blank lines without a key. They are errors only if a non-blank line follows.
@@ -108,9 +133,7 @@ impl Feed {
     ) -> anyhow::Result<Exit> {
         let _inside = runtime.enter();
         // Detect missing files before creating a topic. Opening a named pipe waits, so signals must still end the process.
-        let stdin = [PathBuf::from("-")];
-        let files = if self.files.is_empty() { &stdin[..] } else { &self.files };
-        let sources = files.iter().map(|path| Source::open(path)).collect::<anyhow::Result<Vec<_>>>()?;
+        let sources = self.sources()?;
         let clock = Arc::clone(&cluster.options().clock);
         let limit = SizeLimit::new(self, &options);
         let (mut producer, delivered) = Producer::start(cluster.clone(), options.clone())?;
@@ -139,15 +162,28 @@ impl Feed {
             not_sent: 0,
             returns: 0,
             is_no_lines: false,
+            input_name: String::new(),
+            is_pipe: false,
+            is_array: false,
+            table: None,
+            expected: Expected::default(),
+            setback: None,
+            has_rejected_batch: false,
             has_warned_of_seconds: false,
             retentions: Retentions::default(),
             blank_lines: None,
             now_ms: 0,
             open: TransactionState::default(),
         };
-        let outcome = run.all_inputs(sources);
-        let outcome = run.conclude(outcome);
-        run.finish(outcome)
+        run.send_all(sources)
+    }
+
+    fn sources(&self) -> anyhow::Result<Vec<Source>> {
+        match &self.files[..] {
+            _ if self.shipping.is_some() => Ok(Vec::new()),
+            [] => Ok(vec![Source::open("-".as_ref())?]),
+            files => files.iter().map(|path| Source::open(path)).collect(),
+        }
     }
 
     fn configure(&self, producer: &mut Producer, limit: &SizeLimit) {
@@ -192,6 +228,30 @@ async fn forward_deliveries(
 }
 
 impl Run<'_> {
+    fn send_all(&mut self, sources: Vec<Source>) -> anyhow::Result<Exit> {
+        if let Some(shipping) = &self.feed.shipping {
+            let outcome = self.ship(shipping);
+            self.warn_of_carriage_returns();
+            self.reporter.conclude(self.output);
+            self.advise_on_size();
+            return outcome.map(|outcome| self.exit_of_shipping(shipping, &outcome));
+        }
+        let outcome = self.all_inputs(sources);
+        let outcome = self.conclude(outcome);
+        self.finish(outcome)
+    }
+
+    /// A follower runs until it is stopped, so for it SIGTERM is the normal end.
+    fn exit_of_shipping(&self, shipping: &Shipping, outcome: &Outcome) -> Exit {
+        if self.interrupt.ends_input() && !(shipping.follows && self.interrupt.is_termination()) {
+            Exit::Interrupted
+        } else if outcome.has_lost_lines {
+            Exit::Damage
+        } else {
+            Exit::failed_if(outcome.has_failed || self.reporter.failed > 0)
+        }
+    }
+
     /// Waits for the acknowledgements and prints the summary.
     fn finish(&mut self, outcome: anyhow::Result<()>) -> anyhow::Result<Exit> {
         // Records read before an error are still sent.
@@ -230,13 +290,23 @@ impl Run<'_> {
                 self.announce_terminal(&source);
             }
             self.reporter.inputs.begin(self.tag, &source.name);
+            self.begin_named(&source.name);
             let bar = source.size.map(|size| self.output.progress_bytes(size, &source.name));
             if self.feed.decompresses {
                 source.decompress(bar.clone().unwrap_or_else(ProgressBar::hidden))?;
             }
             // The decompression counts the bytes of the file itself.
             let counted = bar.as_ref().filter(|_| !source.is_decompressed);
+            self.is_pipe = source.size.is_none();
+            let failed = self.not_sent;
             let outcome = self.input(&mut source, counted);
+            if self.is_array && self.not_sent > failed && (self.feed.is_json || self.feed.reads_json_values())
+            {
+                let name = &source.name;
+                self.output.error(format_args!(
+                    "{name} looks like one JSON array; '--json-array' sends its elements"
+                ));
+            }
             self.blank_lines = None;
             if let Some(bar) = bar {
                 bar.finish_and_clear();
@@ -254,13 +324,29 @@ impl Run<'_> {
         if self.feed.decompresses {
             check_format(&head).with_context(|| source.name.clone())?;
         }
-        if self.feed.splitter.reads_text() { reject_utf16(&source.name, &head) } else { Ok(()) }
+        let is_decoded = self.feed.structure.is_some() && ByteOrderMark::of(&head).is_some();
+        if self.feed.splitter.reads_text() && !is_decoded {
+            reject_utf16(&source.name, &head)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Forgets the state of the previous input.
+    pub(super) fn begin_named(&mut self, name: &str) {
+        name.clone_into(&mut self.input_name);
+        self.is_array = false;
+        self.table = None;
+        self.expected = Expected::default();
     }
 
     fn announce_terminal(&mut self, source: &Source) {
         if source.is_terminal {
-            let each =
-                if self.feed.splitter.terminator() == Some(b"\n") { ", one record per line" } else { "" };
+            let each = if self.feed.splitter.terminator() == Some(b"\n") && self.feed.structure.is_none() {
+                ", one record per line"
+            } else {
+                ""
+            };
             self.output.info(format_args!("waiting for input from the terminal{each}; Ctrl-D ends it"));
         }
     }
@@ -270,16 +356,14 @@ impl Run<'_> {
         self.interrupt.ends_input() || self.cannot_send()
     }
 
-    fn cannot_send(&self) -> bool {
-        let is_aborting =
-            self.feed.commits.is_some() && (self.reporter.failed > 0 || self.interrupt.is_set());
+    pub(super) fn cannot_send(&self) -> bool {
+        // A shipper cannot send a bad line later either, so it goes on.
+        let has_failed = match self.feed.shipping {
+            Some(_) => self.has_rejected_batch || self.setback.is_some(),
+            None => self.reporter.failed > 0,
+        };
+        let is_aborting = self.feed.commits.is_some() && (has_failed || self.interrupt.is_set());
         self.sent >= self.feed.count_max || is_aborting || self.reporter.has_halted()
-    }
-
-    /// Whether to leave the rest of the buffer unsent. What has left a pipe cannot be read again, so a signal does not
-    /// stop it, unless it would exceed `--rate`.
-    fn stops_taking(&self, source: &Source) -> bool {
-        if source.size.is_none() && self.pace.is_none() { self.cannot_send() } else { self.is_over() }
     }
 
     /// Sends one input.
@@ -303,9 +387,11 @@ impl Run<'_> {
                 break;
             }
             is_begun = is_begun || self.begin_input(source)?;
-            if is_begun && source.may_have_record(searched, self.feed.splitter.terminator()) {
-                self.now_ms = self.clock.now_ms();
-                let taken = self.take_all(source)?;
+            let terminator = self.feed.splitter.terminator().filter(|_| self.feed.structure.is_none());
+            if is_begun && source.may_have_record(searched, terminator) {
+                let (bytes, is_last) = source.bytes();
+                let taken = self.take_all(bytes, is_last)?;
+                source.consume(taken);
                 if let Some(bar) = bar {
                     bar.inc(taken as u64);
                 }
@@ -314,6 +400,19 @@ impl Run<'_> {
             self.report_deliveries()?;
             self.producer.send_lingering();
             self.end_if_due()?;
+        }
+        if self.is_pipe { self.end_joined_record(source) } else { Ok(()) }
+    }
+
+    /// With `--record-start`, sends the complete lines in the buffer without waiting for the next record.
+    fn end_joined_record(&mut self, source: &mut Source) -> anyhow::Result<()> {
+        let (bytes, _) = source.bytes();
+        let ending = self.feed.splitter.terminator().filter(|_| self.feed.splitter.joins_lines());
+        if let Some(length) =
+            ending.and_then(|ending| Some(memchr::memmem::rfind(bytes, ending)? + ending.len()))
+        {
+            let taken = self.take_all(&bytes[..length], true)?;
+            source.consume(taken);
         }
         Ok(())
     }
@@ -338,6 +437,12 @@ impl Run<'_> {
         let (bytes, is_last) = source.bytes();
         self.is_no_lines = false;
         if let Some(format) = Compressed::of(bytes).filter(|_| self.feed.splitter.terminator().is_some()) {
+            let Compressed { name, command } = format;
+            anyhow::ensure!(
+                self.feed.structure.is_none(),
+                "{} is compressed with {name}; use '--decompress' or '{command}', and save a workbook as CSV",
+                source.name
+            );
             self.is_no_lines = true;
             self.output.warn(format.warning(&source.name, source.is_decompressed));
             return Ok(true);
@@ -348,10 +453,19 @@ impl Run<'_> {
         if !is_last && ByteOrderMark::may_follow(bytes) {
             return Ok(false);
         }
+        let mark = ByteOrderMark::of(bytes);
+        if let Some((mark, decoder)) = mark.zip(mark.and_then(Utf16Decoder::new))
+            && self.feed.structure.is_some()
+        {
+            source.consume(mark.bytes().len());
+            return source.decode(decoder).map(|()| true).with_context(|| source.name.clone());
+        }
         if self.feed.splitter.reads_text() {
             let head = &bytes[..bytes.len().min(HEAD_BYTES)];
             reject_utf16(&source.name, head)?;
-            let ends_in_newline = self.feed.splitter.terminator().is_some_and(|end| end.ends_with(b"\n"));
+            self.is_array = self.feed.structure.is_none() && is_array(head);
+            let ends_in_newline = self.feed.structure.is_none()
+                && self.feed.splitter.terminator().is_some_and(|end| end.ends_with(b"\n"));
             let warning = not_text(&source.name, head)
                 .or_else(|| returns_only(&source.name, head).filter(|_| ends_in_newline));
             self.is_no_lines = warning.is_some();
@@ -359,112 +473,10 @@ impl Run<'_> {
                 self.output.warn(warning);
             }
         }
-        if ByteOrderMark::of(bytes) == Some(ByteOrderMark::Utf8) {
+        if mark == Some(ByteOrderMark::Utf8) {
             source.consume(ByteOrderMark::Utf8.bytes().len());
         }
         Ok(true)
-    }
-
-    /// Appends every complete record in the buffer. Returns the number of bytes consumed.
-    fn take_all(&mut self, source: &mut Source) -> anyhow::Result<usize> {
-        let (bytes, is_last) = source.bytes();
-        let counts_returns = self.feed.splitter.reads_lines() && !self.is_no_lines;
-        let mut at = 0;
-        let whole_is_empty = is_last && bytes.is_empty() && self.is_empty_file_a_record();
-        let plain = self.feed.plain_splitter();
-        let skips_blank_lines = self.feed.splitter.reads_text() && self.feed.reads_json_values();
-        while (at < bytes.len() || whole_is_empty) && !self.stops_taking(source) {
-            if let Some(delimited) = plain {
-                at += self.take_plain(delimited, &bytes[at..], counts_returns);
-                if at == bytes.len() || self.stops_taking(source) {
-                    break;
-                }
-            }
-            let rest = &bytes[at..];
-            match self.feed.splitter.take(rest, is_last) {
-                Take::Incomplete => break,
-                Take::Skip(taken) => {
-                    self.tag += 1;
-                    at += taken;
-                }
-                Take::Record(taken, _) if skips_blank_lines && rest[..taken].trim_ascii().is_empty() => {
-                    self.tag += 1;
-                    at += taken;
-                }
-                Take::Record(taken, mut record) => {
-                    self.keep_pace(taken)?;
-                    self.renew_if_idle()?;
-                    if self.stops_taking(source) {
-                        break;
-                    }
-                    self.reject_blank_lines();
-                    self.tag += 1;
-                    if counts_returns && record.value.as_deref().is_some_and(|value| value.ends_with(b"\r")) {
-                        self.returns += 1;
-                    }
-                    self.send(&mut record)?;
-                    if self.feed.is_tee {
-                        self.tee(&rest[..taken])?;
-                    }
-                    at += taken;
-                    if whole_is_empty {
-                        break;
-                    }
-                }
-                // A format string cannot parse blank lines, but they are allowed at the end of the input.
-                Take::Invalid(0, _) if self.feed.splitter.reads_text() && rest.trim_ascii().is_empty() => {
-                    at += if is_last { rest.len() } else { 0 };
-                    break;
-                }
-                Take::Invalid(taken, why) => {
-                    self.no_record(&rest[..taken], why);
-                    anyhow::ensure!(
-                        taken > 0,
-                        "{}: the input is malformed from this point; the rest was not sent",
-                        source.name
-                    );
-                    at += taken;
-                }
-            }
-        }
-        source.consume(at);
-        Ok(at)
-    }
-
-    fn tee(&mut self, input: &[u8]) -> std::io::Result<()> {
-        if self.output.is_terminal() && !self.feed.is_raw {
-            self.output.write_all(&escape_text(input))
-        } else {
-            self.output.write_all(input)
-        }
-    }
-
-    /// Handles malformed input. `piece` includes its delimiter.
-    fn no_record(&mut self, piece: &[u8], why: String) {
-        let line = self.feed.splitter.terminator().map(|end| piece.strip_suffix(end).unwrap_or(piece));
-        if !piece.is_empty() && line.is_some_and(|line| line.trim_ascii().is_empty()) {
-            self.tag += 1;
-            self.blank_lines.get_or_insert((self.tag..self.tag, why)).0.end += 1;
-            return;
-        }
-        self.reject_blank_lines();
-        self.tag += 1;
-        self.not_sent += 1;
-        self.reporter.unreadable(self.tag, &why, self.output);
-    }
-
-    /// Reports the deferred blank lines as errors, because more input followed them.
-    pub(super) fn reject_blank_lines(&mut self) {
-        let Some((tags, why)) = self.blank_lines.take() else { return };
-        for tag in tags {
-            self.not_sent += 1;
-            self.reporter.not_sent(tag, &why, self.output);
-        }
-    }
-
-    /// With `-D ''` an empty file is a record with an empty value.
-    fn is_empty_file_a_record(&self) -> bool {
-        matches!(self.feed.splitter, Splitter::Whole { .. })
     }
 
     /// Windows line endings are sent unchanged; warn in case that is unintended.
@@ -491,15 +503,17 @@ impl Run<'_> {
 
     /// Returns when the input is readable or the run is over. Open batches are sent once the input has been idle for
     /// `linger.ms`, or immediately if it is a terminal.
-    pub(super) fn wait_for_input(&mut self, source: &Source) -> anyhow::Result<()> {
+    pub(super) fn wait_for_input(&mut self, source: &mut Source) -> anyhow::Result<()> {
         match source.wait(&self.waker, Some(Duration::ZERO))? {
             Wake::Input => return Ok(()),
             Wake::Waker | Wake::Nothing => self.report_deliveries()?,
         }
         self.output.flush_all()?;
         let mut timeout = Some(if source.is_terminal { Duration::ZERO } else { self.linger });
+        let mut idle_at = self.feed.splitter.joins_lines().then(|| self.clock.elapsed() + RECORD_IDLE);
         while !self.is_over() {
-            let next_timeout = [timeout, self.due_in()].into_iter().flatten().min();
+            let idle_in = idle_at.map(|at| at.saturating_sub(self.clock.elapsed()));
+            let next_timeout = [timeout, self.due_in(), idle_in].into_iter().flatten().min();
             match source.wait(&self.waker, next_timeout)? {
                 Wake::Input => return Ok(()),
                 Wake::Waker => {
@@ -507,6 +521,9 @@ impl Run<'_> {
                     self.output.flush_all()?;
                 }
                 Wake::Nothing => {
+                    if idle_at.take_if(|at| *at <= self.clock.elapsed()).is_some() {
+                        self.end_joined_record(source)?;
+                    }
                     self.producer.send_open();
                     self.end_if_due()?;
                     timeout = None;
@@ -528,9 +545,26 @@ impl Run<'_> {
 
     pub(super) fn report_deliveries(&mut self) -> anyhow::Result<()> {
         while let Ok(delivery) = self.deliveries.try_recv() {
-            self.reporter.delivery(&delivery, self.clock.now_ms(), self.output)?;
+            self.report_delivery(&delivery)?;
         }
         Ok(())
+    }
+
+    fn report_delivery(&mut self, delivery: &Delivery) -> std::io::Result<()> {
+        if self.feed.shipping.is_some() {
+            match &delivery.outcome {
+                // The commit fails if a position does.
+                _ if *delivery.topic == *POSITIONS_TOPIC => return Ok(()),
+                Err(error) if is_transient(error) => {
+                    self.setback.get_or_insert_with(|| error.to_string());
+                    self.reporter.delivered += delivery.tags.len() as u64;
+                    return Ok(());
+                }
+                Err(_) => self.has_rejected_batch = true,
+                Ok(_) => {}
+            }
+        }
+        self.reporter.delivery(delivery, self.clock.now_ms(), self.output)
     }
 
     /// The number of records that have yet to be reported as delivered or failed.
@@ -553,7 +587,7 @@ impl Run<'_> {
         // After a flush, every delivery report has been sent, but some may still be in the forwarding task.
         while !is_abandoned && self.unacknowledged() > 0 {
             match self.deliveries.recv() {
-                Ok(delivery) => self.reporter.delivery(&delivery, self.clock.now_ms(), self.output)?,
+                Ok(delivery) => self.report_delivery(&delivery)?,
                 Err(_) => break,
             }
         }

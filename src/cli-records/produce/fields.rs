@@ -2,12 +2,14 @@
 
 use std::borrow::Cow;
 
-use klamm_cli_base::exit::usage;
+use jiff::Timestamp;
+use jiff::fmt::{rfc2822, strtime};
 use klamm_cli_base::format::InputRecord;
 use klamm_query::{Query, QueryError};
 use klamm_types::parse_time;
 
 use super::record::Fixed;
+use crate::read::flags::compile_query;
 
 /// The longest part of a field that an error quotes.
 const QUOTED_CHARS_MAX: usize = 60;
@@ -37,14 +39,9 @@ pub(super) enum FieldError {
 impl Field {
     fn new(flag: &str, text: &str, as_json: bool) -> anyhow::Result<Self> {
         let given = format!("{flag} {text}");
-        let is_name =
-            text.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '.')) && !text.starts_with('.');
-        let hint = if is_name { format!("; a field begins with a dot: .{text}") } else { String::new() };
-        let compile =
-            |text: &str| Query::compile(text).map_err(|why| usage(format!("'{given}': {why}{hint}")));
-        let mut query = compile(text)?;
+        let mut query = compile_query(flag, text)?;
         if as_json {
-            query = compile(&format!("first({text}\n) | values | tojson"))?;
+            query = compile_query(flag, &format!("first({text}\n) | values | tojson"))?;
         }
         Ok(Self { given, query })
     }
@@ -118,8 +115,8 @@ impl Fields {
 fn not_a_time(field: &Field, text: &str) -> FieldError {
     let start: String = text.chars().take(QUOTED_CHARS_MAX).collect();
     FieldError::OfRecord(format!(
-        "'{}': {start:?} is not a time since 1970; expected ISO 8601, or a number of seconds, milliseconds, \
-         microseconds or nanoseconds",
+        "'{}': {start:?} is not a time since 1970; expected ISO 8601, RFC 2822, or a number of seconds, \
+         milliseconds, microseconds or nanoseconds",
         field.given
     ))
 }
@@ -136,10 +133,35 @@ fn time_ms(text: &str) -> Option<i64> {
         _ => match text.parse::<f64>() {
             // With an exponent. Printing gives plain digits.
             Ok(number) if number.is_finite() && number.is_sign_positive() => time_ms(&number.to_string()),
-            _ => text.get(..4).filter(|year| is_digits(year)).and_then(|_| parse_time(text, 0).ok()),
+            _ => {
+                let iso = text.get(..4).filter(|year| is_digits(year)).and_then(|_| parse_time(text, 0).ok());
+                iso.or_else(|| exported_time_ms(text))
+            }
         },
     };
     time_ms.filter(|time_ms| *time_ms >= 0)
+}
+
+/// The spellings of databases, mail, web servers and `date`. One whose day and month could be swapped is not among them.
+fn exported_time_ms(text: &str) -> Option<i64> {
+    const FORMATS: [&str; 6] =
+        ["%F %T%.f", "%FT%T%.f", "%F %R", "%Y/%m/%d %T%.f", "%d/%b/%Y:%T", "%a %b %e %T %Y"];
+    if let Ok(time) = rfc2822::DateTimeParser::new().parse_timestamp(text) {
+        return Some(time.as_millisecond());
+    }
+    let mut words: Vec<&str> = text.split_whitespace().collect();
+    let is_offset = |word: &&str| word.starts_with(['+', '-']);
+    let is_utc = |word: &&str| matches!(*word, "UTC" | "GMT" | "Z");
+    let zone = words.iter().position(is_offset).or_else(|| words.iter().position(is_utc));
+    let offset = zone.map(|at| words.remove(at)).filter(is_offset);
+    // Go prints the zone's name after its offset.
+    if offset.is_some() && words.last().is_some_and(|word| word.bytes().all(|byte| byte.is_ascii_uppercase()))
+    {
+        words.pop();
+    }
+    let rest = words.join(" ").replace(',', ".");
+    let local = FORMATS.iter().find_map(|format| strtime::parse(format, &rest).ok()?.to_datetime().ok())?;
+    format!("{local}{}", offset.unwrap_or("Z")).parse().ok().map(Timestamp::as_millisecond)
 }
 
 /// The number of digits tells the unit, which is right for all times from 1973 to 2286.
@@ -170,10 +192,23 @@ mod tests {
             "2023-11-14T22:13:20.25Z",
             "2023-11-14T23:13:20.250+01:00",
             "2023-11-14 22:13:20,250",
+            "2023-11-14 23:13:20.25 +0100",
+            "2023-11-14 23:13:20.25 +0100 CET",
+            "2023-11-14 17:13:20.250 -05:00",
+            "2023-11-14 22:13:20.250 UTC",
         ] {
             assert_eq!(time_ms(text), Some(1_700_000_000_250), "{text}");
         }
-        for text in ["1700000000", "20231114221320"] {
+        for text in [
+            "1700000000",
+            "20231114221320",
+            "Tue, 14 Nov 2023 23:13:20 +0100",
+            "Tue, 14 Nov 2023 22:13:20 GMT",
+            "14/Nov/2023:23:13:20 +0100",
+            "Tue Nov 14 22:13:20 UTC 2023",
+            "Tue Nov 14 23:13:20 2023 +0100",
+            "2023/11/14 22:13:20",
+        ] {
             assert_eq!(time_ms(text), Some(1_700_000_000_000), "{text}");
         }
         assert_eq!([time_ms("0"), time_ms("2000")], [Some(0), Some(2_000_000)]);
@@ -195,6 +230,8 @@ mod tests {
             "true",
             "[1]",
             "größe",
+            "01/02/2023 10:00:00",
+            "2023-11-14 22:13:20 CST",
         ] {
             assert_eq!(time_ms(text), None, "{text}");
         }

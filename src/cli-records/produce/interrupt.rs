@@ -23,11 +23,14 @@ pub(super) struct Interrupt {
     count: AtomicUsize,
     /// Stop reading, but commit what has been read.
     ends_input: AtomicBool,
+    /// Whether the last signal was SIGTERM or SIGHUP.
+    is_termination: AtomicBool,
     notify: Notify,
 }
 
 impl Interrupt {
     /// Handles SIGINT, SIGTERM and SIGHUP alike, except that with `--commit-every` the latter two commit the last part.
+    /// A shipper commits after all three.
     pub(super) fn listen(
         runtime: &Runtime,
         waker: &Arc<Waker>,
@@ -41,6 +44,7 @@ impl Interrupt {
         let waker = Arc::clone(waker);
         let clock = Arc::clone(clock);
         let has_parts = commits.is_some_and(|commits| commits.every.is_some());
+        let ships = commits.is_some_and(|commits| commits.ships);
         runtime.spawn(async move {
             let mut first_at = None;
             loop {
@@ -51,7 +55,10 @@ impl Interrupt {
                     continue;
                 }
                 first_at.get_or_insert(now);
-                if !(is_termination && has_parts) || listening.ends_input.swap(true, Ordering::Relaxed) {
+                listening.is_termination.store(is_termination, Ordering::Relaxed);
+                if !(ships || is_termination && has_parts)
+                    || listening.ends_input.swap(true, Ordering::Relaxed)
+                {
                     listening.count.fetch_add(1, Ordering::Relaxed);
                 }
                 listening.notify.notify_one();
@@ -68,6 +75,17 @@ impl Interrupt {
     /// Whether to stop reading.
     pub(super) fn ends_input(&self) -> bool {
         self.is_set() || self.ends_input.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn is_termination(&self) -> bool {
+        self.is_termination.load(Ordering::Relaxed)
+    }
+
+    /// Resolves once reading is to stop.
+    pub(super) async fn ended(&self) {
+        while !self.ends_input() {
+            self.notify.notified().await;
+        }
     }
 
     /// Resolves once a signal that has already arrived is counted.

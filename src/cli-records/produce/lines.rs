@@ -6,6 +6,7 @@ use klamm_cli_base::format::input::{Delimited, Splitter};
 use klamm_client::NewRecord;
 
 use super::feed::{Feed, Run};
+use super::transaction::CommitInterval;
 
 impl Feed {
     /// The splitter, if no option has work to do for each record.
@@ -14,7 +15,9 @@ impl Feed {
         let is_plain = !self.is_tee
             && !self.reads_json_values()
             && self.rate.is_none()
-            && self.commits.is_none()
+            && self
+                .commits
+                .is_none_or(|it| it.ships && !matches!(it.every, Some(CommitInterval::Records(_))))
             && self.fixed.headers.is_empty()
             && self.fixed.due.is_none();
         is_plain.then_some(delimited)
@@ -23,10 +26,16 @@ impl Feed {
 
 impl Run<'_> {
     /// Appends the leading records of `bytes`, and returns the number of bytes consumed.
-    pub(super) fn take_plain(&mut self, delimited: &Delimited, bytes: &[u8], counts_returns: bool) -> usize {
+    pub(super) fn take_plain(
+        &mut self,
+        delimited: &Delimited,
+        bytes: &[u8],
+        counts_returns: bool,
+    ) -> anyhow::Result<usize> {
         let (Some(topic), Some(ends), None) = (self.topic, delimited.ends(bytes), &self.blank_lines) else {
-            return 0;
+            return Ok(0);
         };
+        self.renew_if_idle()?;
         let fixed = &self.feed.fixed;
         let partition = fixed.partition;
         let timestamp_ms = fixed.timestamp_ms.unwrap_or(self.now_ms);
@@ -49,9 +58,10 @@ impl Run<'_> {
         }
         if count > 0 {
             self.check_age(topic, timestamp_ms, self.tag + 1);
+            self.add_to_transaction(count)?;
         }
         self.tag += count;
         self.sent += count;
-        at
+        Ok(at)
     }
 }

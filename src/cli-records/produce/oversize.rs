@@ -5,7 +5,7 @@ use klamm_cli_base::format::input::{Resume, Splitter};
 use klamm_client::ProducerOptions;
 use klamm_client::admin::ConfigResource;
 
-use super::feed::{Feed, Run};
+use super::feed::{Feed, Run, Structure};
 use super::source::Source;
 
 /// The allowance for delimiters, numbers and field names in the input of one record.
@@ -29,8 +29,10 @@ pub(super) struct SizeLimit {
 
 impl SizeLimit {
     pub(super) fn new(feed: &Feed, options: &ProducerOptions) -> Self {
-        let is_copy = !matches!(feed.splitter, Splitter::Delimited(_) | Splitter::Whole { .. });
-        let is_encoded = is_copy || feed.encoders.0.is_some() || feed.encoders.1.is_some();
+        let is_copy =
+            !matches!(feed.splitter, Splitter::Delimited(_) | Splitter::Joined(_) | Splitter::Whole { .. });
+        let is_indented = matches!(feed.structure, Some(Structure::JsonArray));
+        let is_encoded = is_copy || is_indented || feed.encoders.0.is_some() || feed.encoders.1.is_some();
         Self {
             record_bytes: options.request_bytes_max,
             expansion: if is_encoded { EXPANSION_MAX } else { 1 },
@@ -57,22 +59,32 @@ impl Run<'_> {
             self.limit.record_bytes = taken;
             return Ok(());
         }
-        self.reject_blank_lines();
-        self.tag += 1;
-        let (length, is_whole) = self.skip_record(source)?;
-        let setting = if self.limit.follows_topic { "max.message.bytes" } else { "max.request.size" };
-        self.reject(&format!(
-            "the record is too large: {}{length} bytes, and the limit is {} ({setting})",
-            if is_whole { "" } else { "more than " },
-            self.limit.record_bytes
-        ));
-        self.reporter.note_oversize(topic.as_deref().unwrap_or("TOPIC"), length);
+        let (length, is_whole) = match self.feed.structure {
+            Some(_) => (source.bytes().0.len(), false),
+            None => self.skip_record(source)?,
+        };
+        self.reject_too_large(length, is_whole, topic.as_deref());
         anyhow::ensure!(
             is_whole || self.is_over(),
             "{}: cannot find the start of the next record; the rest was not sent",
             source.name
         );
         Ok(())
+    }
+
+    /// Reports a record whose input has `length` bytes, or more unless that `is_whole`.
+    pub(super) fn reject_too_large(&mut self, length: usize, is_whole: bool, topic: Option<&str>) {
+        self.reject_blank_lines();
+        self.tag += 1;
+        let setting = if self.limit.follows_topic { "max.message.bytes" } else { "max.request.size" };
+        let is_csv = matches!(self.feed.structure, Some(Structure::Csv(_)));
+        self.reject(&format!(
+            "the record is too large: {}{length} bytes, and the limit is {} ({setting}){}",
+            if is_whole { "" } else { "more than " },
+            self.limit.record_bytes,
+            if is_csv { "; perhaps a quote is never closed" } else { "" }
+        ));
+        self.reporter.note_oversize(topic.or(self.feed.topic.as_deref()).unwrap_or("TOPIC"), length);
     }
 
     /// Consumes the first record. Returns its length and whether its end was found.

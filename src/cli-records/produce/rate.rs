@@ -65,6 +65,7 @@ impl Run<'_> {
     /// Returns when a record of `input_bytes` is due, or the run is over.
     pub(super) fn keep_pace(&mut self, input_bytes: usize) -> anyhow::Result<()> {
         let Some(pace) = &mut self.pace else { return Ok(()) };
+        let before = pace.next_at;
         let due = pace.schedule(input_bytes, self.clock.elapsed());
         while let Some(left) = due.checked_sub(self.clock.elapsed()).filter(|_| !self.is_over()) {
             if left >= self.linger {
@@ -77,6 +78,11 @@ impl Run<'_> {
             self.report_deliveries()?;
             self.end_if_due()?;
             self.now_ms = self.clock.now_ms();
+            // The record is left to the next transaction, and keeps its turn.
+            if let Some(pace) = self.pace.as_mut().filter(|_| self.open.is_due) {
+                pace.next_at = before;
+                break;
+            }
         }
         Ok(())
     }

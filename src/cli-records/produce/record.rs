@@ -100,7 +100,7 @@ impl Run<'_> {
             Ok(()) => {
                 self.sent += 1;
                 self.check_age(topic, new.timestamp_ms, self.tag);
-                self.add_to_transaction()?;
+                self.add_to_transaction(1)?;
             }
             Err(error) => {
                 if let AppendError::TooLarge { size, .. } = error {

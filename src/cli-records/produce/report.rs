@@ -16,7 +16,7 @@ use klamm_types::plural;
 use parking_lot::Mutex;
 
 use super::extent::Extent;
-use super::feed::Feed;
+use super::feed::{Feed, Structure};
 use crate::audit_tally::Tally;
 
 /// Further errors are only counted.
@@ -25,19 +25,38 @@ const PRINTED_ERRORS_MAX: u64 = 20;
 /// Maps record tags to input names and line numbers.
 #[derive(Debug, Default)]
 pub(super) struct InputNames {
-    /// The tag before the first record of each input, and its name.
-    inputs: Vec<(u64, String)>,
+    inputs: Vec<InputName>,
+}
+
+#[derive(Debug)]
+struct InputName {
+    name: String,
+    /// The tag before its first record.
+    before: u64,
+    /// The number of lines in the file before that record.
+    skipped: u64,
 }
 
 impl InputNames {
     pub(super) fn begin(&mut self, before: u64, name: &str) {
-        self.inputs.push((before, name.to_owned()));
+        self.resume(before, name, 0);
+    }
+
+    /// Like [`Self::begin`], for a file that is read from after line `skipped`.
+    pub(super) fn resume(&mut self, before: u64, name: &str, skipped: u64) {
+        self.inputs.pop_if(|last| last.before == before);
+        self.inputs.push(InputName { name: name.to_owned(), before, skipped });
+    }
+
+    /// Forgets the inputs so far.
+    pub(super) fn clear(&mut self) {
+        self.inputs.clear();
     }
 
     /// The name of a record's input, and its number in that input.
     pub(super) fn find(&self, tag: u64) -> Option<(&str, u64)> {
-        let (before, name) = self.inputs.iter().rev().find(|(before, _)| tag > *before)?;
-        Some((name, tag - before))
+        let input = self.inputs.iter().rev().find(|input| tag > input.before)?;
+        Some((&input.name, input.skipped + tag - input.before))
     }
 
     /// `stdin:3`.
@@ -98,7 +117,11 @@ impl Reporter {
             is_json: feed.is_json,
             is_holding: feed.commits.is_some(),
             awaits_record: feed.is_json,
-            unit: if feed.splitter.reads_text() { "line" } else { "record" },
+            unit: match feed.structure {
+                Some(Structure::JsonArray) => "element",
+                _ if feed.splitter.reads_text() => "line",
+                _ => "record",
+            },
             client,
             tally,
             ..Self::default()
@@ -244,7 +267,7 @@ impl Reporter {
 
     /// `a.gz, after line 7`: the current input, whose last record so far has `tag`.
     pub(super) fn position(&self, input: &str, tag: u64) -> String {
-        match self.inputs.inputs.last().map_or(0, |(before, _)| tag - before) {
+        match self.inputs.inputs.last().map_or(0, |last| last.skipped + tag - last.before) {
             0 => input.to_owned(),
             number => format!("{input}, after {} {number}", self.unit),
         }

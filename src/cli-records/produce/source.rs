@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use indicatif::ProgressBar;
+use klamm_cli_base::text_file::Utf16Decoder;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
@@ -31,6 +32,7 @@ pub(super) struct Source {
     pub(super) is_decompressed: bool,
     /// Writes to `file`, until that has ended.
     decompression: Option<Decompression>,
+    utf16: Option<Utf16Decoder>,
     buffer: Vec<u8>,
     start: usize,
     end: usize,
@@ -47,6 +49,10 @@ impl Source {
         } else {
             File::open(path).with_context(|| name.clone())?
         };
+        Self::of_file(name, file)
+    }
+
+    pub(super) fn of_file(name: String, file: File) -> anyhow::Result<Self> {
         let metadata = file.metadata().with_context(|| name.clone())?;
         anyhow::ensure!(!metadata.is_dir(), "{name} is a directory; name the files in it");
         Ok(Self {
@@ -56,6 +62,7 @@ impl Source {
             file,
             is_decompressed: false,
             decompression: None,
+            utf16: None,
             buffer: vec![0; BLOCK_BYTES],
             start: 0,
             end: 0,
@@ -74,6 +81,21 @@ impl Source {
         self.decompression = Some(decompression);
         self.is_decompressed = true;
         self.size = None;
+        Ok(())
+    }
+
+    /// Makes the unconsumed bytes and all later ones UTF-8.
+    pub(super) fn decode(&mut self, decoder: Utf16Decoder) -> io::Result<()> {
+        self.utf16 = Some(decoder);
+        self.decode_from(self.start)
+    }
+
+    fn decode_from(&mut self, start: usize) -> io::Result<()> {
+        let Some(decoder) = &mut self.utf16 else { return Ok(()) };
+        let text = decoder.decode(&self.buffer[start..self.end], self.is_at_end).map_err(io::Error::other)?;
+        self.end = start + text.len();
+        self.buffer.resize(self.buffer.len().max(self.end), 0);
+        self.buffer[start..self.end].copy_from_slice(text.as_bytes());
         Ok(())
     }
 
@@ -164,6 +186,7 @@ impl Source {
         }
         self.end += count;
         self.is_at_end = count == 0;
+        self.decode_from(self.end - count)?;
         Ok(true)
     }
 }

@@ -61,11 +61,15 @@ pub(super) struct TransactionOptions {
     pub(super) delivery_timeout: Duration,
     /// `--timeout`, if given. It limits the wait for the first transaction.
     pub(super) begin_timeout: Option<Duration>,
+    /// A shipper commits by itself, because it first has to write its positions.
+    pub(super) ships: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct TransactionState {
     is_open: bool,
+    /// Tells a shipper to commit.
+    pub(super) is_due: bool,
     /// When the first record of the current transaction was appended.
     since: Option<Duration>,
     records: u64,
@@ -94,7 +98,8 @@ impl Run<'_> {
                     biased;
                     begun = self.producer.begin() => Ok(begun),
                     () = full_disk(&self.cluster), if is_directory => Err(anyhow!(DISK_FULL)),
-                    () = self.interrupt.reached(1), if self.open.committed == 0 => Err(Exit::Interrupted.into()),
+                    () = self.interrupt.reached(1), if self.open.committed == 0 && !commits.ships => Err(Exit::Interrupted.into()),
+                    () = self.interrupt.ended(), if commits.ships => Err(Exit::Interrupted.into()),
                     () = self.clock.wait(timeout), if limit.is_some() => Err(anyhow!(
                         "the transaction coordinator has not begun a transaction within {} (--timeout); check the \
                          cluster with 'klamm check'",
@@ -104,6 +109,7 @@ impl Run<'_> {
             })?;
             begun.map_err(|error| self.explain(error))?;
             self.open.is_open = true;
+            self.open.is_due = false;
             self.open.since = None;
             self.open.records = 0;
             self.open.begun_ms = self.clock.now_ms();
@@ -144,11 +150,11 @@ impl Run<'_> {
         renewed.map_err(|error| self.explain(error))
     }
 
-    /// Counts a record, and commits if it completes a `--commit-every` part.
-    pub(super) fn add_to_transaction(&mut self) -> anyhow::Result<()> {
+    /// Counts records, and commits if they complete a `--commit-every` part.
+    pub(super) fn add_to_transaction(&mut self, count: u64) -> anyhow::Result<()> {
         let Some(commits) = self.feed.commits else { return Ok(()) };
         self.open.since.get_or_insert_with(|| self.clock.elapsed());
-        self.open.records += 1;
+        self.open.records += count;
         match commits.every {
             Some(CommitInterval::Records(count)) if self.open.records >= count => self.commit_part(),
             _ => Ok(()),
@@ -180,6 +186,10 @@ impl Run<'_> {
     }
 
     fn commit_part(&mut self) -> anyhow::Result<()> {
+        if self.feed.shipping.is_some() {
+            self.open.is_due = true;
+            return Ok(());
+        }
         self.commit()?;
         if self.open.is_open { Ok(()) } else { self.begin() }
     }
@@ -206,17 +216,40 @@ impl Run<'_> {
         if !self.open.is_open {
             return outcome;
         }
+        let aborted = self.abort();
+        self.report_abort(aborted);
+        outcome
+    }
+
+    /// Aborts a shipper's transaction, after `committed` records. The next one fences whoever has the id.
+    pub(super) fn abort_part(&mut self, committed: u64) {
+        if self.open.is_open {
+            self.abort();
+        }
+        if !self.interrupt.is_set() {
+            // The reports of its records must not count for the next one. An error of stdout shows again.
+            let _ = self.flush();
+        }
         self.reporter.forget();
-        let aborted = self.runtime.block_on(async {
+        self.reporter.delivered =
+            self.reporter.delivered.saturating_sub(self.sent - committed).max(committed);
+        self.sent = committed;
+        self.setback = None;
+        self.open = TransactionState::default();
+        self.producer.take_over();
+    }
+
+    /// Returns whether the transaction has certainly ended.
+    fn abort(&mut self) -> bool {
+        self.reporter.forget();
+        self.runtime.block_on(async {
             tokio::select! {
                 // If this producer was fenced, the transaction has already been aborted.
                 aborted = self.producer.abort() => matches!(aborted, Ok(()) | Err(TransactionError::Fenced { .. })),
                 () = self.interrupt.reached(2) => false,
                 () = self.clock.wait(ABORT_TIMEOUT), if self.reporter.has_halted() => false,
             }
-        });
-        self.report_abort(aborted);
-        outcome
+        })
     }
 
     fn report_abort(&mut self, is_certain: bool) {
@@ -241,7 +274,9 @@ impl Run<'_> {
         let Some(commits) = self.feed.commits else { return error.into() };
         let age = self.open.since.map_or(Duration::ZERO, |since| self.clock.elapsed().saturating_sub(since));
         match error {
-            TransactionError::Fenced { .. } if age >= commits.timeout => timed_out(commits.timeout),
+            TransactionError::Fenced { .. } if age >= commits.timeout && !commits.ships => {
+                timed_out(commits.timeout)
+            }
             TransactionError::Rejected(error)
                 if error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed) =>
             {

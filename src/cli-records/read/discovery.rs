@@ -31,16 +31,13 @@ pub(crate) struct Requested {
     /// A topic can be named several times.
     pub(crate) named: BTreeMap<TopicName, Vec<Ranges>>,
     pub(crate) pattern: Option<Regex>,
+    /// As they were given.
+    pub(crate) pattern_texts: Vec<String>,
     /// The partitions of the topics that match the pattern.
     pub(crate) pattern_ranges: Ranges,
 }
 
 impl Requested {
-    pub(crate) fn topics(topics: &[TopicName], ranges: &[(i32, i32)]) -> Self {
-        let named = topics.iter().map(|topic| (topic.clone(), vec![ranges.to_vec()])).collect();
-        Self { named, pattern: None, pattern_ranges: Ranges::new() }
-    }
-
     pub(crate) fn names(&self) -> Vec<&str> {
         self.named.keys().map(TopicName::as_str).collect()
     }

@@ -1,4 +1,6 @@
-//! The flags that select and format records, which `consume`, `tail` and `get` share, and the sink that they set up.
+//! The flags that select and format records, which the reading commands share, and the sink that they set up.
+
+use std::io::Write as _;
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, usage};
@@ -6,43 +8,67 @@ use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::output::OutputFormat;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::{Conditions, Filter, Renderer, Selection};
+use klamm_cli_base::render::{Conditions, CsvTable, Filter, Renderer, Selection};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{self, DecodingArgs, RegistryArgs};
 use klamm_client::{ClientConfig, IsolationLevel};
+use klamm_query::Query;
 
 use super::decoding::Decoder;
 use super::sink::Sink;
 
-#[derive(Debug, clap::Args)]
+pub(crate) const SELECTION_HEADING: &str = "Selection";
+pub(crate) const OUTPUT_HEADING: &str = "Output";
+
+const OTHER_FORMATS: [&str; 6] = ["format", "delimiter", "key_delimiter", "null", "json", "json_values"];
+
+#[derive(Debug, Default, clap::Args)]
 pub(crate) struct FormatFlags {
-    /// Print records using a format string; 'json' is the same as --json
-    #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json")]
+    /// Print records using a format string. 'json' is the same as --json
+    #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json", help_heading = OUTPUT_HEADING)]
     format: Option<String>,
 
-    /// The delimiter to print after each record; may be empty. Escapes: \n \t \r \0 \xNN
-    #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"])]
+    /// The delimiter to print after each record. It may be empty. Escapes: \n \t \r \0 \xNN
+    #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"],
+          help_heading = OUTPUT_HEADING)]
     delimiter: String,
 
     /// Print the key first, followed by this delimiter
-    #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json"])]
+    #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json"],
+          help_heading = OUTPUT_HEADING)]
     key_delimiter: Option<String>,
 
     /// Print NULL for a null key or value
-    #[arg(short = 'Z', long)]
+    #[arg(short = 'Z', long, hide_short_help = true, help_heading = OUTPUT_HEADING)]
     null: bool,
 
-    /// Print one JSON object per line; bytes that are not UTF-8 are base64-encoded
-    #[arg(long, short_alias = 'J')]
+    /// Print one JSON object per line. Bytes that are not UTF-8 are base64-encoded
+    #[arg(long, short_alias = 'J', help_heading = OUTPUT_HEADING)]
     json: bool,
 
-    /// Like --json, but print a value that is a JSON object, array, number or boolean as JSON instead of as a string.
-    /// 'klamm produce --json' reads it back
-    #[arg(long, conflicts_with_all = ["format", "delimiter", "key_delimiter"])]
+    /// Like --json, with JSON values as JSON. That applies to objects, arrays, numbers and booleans, which --json prints
+    /// as strings. 'klamm produce --json' reads it back
+    #[arg(long, conflicts_with_all = ["format", "delimiter", "key_delimiter"], help_heading = OUTPUT_HEADING)]
     json_values: bool,
 
-    /// Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes
-    #[arg(long)]
+    /// Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as
+    /// compact JSON. The variables are those of --where
+    #[arg(long, value_name = "PROGRAM", allow_hyphen_values = true, conflicts_with_all = OTHER_FORMATS,
+          conflicts_with_all = ["csv", "columns"], help_heading = OUTPUT_HEADING)]
+    jq: Option<String>,
+
+    /// Print JSON objects as CSV, with a header row. The columns are the fields of the first record. Text that a
+    /// spreadsheet would run as a formula gets an apostrophe, which 'klamm produce --csv' removes
+    #[arg(long, conflicts_with_all = OTHER_FORMATS, help_heading = OUTPUT_HEADING)]
+    csv: bool,
+
+    /// Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key
+    #[arg(long, value_name = "LIST", conflicts_with_all = OTHER_FORMATS, help_heading = OUTPUT_HEADING)]
+    columns: Option<String>,
+
+    /// Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive
+    /// the exact bytes
+    #[arg(long, hide_short_help = true, help_heading = OUTPUT_HEADING)]
     raw: bool,
 
     #[command(flatten)]
@@ -51,23 +77,48 @@ pub(crate) struct FormatFlags {
 
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct FilterFlags {
-    /// Print only records that match [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If
-    /// repeated, all patterns must match
-    #[arg(long, value_name = "PATTERN")]
+    /// Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is
+    /// matched by default. If repeated, all patterns must match
+    #[arg(long, value_name = "PATTERN", help_heading = SELECTION_HEADING)]
     grep: Vec<String>,
 
-    /// Print only records that satisfy this jq condition, such as .amount > 100 and .country == "DE". Its input is the
-    /// value, which must be JSON or decoded by --schemas; $key, $topic, $offset, $timestamp and $headers are also
-    /// available. If repeated, all conditions must be true
-    #[arg(long = "where", value_name = "CONDITION")]
+    /// Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the
+    /// value, which must be JSON or decoded by --schemas; $key, $topic, $partition, $offset, $timestamp and $headers are
+    /// also available. If repeated, all conditions must be true
+    #[arg(long = "where", value_name = "CONDITION", help_heading = SELECTION_HEADING)]
     conditions: Vec<String>,
+}
+
+/// Compiles the jq expression of a flag that names a field.
+pub(crate) fn compile_query(flag: &str, text: &str) -> anyhow::Result<Query> {
+    let is_name = text.starts_with(char::is_alphabetic)
+        && text.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '.'));
+    let hint = if is_name { format!("; a field begins with a dot: .{text}") } else { String::new() };
+    Query::compile(text).map_err(|why| usage(format!("'{flag} {text}': {why}{hint}")))
 }
 
 impl FormatFlags {
     /// Whether the user has left the format to the command.
     pub(crate) fn is_default(&self) -> bool {
         let is_delimited = self.delimiter != "\\n" || self.key_delimiter.is_some();
-        !(self.format.is_some() || self.json || self.json_values || is_delimited || self.null || self.raw)
+        let is_json = self.json || self.json_values;
+        !(self.format.is_some() || is_json || is_delimited || self.null || self.raw || self.reads_json())
+    }
+
+    fn reads_json(&self) -> bool {
+        self.jq.is_some() || self.csv || self.columns.is_some()
+    }
+
+    fn renderer(&self, is_terminal: bool, selection: Selection) -> anyhow::Result<Renderer> {
+        let escapes = is_terminal && !self.raw;
+        if let Some(program) = &self.jq {
+            return Ok(Renderer::of_program(compile_query("--jq", program)?, escapes, selection));
+        }
+        if self.reads_json() {
+            return Ok(Renderer::of_table(CsvTable::new(self.columns.as_deref())?, escapes, selection));
+        }
+        let format = self.compile()?;
+        Ok(Renderer::new(if escapes { format.for_terminal() } else { format }, selection))
     }
 
     fn compile(&self) -> anyhow::Result<RecordFormat> {
@@ -89,7 +140,7 @@ impl FilterFlags {
     fn compile(&self) -> anyhow::Result<Selection> {
         let filters = self.grep.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
         let filters = filters.map_err(|error| usage(format!("'--grep': {error}")))?;
-        Ok(Selection { key: None, filters, conditions: Conditions::compile(&self.conditions)? })
+        Ok(Selection { filters, conditions: Conditions::compile(&self.conditions)?, ..Selection::default() })
     }
 }
 
@@ -103,15 +154,15 @@ pub(crate) struct Setup<'a> {
     pub(crate) is_uncommitted: bool,
     /// A person reads the output, so records are decoded if possible, and shown as they are otherwise.
     pub(crate) is_for_people: bool,
+    /// The command itself runs a query on the values.
+    pub(crate) reads_json: bool,
 }
 
 impl Setup<'_> {
     /// Compiles the format and the filters, which needs no cluster.
     pub(crate) fn sink(&self, is_terminal: bool) -> anyhow::Result<Sink> {
-        let format = self.format.compile()?;
-        let format = if is_terminal && !self.format.raw { format.for_terminal() } else { format };
-        let mut sink =
-            Sink::new(Renderer::new(format, self.filters.compile()?), self.count.unwrap_or(u64::MAX));
+        let renderer = self.format.renderer(is_terminal, self.filters.compile()?)?;
+        let mut sink = Sink::new(renderer, self.count.unwrap_or(u64::MAX));
         sink.is_lenient = self.is_for_people;
         Ok(sink)
     }
@@ -131,8 +182,10 @@ impl Setup<'_> {
         let registry_runtime = Runtime::new(1)?;
         sink.decoder = self.decoder(&config, &registry_runtime, output)?;
         let outcome = work(config, &mut sink, output);
-        sink.renderer.selection.conditions.report(output);
-        outcome.map(|exit| if exit == Exit::Done { Exit::failed_if(sink.has_skipped) } else { exit })
+        sink.report(output);
+        let exit = outcome?;
+        output.write_all(&sink.renderer.remaining_output())?;
+        Ok(if exit == Exit::Done { Exit::failed_if(sink.skipped > 0) } else { exit })
     }
 
     /// A decoder for the registry that the user names or the brokers advertise, if the output has a use for one.
@@ -143,7 +196,8 @@ impl Setup<'_> {
         output: &mut Output,
     ) -> anyhow::Result<Option<Decoder>> {
         let has_conditions = !self.filters.conditions.is_empty();
-        let is_useful = self.is_for_people || has_conditions || self.registry.is_specified(self.connection);
+        let reads_json = has_conditions || self.reads_json || self.format.reads_json();
+        let is_useful = self.is_for_people || reads_json || self.registry.is_specified(self.connection);
         if !is_useful || self.format.decoding.no_schemas {
             return Ok(None);
         }

@@ -13,18 +13,24 @@ use tokio::sync::mpsc;
 
 use super::cursors::Cursors;
 use super::discovery::{Discovery, Listing};
-use super::held::{Held, Order};
+use super::held::{Held, Order, id_of};
 use super::merge::HELD_BYTES;
 use super::pipeline::Pipeline;
 use super::reader::{Next, Reader};
-use super::source::Source;
+use super::source::{Source, from_beginning};
 
 pub(crate) struct Options {
     /// Without it, no partitions are added, except that a directory's consumer adds those of a recreated topic.
     pub(crate) discovery: Option<Discovery>,
     pub(crate) window: Duration,
-    /// How often to check whether `--where` has skipped records; zero is after every event.
+    /// How often to check whether records were left out, and to save a cursor; zero is after every event.
     pub(crate) report_interval: Duration,
+}
+
+impl Options {
+    /// For assignments that all have an end.
+    pub(crate) const TO_END: Self =
+        Self { discovery: None, window: Duration::ZERO, report_interval: Duration::MAX };
 }
 
 struct Follower<'a, 'r> {
@@ -84,7 +90,11 @@ impl Follower<'_, '_> {
                 return Ok(Consumer::from_channel(never, 1));
             }
         }
-        self.reader.start(self.cursors.assignments())
+        let assignments = self.cursors.assignments();
+        if let Some(cursor) = &mut self.reader.sink.cursor {
+            assignments.iter().for_each(|assignment| cursor.begin(assignment));
+        }
+        self.reader.start(assignments)
     }
 
     /// Writes the output of the pipeline's oldest job instead of waiting, and then returns [`Next::Time`].
@@ -92,6 +102,9 @@ impl Follower<'_, '_> {
         let now = self.reader.clock.elapsed();
         if now >= self.report_at {
             self.reader.sink.report_early(self.reader.output);
+            if let Some(cursor) = &mut self.reader.sink.cursor {
+                cursor.save_taken(self.reader.output)?;
+            }
             self.report_at = now.saturating_add(self.options.report_interval);
         }
         let mut wake_at = self.deadlines.front().map_or(Duration::MAX, |(at, _)| *at);
@@ -119,6 +132,16 @@ impl Follower<'_, '_> {
             discovery.refresh();
         }
         self.reader.report(&event);
+        match (&event, &mut self.reader.sink.cursor) {
+            (ConsumerEvent::PositionReset { partition, to, .. }, Some(cursor)) => {
+                cursor.advance(&id_of(partition), *to);
+                self.reader.notices.note_loss();
+            }
+            (ConsumerEvent::TopicRecreated { partition, topic_id }, Some(cursor)) => {
+                cursor.begin(&from_beginning(partition.clone(), *topic_id));
+            }
+            _ => {}
+        }
         self.cursors.advance(event);
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The path from a cluster or log directory to standard output, which `consume`, `tail` and `get` share.
+//! The path from a cluster or log directory to standard output, which `consume`, `tail`, `get` and `count` share.
 //!
 //! ```text
 //! source --> reader --> sink: decoding, selection, renderer --> stdout
@@ -16,6 +16,7 @@
 //! and uses only the sink.
 
 pub(crate) mod backward;
+pub(crate) mod cursor_file;
 mod cursors;
 pub(crate) mod decoding;
 pub(crate) mod discovery;
@@ -30,3 +31,5 @@ pub(crate) mod range;
 pub(crate) mod reader;
 pub(crate) mod sink;
 pub(crate) mod source;
+pub(crate) mod times;
+pub(crate) mod topics;

@@ -94,6 +94,11 @@ impl Notices {
         self.has_failed = true;
     }
 
+    /// Records a loss that the caller has already printed.
+    pub(crate) fn note_loss(&mut self) {
+        self.has_damage = true;
+    }
+
     pub(crate) fn is_gone(&self, topic: &TopicName) -> bool {
         self.gone.contains(topic)
     }

@@ -12,7 +12,7 @@ use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::thread;
 
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::{LogRecord, Renderer, Skipped};
+use klamm_cli_base::render::{LogRecord, Renderer, Totals};
 use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
 use klamm_record::{BatchError, batches};
@@ -56,7 +56,7 @@ struct Threads {
 struct Chunk {
     text: Vec<u8>,
     printed: u64,
-    skipped: Skipped,
+    totals: Totals,
     /// `None` if the job is complete.
     next_offset: Option<i64>,
 }
@@ -98,13 +98,14 @@ impl Pipeline {
     ) -> io::Result<Option<Fetched>> {
         let Some((mut rest, chunks)) = self.pending.pop_front() else { return Ok(None) };
         self.pending_bytes -= rest.batches.len();
-        for Chunk { mut text, printed, skipped, next_offset } in chunks {
+        for Chunk { mut text, printed, totals, next_offset } in chunks {
             if printed >= sink.remaining() {
                 break;
             }
             output.write_all(&text)?;
             sink.printed += printed;
-            sink.renderer.selection.conditions.skipped.add(skipped);
+            sink.renderer.add_totals(totals);
+            sink.advance(&rest, next_offset.unwrap_or_else(|| rest.next_position().0));
             text.clear();
             self.spare.lock().push(text);
             let Some(next_offset) = next_offset else { return Ok(None) };
@@ -167,7 +168,7 @@ impl From<(i64, BatchError)> for Stopped {
 impl Worker {
     fn new(sink: &Sink, spare: &SpareBuffers) -> Self {
         let mut renderer = sink.renderer.clone();
-        renderer.selection.conditions.skipped = Skipped::default();
+        renderer.take_totals();
         let mut reading = ReadState::default();
         reading.shows_control = sink.reading.shows_control;
         Self { renderer, reading, spare: Arc::clone(spare) }
@@ -177,7 +178,7 @@ impl Worker {
         let Self { renderer, reading, spare } = self;
         let empty = |next_offset| {
             let text = spare.lock().pop().unwrap_or_default();
-            Chunk { text, printed: 0, skipped: Skipped::default(), next_offset }
+            Chunk { text, printed: 0, totals: Totals::default(), next_offset }
         };
         let mut chunk = empty(Some(job.from));
         let read = job.read(reading, |batch, record| {
@@ -190,13 +191,13 @@ impl Worker {
             chunk.printed += u64::from(is_selected);
             chunk.next_offset = Some(record.offset.0 + 1);
             if chunk.text.len() >= CHUNK_BYTES {
-                chunk.skipped = std::mem::take(&mut renderer.selection.conditions.skipped);
+                chunk.totals = renderer.take_totals();
                 let next = empty(chunk.next_offset);
                 chunks.send(std::mem::replace(&mut chunk, next)).map_err(|_| Stopped)?;
             }
             Ok(ControlFlow::Continue(()))
         });
-        chunk.skipped = std::mem::take(&mut renderer.selection.conditions.skipped);
+        chunk.totals = renderer.take_totals();
         chunk.next_offset = chunk.next_offset.filter(|_| read.is_err());
         // The receiver is gone if the output has ended.
         let _ = chunks.send(chunk);
@@ -206,7 +207,7 @@ impl Worker {
 #[cfg(test)]
 mod tests {
     use klamm_cli_base::format::RecordFormat;
-    use klamm_cli_base::render::{Conditions, Filter, Selection};
+    use klamm_cli_base::render::{Conditions, Filter, Selection, Skipped};
     use klamm_record::{BatchBuilder, Codec, Compression};
     use klamm_types::{LeaderEpoch, Offset};
     use proptest::prelude::*;
@@ -299,7 +300,7 @@ mod tests {
         fetches: &[Fetched],
         mut sink: Sink,
         uses_pipeline: bool,
-    ) -> (Vec<u8>, Option<String>, u64, Skipped, bool) {
+    ) -> (Vec<u8>, Option<String>, u64, Skipped, u64) {
         let mut pipeline = Pipeline::default();
         let mut output = Output::in_memory();
         let mut fetches = fetches.iter();
@@ -320,7 +321,7 @@ mod tests {
             error,
             sink.printed,
             sink.renderer.selection.conditions.skipped,
-            sink.has_skipped,
+            sink.skipped,
         )
     }
 

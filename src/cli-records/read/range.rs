@@ -8,7 +8,8 @@
 //! Timestamps can be out of order, so a record older than an END time can be anywhere in the log. The log is therefore
 //! read to its end and filtered by timestamp ([`Range::window`]).
 
-use klamm_types::{UnitError, parse_time};
+use klamm_cli_base::times::parse_utc;
+use klamm_types::UnitError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Start {
@@ -60,7 +61,7 @@ impl Range {
             several => {
                 let mut range = Self::default();
                 for text in several {
-                    let time = |text: &str| parse_time(text, now_ms).map_err(|error| error.to_string());
+                    let time = |text: &str| parse_utc(text, now_ms).map_err(|error| error.to_string());
                     if let Some(start) = text.strip_prefix("s@") {
                         range.start = Start::TimeMs(time(start)?);
                     } else if let Some(end) = text.strip_prefix("e@") {
@@ -98,7 +99,7 @@ impl Range {
                 });
             }
         }
-        match text.contains('@').then(|| parse_time("", now_ms)) {
+        match text.contains('@').then(|| parse_utc("", now_ms)) {
             Some(Err(UnitError { expected, .. })) => Err(format!("{text:?}: {EXPECTED}; TIME is {expected}")),
             _ => Err(format!("{text:?}: {EXPECTED}")),
         }
@@ -146,7 +147,7 @@ impl Range {
     }
 
     /// The timestamp to look up for the start, if any.
-    pub(super) fn time(&self) -> Option<i64> {
+    pub(crate) fn time(&self) -> Option<i64> {
         if let Start::TimeMs(time) = self.start { Some(time) } else { None }
     }
 
@@ -171,7 +172,7 @@ fn parse_start(text: &str, now_ms: i64) -> Option<Start> {
         _ => {}
     }
     if let Some(time) = text.strip_prefix('@') {
-        return parse_time(time, now_ms).ok().map(Start::TimeMs);
+        return parse_utc(time, now_ms).ok().map(Start::TimeMs);
     }
     if let Some(count) = text.strip_prefix("end-").or_else(|| text.strip_prefix('-')) {
         return number(count).map(Start::BeforeEnd);
@@ -200,7 +201,7 @@ fn parse_end(text: &str, start: Start, now_ms: i64) -> Option<End> {
         Start::TimeMs(start_ms) if time.starts_with('+') => start_ms,
         _ => now_ms,
     };
-    parse_time(time, from).ok().map(End::TimeMs)
+    parse_utc(time, from).ok().map(End::TimeMs)
 }
 
 fn number(text: &str) -> Option<i64> {
@@ -260,7 +261,7 @@ mod tests {
 
     #[test]
     fn colons_in_times_of_day_do_not_end_the_start() {
-        let at = |time: &str| parse_time(&format!("2027-01-15T{time}"), 0).unwrap();
+        let at = |time: &str| parse_utc(&format!("2027-01-15T{time}"), 0).unwrap();
         let between = |start, end| range(Start::TimeMs(at(start)), Some(End::TimeMs(at(end))));
         let cases = [
             ("@09:30", range(Start::TimeMs(at("09:30")), None)),

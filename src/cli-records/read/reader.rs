@@ -19,6 +19,8 @@ use super::range::Range;
 use super::sink::Sink;
 use super::source::{Source, Span};
 
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 pub(crate) struct Reader<'a> {
     pub(crate) runtime: &'a Runtime,
     pub(crate) source: Source,
@@ -35,7 +37,7 @@ pub(crate) struct Reader<'a> {
     pub(super) skipped: Vec<TopicPartition>,
 }
 
-pub(super) enum Next {
+pub(crate) enum Next {
     Event(ConsumerEvent),
     /// What the caller waits for besides events is due.
     Time,
@@ -67,13 +69,15 @@ impl Reader<'_> {
                 Source::directory(directory, config.consumer.isolation, Arc::clone(&clock))
             }
         };
+        // A cursor is saved at the end, so every request to stop must lead there.
+        let interrupt = Interrupt::listen(&runtime, sink.cursor.is_some());
         let mut reader = Reader {
             runtime: &runtime,
             source,
             sink,
             output,
             notices,
-            interrupt: Interrupt::listen(&runtime, false),
+            interrupt,
             idle: None,
             idle_since: clock.elapsed(),
             clock,
@@ -81,11 +85,26 @@ impl Reader<'_> {
         };
         let outcome = work(&mut reader);
         let flushed = reader.output.flush_all();
-        let exit = if reader.interrupt.is_set() { Exit::Interrupted } else { reader.notices.exit() };
+        let saved = reader.save_last_cursor();
+        let is_interrupted = reader.interrupt.is_set() && reader.interrupt.exit() == Exit::Interrupted;
+        let exit = if is_interrupted { Exit::Interrupted } else { reader.notices.exit() };
         runtime.shutdown_timeout(Duration::ZERO);
         outcome?;
         flushed?;
+        saved?;
         Ok(exit)
+    }
+
+    /// Waits until the reader of stdout has taken everything: it may exit without doing so.
+    fn save_last_cursor(&mut self) -> anyhow::Result<()> {
+        let Some(cursor) = &mut self.sink.cursor else { return Ok(()) };
+        loop {
+            let is_gone = self.output.reader().is_gone;
+            if cursor.save_taken(self.output)? || is_gone {
+                return Ok(());
+            }
+            self.runtime.block_on(self.clock.wait(DRAIN_POLL_INTERVAL));
+        }
     }
 
     /// See [`Source::partitions`].
@@ -144,7 +163,7 @@ impl Reader<'_> {
         }
     }
 
-    pub(super) fn start(&mut self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
+    pub(crate) fn start(&mut self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
         self.reset_idle();
         self.source.start(assignments)
     }
@@ -161,7 +180,7 @@ impl Reader<'_> {
         self.sink.is_done() || self.interrupt.is_set()
     }
 
-    pub(super) fn next(&mut self, consumer: &mut Consumer) -> anyhow::Result<Next> {
+    pub(crate) fn next(&mut self, consumer: &mut Consumer) -> anyhow::Result<Next> {
         let ready = self.ready(consumer, Duration::MAX);
         ready.map_or_else(|| self.wait(consumer, Duration::MAX, std::future::pending()), Ok)
     }
@@ -200,7 +219,7 @@ impl Reader<'_> {
         })
     }
 
-    pub(super) fn report(&mut self, event: &ConsumerEvent) {
+    pub(crate) fn report(&mut self, event: &ConsumerEvent) {
         self.notices.report(event, self.output);
         if matches!(event, ConsumerEvent::Data(_)) {
             self.reset_idle();

@@ -12,9 +12,10 @@ use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
 use klamm_query::QueryError;
 use klamm_record::{BatchError, RecordRef};
-use klamm_types::{Clock as _, SystemClock};
+use klamm_types::{Clock as _, SystemClock, plural};
 use parking_lot::Mutex;
 
+use super::cursor_file::CursorFile;
 use super::decoding::Decoder;
 use super::held::{Added, Held};
 use crate::audit_tally::Tally;
@@ -24,6 +25,9 @@ const WRITE_BYTES: usize = 128 << 10;
 /// The size of a write to a pipe while group events must be handled, since a write blocks until it completes. Smaller
 /// writes reduce throughput.
 const SLOW_WRITE_BYTES: usize = 16 << 10;
+
+/// Further records that cannot be formatted are only counted.
+const NAMED_RECORDS_MAX: u64 = 10;
 
 /// Called between writes; returns true if printing should pause.
 pub(crate) type Pause<'a> = &'a dyn Fn() -> bool;
@@ -43,8 +47,12 @@ pub(crate) struct Sink {
     /// The audit counts, which include records that were filtered out.
     pub(crate) tally: Option<Arc<Mutex<Tally>>>,
     pub(crate) printed: u64,
-    /// Whether a record was skipped because it cannot be decoded or exceeds a query limit.
-    pub(super) has_skipped: bool,
+    /// The number of records that were skipped because they cannot be decoded or formatted.
+    pub(crate) skipped: u64,
+    /// How many of those could not be formatted.
+    unformatted: u64,
+    /// `--cursor`.
+    pub(crate) cursor: Option<CursorFile>,
     /// Empty between calls.
     buffer: Vec<u8>,
 }
@@ -114,7 +122,9 @@ impl Sink {
             is_unbuffered: false,
             tally: None,
             printed: 0,
-            has_skipped: false,
+            skipped: 0,
+            unformatted: 0,
+            cursor: None,
             buffer: Vec::new(),
         }
     }
@@ -132,6 +142,7 @@ impl Sink {
     pub(super) fn is_stateless(&self) -> bool {
         self.renderer.is_stateless()
             && self.renderer.selection.key.is_none()
+            && self.renderer.selection.offsets.is_none()
             && self.decoder.is_none()
             && self.tally.is_none()
             && !self.is_unbuffered
@@ -139,12 +150,37 @@ impl Sink {
 
     /// Warns, once, of the records that `--where` has skipped. For commands that may never end.
     pub(crate) fn report_early(&mut self, output: &mut Output) {
-        self.renderer.selection.conditions.report_early(output);
+        self.renderer.report_early(output);
+    }
+
+    /// Reports what was left out and has not been reported yet.
+    pub(super) fn report(&mut self, output: &mut Output) {
+        self.renderer.report(output);
+        if self.unformatted > NAMED_RECORDS_MAX {
+            output.error(format_args!(
+                "skipped {}",
+                plural(self.unformatted - NAMED_RECORDS_MAX, "more record")
+            ));
+        }
+    }
+
+    /// Notes that the records of `fetched` before `offset` have been given to stdout.
+    pub(super) fn advance(&mut self, fetched: &Fetched, offset: i64) {
+        if let Some(cursor) = &mut self.cursor {
+            cursor.advance(&(Arc::clone(&fetched.topic), fetched.partition), offset);
+        }
     }
 
     /// Prints the selected records of `fetched`.
     pub(super) fn print(&mut self, fetched: &Fetched, output: &mut Output) -> Result<(), PrintError> {
-        self.print_until(fetched, output, None, &mut Progress::default())
+        let mut progress = Progress::default();
+        let printed = self.print_until(fetched, output, None, &mut progress);
+        if let Some((offset, _)) =
+            progress.position.filter(|_| !matches!(printed, Err(PrintError::Output(_))))
+        {
+            self.advance(fetched, offset);
+        }
+        printed
     }
 
     /// Like [`Self::print`], until `pause` returns true after a write. With `pause`, writes to a pipe are small.
@@ -243,7 +279,7 @@ impl Sink {
     /// Adds the record to the output if it is selected.
     #[inline(always)]
     fn append(&mut self, record: LogRecord<'_>, writer: &mut ChunkedWriter<'_>) -> Result<(), PrintError> {
-        if !self.has_key(record) {
+        if !self.has_key(record) || !self.has_offset(record) {
             return Ok(());
         }
         // Without a decoder, nothing is built or dropped for each record.
@@ -280,6 +316,12 @@ impl Sink {
         is_selected.or_else(|error| self.skip(record, error.into(), writer).map(|()| false))
     }
 
+    #[inline]
+    fn has_offset(&self, LogRecord { partition, record, .. }: LogRecord<'_>) -> bool {
+        let Some(offsets) = &self.renderer.selection.offsets else { return true };
+        offsets.get(&partition).is_some_and(|offsets| offsets.binary_search(&record.offset.0).is_ok())
+    }
+
     /// A key that has a schema also matches the JSON that it decodes to, and a string matches without its quotes.
     #[inline]
     fn has_key(&mut self, LogRecord { topic, record, .. }: LogRecord<'_>) -> bool {
@@ -307,7 +349,7 @@ impl Sink {
         let LogRecord { topic, partition, .. } = record;
         let offset = record.record.offset;
         if !self.is_lenient {
-            self.has_skipped = true;
+            self.skipped += 1;
             writer
                 .output
                 .error(format_args!("{topic}-{partition}: skipped the record at offset {offset}: {why}"));
@@ -322,7 +364,7 @@ impl Sink {
         Ok(Some(Decoded::default()))
     }
 
-    /// Reports and skips a record that exceeds a limit of a query. Any other error is fatal, as it would recur.
+    /// Reports and skips a record whose error concerns only itself. Any other error is fatal, as it would recur.
     #[cold]
     fn skip(
         &mut self,
@@ -331,19 +373,27 @@ impl Sink {
         writer: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
         let offset = record.record.offset.0;
-        let error = match error {
+        let why = match error {
             FormatError::Encoding(why) => return Err(PrintError::Format { offset, why }),
-            FormatError::Query(error) if error.is_of_record() => error,
+            FormatError::Record(why) => why,
+            FormatError::Query(error @ QueryError::NotJson) => {
+                format!("{error}; '--schemas' decodes Avro and Protobuf")
+            }
+            FormatError::Query(error) if error.is_of_record() => {
+                format!("{error}; to print it, omit '--where' and JSON fields in the format")
+            }
             FormatError::Query(error) => return Err(PrintError::Query { offset, error }),
         };
-        // Write the preceding records first, so that the error appears after them.
-        writer.write(&mut self.buffer)?;
-        self.has_skipped = true;
-        let LogRecord { topic, partition, .. } = record;
-        writer.output.error(format_args!(
-            "{topic}-{partition}: skipped the record at offset {offset}: {error}; to print it, omit '--where' and \
-             JSON fields in the format"
-        ));
+        self.skipped += 1;
+        self.unformatted += 1;
+        if self.unformatted <= NAMED_RECORDS_MAX {
+            // Write the preceding records first, so that the error appears after them.
+            writer.write(&mut self.buffer)?;
+            let LogRecord { topic, partition, .. } = record;
+            writer
+                .output
+                .error(format_args!("{topic}-{partition}: skipped the record at offset {offset}: {why}"));
+        }
         Ok(())
     }
 }

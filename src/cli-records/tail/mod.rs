@@ -1,31 +1,32 @@
 //! `klamm tail`: prints the last records of topics, and follows them.
 //!
-//! `topics` resolves the arguments. The existing records are printed by `read::backward` (`-n`) or `read::merge`
+//! The existing records are printed by `read::backward` (`-n`) or `read::merge`
 //! (`--since`), and the new ones by `read::follow`.
 
 mod log_directory;
-mod since;
-mod topics;
 
 use std::time::Duration;
 
 use clap::ColorChoice;
-use jiff::Zoned;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::{Filter, View};
+use klamm_cli_base::render::{LongValues, View};
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_types::parse_duration;
 
 use crate::read::discovery::{Discovery, Requested};
-use crate::read::flags::{FilterFlags, FormatFlags, Setup};
+use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup};
 use crate::read::held::Order;
 use crate::read::range::{Range, Start};
 use crate::read::reader::Reader;
-use crate::read::{backward, follow, merge};
+use crate::read::source::Span;
+use crate::read::times::{TimeFlags, Times};
+use crate::read::{backward, follow, merge, topics};
 
 const LINES_DEFAULT: usize = 10;
+/// The width for `--cut` if stdout is not a terminal.
+const SCREEN_COLUMNS_DEFAULT: usize = 80;
 /// How often a cluster is polled for new topics and partitions.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -52,7 +53,8 @@ Examples:
   klamm tail orders
   klamm tail orders:0 returns -n 50
   klamm tail '^orders-' --since 15m
-  klamm tail logs --since 'yesterday 18:00' --where '.level == \"error\"' -e
+  klamm tail logs --since 'yesterday 18:00' --until today --where '.level == \"error\"'
+  klamm tail logs --cut
   klamm tail logs --grep timeout -n 3      # the last three records that match
   klamm tail orders -n 0 -f '%k %s{.amount}\\n' -d /var/lib/klamm")]
 pub struct Args {
@@ -60,49 +62,57 @@ pub struct Args {
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
 
-    /// Start with the last N records that pass the filters; +N starts at the Nth offset of each partition [default: 10,
-    /// or all with --since]
+    /// Start with the last N selected records. +N starts at the Nth offset of each partition [default: 10, or all with
+    /// --since]
     #[arg(short = 'n', long, value_name = "N", allow_negative_numbers = true, value_parser = parse_lines,
-          overrides_with = "lines")]
+          overrides_with = "lines", help_heading = SELECTION_HEADING)]
     lines: Option<Lines>,
 
-    /// Print only records with a timestamp at or after TIME: 15m, 09:30, yesterday, 2026-01-01
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
-    since: Option<String>,
-
-    /// Read only these partitions of the topics that do not list their own: 0,2-4
-    #[arg(short, long, value_name = "LIST")]
-    partitions: Option<String>,
-
-    /// Stop at the current end of the topics instead of following them
-    #[arg(short, long)]
-    exit: bool,
-
-    /// Stop after N records
-    #[arg(short = 'c', long, value_name = "N")]
-    count: Option<u64>,
-
-    /// Stop if no record arrives for this long
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-    idle: Option<Duration>,
-
-    /// When following several partitions, hold each record for up to this long, so that older ones can precede it
-    #[arg(long, value_name = "DURATION", default_value = "100ms", value_parser = parse_duration)]
-    window: Duration,
-
-    /// When to use colors; auto respects NO_COLOR, and always also gives a pipe the format for terminals
-    #[arg(long, alias = "colour", value_name = "WHEN", default_value = "auto")]
-    color: ColorChoice,
-
     #[command(flatten)]
-    format: FormatFlags,
+    times: TimeFlags,
+
+    /// Only these partitions: 0,2-4. It applies to the topics that do not list their own
+    #[arg(short, long, value_name = "LIST", help_heading = SELECTION_HEADING)]
+    partitions: Option<String>,
 
     #[command(flatten)]
     filters: FilterFlags,
 
-    /// Also print records of open and aborted transactions (isolation.level=read_uncommitted)
-    #[arg(long)]
+    /// Stop at the current end of the topics
+    #[arg(short, long, help_heading = SELECTION_HEADING)]
+    exit: bool,
+
+    /// Stop after N records
+    #[arg(short = 'c', long, value_name = "N", help_heading = SELECTION_HEADING)]
+    count: Option<u64>,
+
+    /// Stop if no record arrives for this long
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = SELECTION_HEADING)]
+    idle: Option<Duration>,
+
+    /// Include open and aborted transactions. This is isolation.level=read_uncommitted
+    #[arg(long, help_heading = SELECTION_HEADING)]
     uncommitted: bool,
+
+    /// Cut each record to one line of the terminal
+    #[arg(long, help_heading = OUTPUT_HEADING)]
+    cut: bool,
+
+    /// Indent JSON values, with one field on each line
+    #[arg(long, alias = "pretty", conflicts_with = "cut", help_heading = OUTPUT_HEADING)]
+    indent: bool,
+
+    /// When to use colors. auto respects NO_COLOR, and always also gives a pipe the format for terminals
+    #[arg(long, alias = "colour", value_name = "WHEN", default_value = "auto", help_heading = OUTPUT_HEADING)]
+    color: ColorChoice,
+
+    /// Hold each new record for up to this long. When following several partitions, older records can then precede it
+    #[arg(long, value_name = "DURATION", default_value = "100ms", value_parser = parse_duration,
+          help_heading = OUTPUT_HEADING)]
+    window: Duration,
+
+    #[command(flatten)]
+    format: FormatFlags,
 
     #[command(flatten)]
     registry: RegistryArgs,
@@ -131,14 +141,20 @@ fn parse_lines(text: &str) -> Result<Lines, String> {
 /// Which of the existing records are printed.
 struct History {
     start: Start,
-    since_ms: Option<i64>,
     /// Only this many from the end.
     last: Option<usize>,
+    /// Whether later records are left out.
+    ends: bool,
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
-    let mut history = history(args, output)?;
+    let times = args.times.parse(output)?;
+    let mut history = history(args, times);
+    let shapes_values = args.cut || args.indent;
+    if shapes_values && !args.format.is_default() {
+        return Err(usage("'--cut' and '--indent' apply to the format for terminals: omit the other format"));
+    }
     let setup = Setup {
         format: &args.format,
         filters: &args.filters,
@@ -147,15 +163,13 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         count: args.count,
         is_uncommitted: args.uncommitted,
         is_for_people: args.format.is_default()
-            && (output.is_terminal() || args.color == ColorChoice::Always),
+            && (output.is_terminal() || args.color == ColorChoice::Always || shapes_values),
+        reads_json: false,
     };
     let mut sink = setup.sink(output.is_terminal())?;
-    sink.renderer
-        .selection
-        .filters
-        .extend(history.since_ms.map(|since_ms| Filter::Timestamp(since_ms..i64::MAX)));
+    sink.renderer.selection.filters.extend(times.filter());
     if let Target::Dir(dir) = args.connection.target()?
-        && !args.exit
+        && !history.ends
         && log_directory::is_unformatted(&dir)
     {
         if let Some(exit) = log_directory::wait_for(&dir, args.idle, output)? {
@@ -165,7 +179,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         history.last = None;
     }
     setup.run(sink, output, |mut config, sink, output| {
-        if args.exit {
+        if history.ends {
             args.connection.timeout.limit_reading(&mut config.client);
         }
         Reader::run(&args.connection, None, config, sink, output, |reader| {
@@ -174,22 +188,27 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-fn history(args: &Args, output: &mut Output) -> anyhow::Result<History> {
-    let now = Zoned::now();
-    let since = args.since.as_deref().map(|text| since::parse(text, &now)).transpose();
-    let since_ms = since.map_err(|error| usage(format!("'--since': {error}")))?;
-    if since_ms.is_some_and(|since_ms| since_ms > now.timestamp().as_millisecond()) {
-        output.warn(format_args!(
-            "'--since' is in the future: it is {} now; 'yesterday 23:30' selects a time of the day before",
-            now.strftime("%F %H:%M %Z")
-        ));
+fn history(args: &Args, times: Times) -> History {
+    let (start, last) = match args.lines {
+        Some(Lines::After(count)) => (Start::AfterBeginning(count), None),
+        Some(Lines::Last(count)) => (times.start(), Some(count)),
+        None => (times.start(), times.since_ms.is_none().then_some(LINES_DEFAULT)),
+    };
+    History { start, last, ends: args.exit || times.until_ms.is_some() }
+}
+
+fn view(args: &Args, requested: &Requested, spans: &[Span], output: &Output) -> View {
+    let has_several_topics = requested.pattern.is_some() || requested.named.len() > 1;
+    let is_plain = args.color == ColorChoice::Auto && !output.is_terminal();
+    let color = if is_plain { ColorChoice::Never } else { args.color };
+    let mut view =
+        View::new(spans.iter().map(|span| (&span.partition, span.latest)), has_several_topics, color);
+    if args.cut {
+        view.long_values = LongValues::Cut(output.screen_columns().unwrap_or(SCREEN_COLUMNS_DEFAULT));
+    } else if args.indent {
+        view.long_values = LongValues::Indented;
     }
-    let start = since_ms.map_or(Start::AfterBeginning(0), |since_ms| Start::TimeMs(since_ms.max(0)));
-    Ok(match args.lines {
-        Some(Lines::After(count)) => History { start: Start::AfterBeginning(count), since_ms, last: None },
-        Some(Lines::Last(count)) => History { start, since_ms, last: Some(count) },
-        None => History { start, since_ms, last: since_ms.is_none().then_some(LINES_DEFAULT) },
-    })
+    view
 }
 
 fn tail(
@@ -199,21 +218,16 @@ fn tail(
     is_for_people: bool,
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<()> {
-    let partitions = topics::existing(&requested, &args.topics, args.exit, reader)?;
+    let partitions = topics::existing(&requested, history.ends, reader)?;
     let spans = reader.stable_spans(partitions, &Range::beginning_at(history.start))?;
     if is_for_people {
-        let has_several_topics = requested.pattern.is_some() || requested.named.len() > 1;
-        reader.sink.renderer.set_view(View::new(
-            spans.iter().map(|span| (&span.partition, span.latest)),
-            has_several_topics,
-            args.color,
-        ));
+        reader.sink.renderer.set_view(view(args, &requested, &spans, reader.output));
     }
     match history.last {
         Some(count) => backward::print_last(reader, &spans, count, Order::Merged)?,
         None => merge::print_all(reader, &spans)?,
     }
-    if args.exit || reader.sink.is_done() {
+    if history.ends || reader.sink.is_done() {
         return Ok(());
     }
     reader.idle = args.idle;

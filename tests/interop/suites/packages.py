@@ -180,7 +180,7 @@ def release() -> str:
 def verify_unit(root: Path) -> None:
     """systemd knows every line of the unit files. It looks for the program where it is in the new system."""
     if shutil.which("systemd-analyze"):
-        units = [root / name for name in ("klamm.service", "klamm-backup.service", "klamm-backup.timer")]
+        units = [root / name for name in ("klamm.service", "klamm-backup.service", "klamm-backup.timer", "klamm-ship@.service")]
         for unit in units:
             unit.write_text((root / "usr/lib/systemd/system" / unit.name).read_text().replace("/usr/bin/klamm", f"{root}/usr/bin/klamm"))
         expect("systemd-analyze on the units", run("systemd-analyze", "verify", "--man=no", *units), "")

@@ -1,5 +1,7 @@
 //! The readers that run after each step.
 
+use std::collections::BTreeSet;
+
 use super::check::{FORMAT, Reading, Violation, check_verify};
 use super::damage::accept_torn_tails;
 use super::shell::Output;
@@ -14,6 +16,7 @@ const WHOLE_TOPIC: &[(Name, &str)] = &[
     ("consume PATH", "consume DIR/TOPIC-?"),
     ("tail", "tail TOPIC -n 100000 -e -d DIR"),
     ("dump-segment", "dump-segment TOPIC -d DIR"),
+    ("consume --cursor", "consume ^TOPIC$ -e -d DIR --cursor $(mktemp -p .)"),
 ];
 
 const TAIL_COUNT: usize = 2;
@@ -92,7 +95,9 @@ impl World {
                     Ok(())
                 })?;
             }
+            self.reader("count", |world| world.count(model, topic))?;
             for partition in 0..model.topics[topic].partitions.len() {
+                self.reader("get --table", |world| world.get_table(model, topic, partition))?;
                 self.reader("tail -n 2", |world| world.read_tail(model, topic, partition))?;
                 let records = &model.topics[topic].partitions[partition].records;
                 for key in KEYS.into_iter().filter(|key| records.iter().any(|record| record.key == *key)) {
@@ -145,6 +150,38 @@ impl World {
         let newest = read(&command)?;
         let first = newest.first(partition).or(tombstone).unwrap_or(0);
         newest.check(known, |number, record| has_key(number, record) && is_from(record, first))
+    }
+
+    /// Whatever a reader may leave out for damage, `count` leaves out the same.
+    fn count(&mut self, model: &Model, topic: Name) -> Result<(), Violation> {
+        if !self.is_idle() {
+            return Ok(());
+        }
+        let reading = self.read(topic, &format!("consume {topic} -e -d {}", self.directory))?;
+        reading.check(&model.topics[topic], |_, _| true)?;
+        let counted = self.shell.run(&format!("klamm count {topic} -d {}", self.directory))?;
+        let is_right = counted.stdout == format!("{}\n", reading.count());
+        if counted.code == reading.output.code && (is_right || counted.code == 1) {
+            return Ok(());
+        }
+        Err(Violation::new("count and consume disagree", &counted))
+    }
+
+    /// In an intact partition, the table has the last record of each key that `consume` prints, unless that is a tombstone.
+    fn get_table(&mut self, model: &Model, topic: Name, partition: usize) -> Result<(), Violation> {
+        if !self.is_idle() || !model.topics[topic].partitions[partition].damages.is_empty() {
+            return Ok(());
+        }
+        let all = self.read(topic, &format!("consume {topic}:{partition} -e -d {}", self.directory))?.output;
+        let table =
+            self.read(topic, &format!("get {topic}:{partition} --table -d {}", self.directory))?.output;
+        let last_of = |key| all.stdout.lines().rfind(|line| line.split(',').nth(2) == Some(key));
+        let expected: BTreeSet<&str> =
+            KEYS.into_iter().filter_map(last_of).filter(|it| !it.ends_with(',')).collect();
+        if all.code != 0 || (table.code == 0 && expected == table.stdout.lines().collect()) {
+            return Ok(());
+        }
+        Err(Violation::new("the table lacks a key's newest value, or has another", &table))
     }
 
     fn list_topics(&mut self, model: &Model) -> Result<(), Violation> {

@@ -3,8 +3,11 @@
 //! This module does no I/O: a [`Splitter`] examines a buffer and reports whether it starts with a complete record. The
 //! output of [`super::output`] with the same arguments is read back unchanged.
 
+mod joined;
+
 use std::borrow::Cow;
 
+pub use joined::{Joined, RECORD_IDLE};
 use memchr::Memchr;
 use memchr::memmem::Finder;
 use regex::bytes::Regex;
@@ -33,6 +36,7 @@ pub enum Take<'a> {
 pub enum Splitter {
     /// Delimited values, each optionally preceded by a key.
     Delimited(Box<Delimited>),
+    Joined(Box<Joined>),
     Format(InputFormat),
     /// One JSON object per line.
     Json,
@@ -53,6 +57,7 @@ impl Splitter {
     pub fn take<'a>(&self, bytes: &'a [u8], is_last: bool) -> Take<'a> {
         match self {
             Self::Delimited(delimited) => delimited.take(bytes, is_last),
+            Self::Joined(joined) => joined.take(bytes, is_last),
             Self::Format(format) => format.take(bytes, is_last),
             Self::Json => take_json(bytes, is_last, (false, false)),
             Self::JsonValues { key, value } => take_json(bytes, is_last, (*key, *value)),
@@ -84,6 +89,7 @@ impl Splitter {
     pub fn terminator(&self) -> Option<&[u8]> {
         match self {
             Self::Delimited(delimited) => Some(delimited.delimiter.needle()),
+            Self::Joined(joined) => Some(joined.lines.delimiter.needle()),
             Self::Format(format) => match format.steps.last() {
                 Some(Step::Literal(end)) => Some(end),
                 _ => None,
@@ -97,9 +103,22 @@ impl Splitter {
     pub fn reads_lines(&self) -> bool {
         match self {
             Self::Delimited(delimited) => delimited.byte == Some(b'\n'),
+            Self::Joined(joined) => joined.lines.byte == Some(b'\n'),
             Self::Format(format) => format.ends_with_a_line(),
             Self::Json | Self::JsonValues { .. } | Self::Whole { .. } => false,
         }
+    }
+
+    pub fn joins_lines(&self) -> bool {
+        matches!(self, Self::Joined(_))
+    }
+
+    /// The number of lines after the first in the input of one record.
+    #[inline]
+    pub fn further_lines(&self, input: &[u8]) -> u64 {
+        let Self::Joined(joined) = self else { return 0 };
+        let ending = &joined.lines.delimiter;
+        ending.find_iter(input.strip_suffix(ending.needle()).unwrap_or(input)).count() as u64
     }
 
     /// Finds the start of the next record after one that is too large to buffer; `None` if the format cannot
@@ -107,6 +126,7 @@ impl Splitter {
     pub fn resume(&self, bytes: &[u8]) -> Option<Resume> {
         match self {
             Self::Delimited(delimited) => Some(delimited.resume(bytes)),
+            Self::Joined(joined) => Some(joined.resume(bytes)),
             Self::Json | Self::JsonValues { .. } => Some(match memchr::memchr(b'\n', bytes) {
                 Some(at) => Resume::At(at + 1),
                 None => Resume::Later(bytes.len()),

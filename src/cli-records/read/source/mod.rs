@@ -41,7 +41,7 @@ pub(crate) enum Source {
 pub(crate) struct Span {
     pub(crate) partition: TopicPartition,
     /// Zero if unknown.
-    topic_id: Uuid,
+    pub(super) topic_id: Uuid,
     pub(crate) earliest: i64,
     /// The offsets before this one are in remote storage, which a reader of a directory cannot reach.
     pub(crate) local_start: i64,

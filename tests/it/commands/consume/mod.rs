@@ -1,6 +1,8 @@
 //! What `consume`, `tail`, `get` and `pipe` print, and what they outlast: terminals, odd records, damage, and brokers, topics and readers
 //! that go away.
 
+mod answers;
+mod cursor;
 mod damaged;
 mod directories;
 mod following;

@@ -7,7 +7,9 @@ mod fields;
 mod full_disk;
 mod messages;
 mod pace;
+mod shipping;
 mod sizes;
+mod tables;
 
 use std::io::{Seek as _, Write as _};
 use std::process::Command;

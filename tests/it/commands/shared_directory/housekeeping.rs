@@ -108,3 +108,31 @@ fn pipe_copies_large_records_and_warns_of_timestamps_in_seconds() {
     assert!(piped.err.contains("1700000000 looks like seconds"));
     assert!(dir.output_of("consume to -e -f %T:%s", "") == format!("1700000000:{value}"));
 }
+
+#[test]
+fn the_metadata_log_of_commands_stays_short_and_takes_changes_larger_than_its_segments() {
+    let dir = Dir::new();
+    dir.output_of("produce t", "kept\n");
+    let replicas: Vec<String> = (0..4_000).map(|partition| format!("{partition}:1")).collect();
+    let setting = format!("leader.replication.throttled.replicas={}", replicas.join(","));
+    for _ in 0..10 {
+        for line in [&format!("topics create a b c -c {setting}"), "topics delete a b c --execute"] {
+            let output = dir.run(line, "");
+            assert!(output.code == Some(0) && !output.err.contains("WARN"), "{}", output.err);
+            dir.output_of("verify", "");
+        }
+    }
+    assert!(stored_bytes(&dir, "__cluster_metadata") < 500_000);
+    assert_eq!(dir.output_of("consume t -e", ""), "kept\n");
+}
+
+#[test]
+fn a_directory_of_commands_has_one_partition_of_each_internal_topic() {
+    let dir = Dir::new();
+    dir.output_of("produce t --transactional-id x", "1\n");
+    assert_eq!(dir.output_of("consume t -g g -e", ""), "1\n");
+    for topic in ["__consumer_offsets", "__transaction_state"] {
+        let exists = |partition: u32| dir.path.join(format!("{topic}-{partition}")).exists();
+        assert!(exists(0) && !exists(1), "{topic}");
+    }
+}

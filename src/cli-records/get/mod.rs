@@ -1,4 +1,6 @@
-//! `klamm get`: prints the newest value of a key, or its history.
+//! `klamm get`: prints the newest value of a key, its history, or the newest value of every key.
+
+mod table;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +30,7 @@ use crate::read::source::{Source, Span};
 /// The number of offsets in the first round of reading backward.
 const FIRST_OFFSETS: i64 = 64;
 
-/// Print the newest value of a key.
+/// Print the newest value of a key, or of all keys.
 ///
 /// get computes the key's partition as the Java client and 'klamm produce' do, and reads that partition backward from
 /// its end. Records of open and aborted transactions do not count, and neither do those after the start of an open
@@ -46,6 +48,7 @@ Exit codes: 0 success, 1 failure, 3 damage was found, 4 the key has no value (wi
 Examples:
   klamm get users alice
   klamm get users alice --all -f '%T{rfc3339} %s\\n'
+  klamm get users --table -K '\\t'
   klamm get users alice --all-partitions --json
   klamm get counters 000000000000002a --key-encoding hex -d /var/lib/kafka")]
 pub struct Args {
@@ -54,8 +57,13 @@ pub struct Args {
     topic: String,
 
     /// The key to look for
-    #[arg(value_name = "KEY", allow_negative_numbers = true)]
-    key: std::ffi::OsString,
+    #[arg(value_name = "KEY", allow_negative_numbers = true, required_unless_present = "table")]
+    key: Option<std::ffi::OsString>,
+
+    /// Print the newest value of every key that has one. The topic is read twice, and only its keys are kept in memory.
+    /// Of a key in several partitions, the record with the highest timestamp is the newest
+    #[arg(long, conflicts_with_all = ["key", "all", "partitioner", "key_encoding"])]
+    table: bool,
 
     /// Print every record of the key, oldest first, including tombstones
     #[arg(short, long)]
@@ -119,9 +127,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         count: None,
         is_uncommitted: args.uncommitted,
         is_for_people: args.format.is_default() && output.is_terminal(),
+        reads_json: false,
     };
     let mut sink = setup.sink(output.is_terminal())?;
-    sink.renderer.selection.key = Some(search.key.clone());
+    sink.renderer.selection.key = (!args.table).then(|| search.key.clone());
     let mut absence = None;
     let exit = setup.run(sink, output, |mut config, sink, output| {
         args.connection.timeout.limit_reading(&mut config.client);
@@ -149,19 +158,18 @@ fn get(
 ) -> anyhow::Result<Option<String>> {
     let (partitions, hint) = partitions(search, reader)?;
     let spans = reader.stable_spans(partitions, &Range::default())?;
+    if is_for_people && (args.all || args.table) {
+        let ends = spans.iter().map(|span| (&span.partition, span.latest));
+        reader.sink.renderer.set_view(View::new(ends, false, ColorChoice::Auto));
+    }
+    let Some(key) = args.key.as_ref().map(|key| key.display()) else {
+        return table::print(&spans, reader).map(|()| None);
+    };
     let tombstone = if args.all {
-        if is_for_people {
-            reader.sink.renderer.set_view(View::new(
-                spans.iter().map(|span| (&span.partition, span.latest)),
-                false,
-                ColorChoice::Auto,
-            ));
-        }
         merge::print_all(reader, &spans).map(|()| None)?
     } else {
         print_newest(&spans, reader)?
     };
-    let key = args.key.display();
     Ok((reader.sink.printed == 0).then(|| match tombstone {
         Some(location) => format!("key {key} was deleted: its newest record, {location}, is a tombstone"),
         None => format!("key {key} is not in {hint}"),
@@ -180,12 +188,13 @@ fn search(args: &Args) -> anyhow::Result<Search> {
     }
     let ranges = own.or(args.partitions.as_deref()).map(parse_ranges).transpose().map_err(usage)?;
     let partitioner = match &args.partitioner {
-        _ if ranges.is_some() || args.all_partitions => None,
+        _ if ranges.is_some() || args.all_partitions || args.table => None,
         Some(name) => Some(name.parse().map_err(usage)?),
         None => Some(args.connection.client_config(&mut Output::discard())?.producer.partitioner),
     };
-    let key = decode_key(args.key.as_encoded_bytes(), args.key_encoding)
-        .ok_or_else(|| usage(format!("the key {} is not what '--key-encoding' says", args.key.display())))?;
+    let key = args.key.clone().unwrap_or_default();
+    let key = decode_key(key.as_encoded_bytes(), args.key_encoding)
+        .ok_or_else(|| usage(format!("the key {} is not what '--key-encoding' says", key.display())))?;
     Ok(Search { topic, key, ranges: ranges.unwrap_or_default(), partitioner })
 }
 

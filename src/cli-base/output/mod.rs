@@ -4,10 +4,12 @@
 //! Lines, tables and messages are made [`printable`], and JSON escapes the same characters. Only raw bytes written
 //! through [`io::Write`] (records) are passed through unchanged.
 
+mod table;
+
+use std::borrow::Cow;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, Write};
-use std::ops::Range;
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt as _;
 use std::sync::LazyLock;
@@ -17,7 +19,9 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use klamm_observe::{acts, printable};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use serde::Serialize;
+pub use table::Table;
 use tokio::sync::watch;
+use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use crate::exit::StdoutClosed;
 
@@ -130,6 +134,20 @@ impl Output {
         self.is_terminal
     }
 
+    /// The terminal's width; `None` if stdout is not a terminal.
+    pub fn screen_columns(&self) -> Option<usize> {
+        let Sink::Stdout(stdout) = &self.sink else { return None };
+        screen_columns(stdout.get_ref())
+    }
+
+    /// Makes the flushed data durable, if stdout is a file.
+    pub fn sync(&self) -> io::Result<()> {
+        match &self.sink {
+            Sink::Stdout(stdout) if stdout.get_ref().metadata()?.is_file() => stdout.get_ref().sync_data(),
+            _ => Ok(()),
+        }
+    }
+
     pub fn line(&mut self, line: impl fmt::Display) -> io::Result<()> {
         writeln!(self, "{}", printable(&line.to_string()))
     }
@@ -152,11 +170,8 @@ impl Output {
 
     /// Writes nothing if the table has no rows.
     pub fn table(&mut self, table: &Table) -> io::Result<()> {
-        let screen = match &self.sink {
-            Sink::Stdout(stdout) => screen_columns(stdout.get_ref()),
-            _ => None,
-        };
-        if table.rows.is_empty() { Ok(()) } else { self.write_all(table.render(screen).as_bytes()) }
+        let screen = self.screen_columns();
+        if table.is_empty() { Ok(()) } else { self.write_all(table.render(screen).as_bytes()) }
     }
 
     /// Call before waiting, and whenever the reader must be up to date.
@@ -211,7 +226,7 @@ impl Output {
 
     /// Prints an informational table on stderr.
     pub fn info_table(&mut self, table: &Table) {
-        if !table.rows.is_empty() {
+        if !table.is_empty() {
             self.emit("", Style::new(), table.render(screen_columns(io::stderr())).trim_end());
         }
     }
@@ -256,10 +271,64 @@ pub fn warn_directly(message: impl fmt::Display) {
     write_message("warning: ", WARNING, &printable(&message.to_string()));
 }
 
+/// Like [`Output::info`], for code that has no [`Output`].
+pub fn note_directly(message: impl fmt::Display) {
+    write_message("note: ", Style::new().bold(), &printable(&message.to_string()));
+}
+
+/// The width of a text on a terminal.
+pub fn columns_of(text: &str) -> usize {
+    text.width()
+}
+
+/// The printable form of `text`, with `…` in place of what exceeds `columns`.
+pub fn cut(text: &str, columns: usize) -> String {
+    let text = printable(text);
+    if text.width() <= columns {
+        return text.into_owned();
+    }
+    let mut used = 0;
+    let fits = |character: &char| {
+        used += character.width().unwrap_or(0);
+        used < columns
+    };
+    text.chars().take_while(fits).chain(['…']).collect()
+}
+
 fn write_message(prefix: &str, style: Style, message: &str) {
     // anstream strips the style if stderr is not a terminal or NO_COLOR is set. A write error is ignored, because there
     // is nowhere to report it.
+    let screen = screen_columns(io::stderr()).filter(|_| !prefix.is_empty());
+    let message = screen
+        .map_or(message.into(), |screen| with_remedy_below(message, screen.saturating_sub(prefix.len())));
     let _ = writeln!(anstream::stderr(), "{style}{prefix}{style:#}{message}");
+}
+
+/// A message has its remedies after semicolons. If it does not fit a line, each gets a line of its own.
+fn with_remedy_below(message: &str, columns: usize) -> Cow<'_, str> {
+    if message.width() <= columns {
+        return message.into();
+    }
+    let mut text = String::new();
+    let mut is_quoted = false;
+    let mut depth = 0_usize;
+    let mut previous = ' ';
+    for character in message.chars() {
+        match character {
+            // A command in quotes must stay whole. An apostrophe begins no quote.
+            '\'' if is_quoted || !previous.is_alphanumeric() => is_quoted = !is_quoted,
+            '(' => depth += 1,
+            ')' => depth = depth.saturating_sub(1),
+            ' ' if previous == ';' && !is_quoted && depth == 0 => {
+                text.pop();
+                text.push_str("\n ");
+            }
+            _ => {}
+        }
+        text.push(character);
+        previous = character;
+    }
+    text.into()
 }
 
 impl Default for Output {
@@ -321,88 +390,6 @@ impl serde_json::ser::Formatter for PrintableJson {
     }
 }
 
-/// Spaces between columns.
-const GAP: usize = 2;
-
-/// A human-readable table, padded with spaces and without borders, so that `grep` and `awk` work on it. A row is one
-/// line; on a narrow terminal it wraps between columns. Programs should use `--json`.
-#[derive(Debug)]
-pub struct Table {
-    headings: Vec<String>,
-    rows: Vec<Vec<String>>,
-}
-
-impl Table {
-    /// A heading that begins with `>` marks a right-aligned column.
-    pub fn new<'a>(headings: impl IntoIterator<Item = &'a str>) -> Self {
-        Self { headings: headings.into_iter().map(str::to_owned).collect(), rows: Vec::new() }
-    }
-
-    /// Adds a row; an empty cell prints as `-`.
-    pub fn row<T: fmt::Display>(&mut self, cells: impl IntoIterator<Item = T>) {
-        let cells = cells.into_iter().map(|cell| {
-            let text = cell.to_string();
-            if text.is_empty() { "-".to_owned() } else { printable(&text).into_owned() }
-        });
-        self.rows.push(cells.collect());
-    }
-
-    fn render(&self, screen: Option<usize>) -> String {
-        let mut text = String::new();
-        let parts: Vec<Vec<String>> =
-            self.parts(screen).into_iter().map(|columns| self.columns(columns).lines().collect()).collect();
-        for line in 0..=self.rows.len() {
-            for (index, part) in parts.iter().enumerate() {
-                let indent = if index > 0 { GAP } else { 0 };
-                let cells = part.get(line).map_or("", |cells| cells.trim_end());
-                text.extend(std::iter::repeat_n(' ', indent).chain(cells.chars()).chain(['\n']));
-            }
-        }
-        text
-    }
-
-    /// The columns on each line of a wrapped row.
-    fn parts(&self, screen: Option<usize>) -> Vec<Range<usize>> {
-        let all = 0..self.headings.len();
-        let Some(screen) = screen else { return vec![all] };
-        let mut parts = Vec::new();
-        let mut from = 0;
-        let mut used = 0;
-        for (column, width) in self.columns(all.clone()).column_max_content_widths().into_iter().enumerate() {
-            let width = usize::from(width);
-            if column > from && used + width > screen {
-                parts.push(from..column);
-                from = column;
-                used = GAP;
-            }
-            used += width + GAP;
-        }
-        parts.push(from..all.end);
-        parts
-    }
-
-    fn columns(&self, columns: Range<usize>) -> comfy_table::Table {
-        let mut table = comfy_table::Table::new();
-        table.load_style(comfy_table::presets::NOTHING);
-        table.force_no_tty();
-        table.set_content_arrangement(comfy_table::ContentArrangement::Disabled);
-        let headings = &self.headings[columns.clone()];
-        table.set_header(headings.iter().map(|heading| heading.trim_start_matches('>')));
-        for cells in &self.rows {
-            table.add_row(cells.iter().skip(columns.start).take(columns.len()));
-        }
-        for (index, heading) in headings.iter().enumerate() {
-            if let Some(column) = table.column_mut(index) {
-                column.set_padding((0, GAP as u16));
-                if heading.starts_with('>') {
-                    column.set_cell_alignment(comfy_table::CellAlignment::Right);
-                }
-            }
-        }
-        table
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -418,17 +405,10 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_is_wider_than_the_terminal_is_broken_between_columns() {
-        let mut table = Table::new(["GROUP", "TOPIC", ">PARTITION", ">LAG", "MEMBER"]);
-        table.row(["billing", "orders", "0", "12", "consumer-1"]);
-        table.row(["billing", "orders", "11", "", "consumer-2"]);
-        let folded = "GROUP    TOPIC   PARTITION\n  LAG  MEMBER\n\
-                      billing  orders          0\n   12  consumer-1\n\
-                      billing  orders         11\n    -  consumer-2\n";
-        assert_eq!(table.render(Some(26)), folded);
-        assert_eq!(table.render(Some(43)), table.render(None));
-        // A single column stays whole however narrow it is.
-        assert_eq!(table.render(Some(1)).lines().count(), 15);
+    fn a_long_message_has_its_remedy_on_the_next_line() {
+        let message = "the log's end is lost (a; b); run 'x; y'";
+        assert_eq!(with_remedy_below(message, 80), message);
+        assert_eq!(with_remedy_below(message, 30), "the log's end is lost (a; b)\n  run 'x; y'");
     }
 
     #[test]

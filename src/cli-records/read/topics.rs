@@ -1,4 +1,4 @@
-//! The topics, partitions and patterns on `tail`'s command line, and which of them exist at startup.
+//! The topics, partitions and patterns on the command line of `consume`, `tail` and `count`, and which of them exist at startup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +9,12 @@ use klamm_client::Topics;
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition};
 
+use super::discovery::{Ranges, Requested};
+use super::reader::Reader;
+use super::source::Source;
 use crate::member::subscription;
-use crate::read::discovery::{Ranges, Requested};
-use crate::read::reader::Reader;
-use crate::read::source::Source;
 
-pub(super) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::Result<Requested> {
+pub(crate) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::Result<Requested> {
     let ranges = partitions.map(parse_ranges).transpose();
     let ranges = ranges.map_err(|error| usage(format!("'--partitions': {error}")))?.unwrap_or_default();
     let (pattern_texts, names): (Vec<String>, Vec<String>) =
@@ -29,6 +29,7 @@ pub(super) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::R
                     "; a pattern is a regular expression that begins with ^, such as '^orders-'"
                 }
                 name if name.contains(',') => "; separate topics with a space",
+                name if name.contains('/') => "; there is no such file either",
                 _ => "",
             };
             usage(format!("{error}{hint}"))
@@ -36,13 +37,13 @@ pub(super) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::R
         let own = own.map(parse_ranges).transpose().map_err(|error| usage(format!("{argument}: {error}")))?;
         named.entry(topic).or_default().push(own.unwrap_or_else(|| ranges.clone()));
     }
-    Ok(Requested { named, pattern: subscription(&pattern_texts, true)?.pattern, pattern_ranges: ranges })
+    let pattern = subscription(&pattern_texts, true)?.pattern;
+    Ok(Requested { named, pattern, pattern_texts, pattern_ranges: ranges })
 }
 
 /// The requested partitions that can be read now. A missing topic is an error if the command `ends` without waiting.
-pub(super) fn existing(
+pub(crate) fn existing(
     requested: &Requested,
-    arguments: &[String],
     ends: bool,
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<Vec<TopicPartition>> {
@@ -53,26 +54,52 @@ pub(super) fn existing(
         }
         reader.output.warn(format_args!("topic {missing} does not exist; waiting for it"));
     }
+    let found = partitions_of(&topics, requested, ends, reader)?;
+    readable(found, ends, reader)
+}
+
+/// The requested partitions, for a command that fails if a topic that it names does not exist.
+pub(crate) fn required(
+    requested: &Requested,
+    ends: bool,
+    reader: &mut Reader<'_>,
+) -> anyhow::Result<Vec<TopicPartition>> {
+    let mut topics: BTreeSet<TopicName> = requested.named.keys().cloned().collect();
+    if requested.pattern.is_some() {
+        topics.extend(reader.runtime.block_on(existing_topics(requested, &reader.source))?);
+    }
+    partitions_of(&topics, requested, ends, reader)
+}
+
+fn partitions_of(
+    topics: &BTreeSet<TopicName>,
+    requested: &Requested,
+    ends: bool,
+    reader: &mut Reader<'_>,
+) -> anyhow::Result<Vec<TopicPartition>> {
     if requested.pattern.is_some() && !topics.iter().any(|topic| requested.matches(topic)) {
-        let patterns: Vec<&str> =
-            arguments.iter().map(String::as_str).filter(|it| it.starts_with('^')).collect();
         let waiting = if ends { "" } else { "; waiting for one" };
-        reader.output.warn(format_args!("no topic matches {}{waiting}", patterns.join(" or ")));
+        reader
+            .output
+            .warn(format_args!("no topic matches {}{waiting}", requested.pattern_texts.join(" or ")));
     }
     let mut found = BTreeSet::new();
-    for topic in &topics {
+    for topic in topics {
         // A partition that is named must exist.
-        for ranges in requested
-            .named
-            .get(topic)
-            .into_iter()
-            .flatten()
-            .chain(requested.matches(topic).then_some(&Vec::new()))
-        {
+        let named = requested.named.get(topic).into_iter().flatten();
+        for ranges in named.chain(requested.matches(topic).then_some(&Vec::new())) {
             found.extend(reader.partitions(std::slice::from_ref(topic), ranges)?);
         }
     }
-    readable(found.into_iter().filter(|partition| requested.includes(partition)).collect(), ends, reader)
+    let has_partitions = !found.is_empty();
+    found.retain(|partition| requested.includes(partition));
+    if has_partitions && found.is_empty() {
+        let patterns = requested.pattern_texts.join(" or ");
+        reader
+            .output
+            .warn(format_args!("no topic that matches {patterns} has a partition of '--partitions'"));
+    }
+    Ok(found.into_iter().collect())
 }
 
 async fn existing_topics(requested: &Requested, source: &Source) -> anyhow::Result<BTreeSet<TopicName>> {

@@ -1,14 +1,46 @@
-//! Parses the TIME of `--since`. Unlike the times of other commands, it is local and lies in the past.
+//! Times on the command line. `--since` and `--until` of the commands that read records are local; all others are UTC.
+
+use std::io::IsTerminal as _;
+use std::sync::Once;
 
 use jiff::civil::{Date, DateTime, Time};
+use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp, Zoned};
-use klamm_types::{parse_duration, parse_time};
+use klamm_types::{UnitError, parse_duration, parse_time};
+
+use crate::output::note_directly;
+
+/// [`parse_time`], with a note on a terminal if the user may have meant the local time.
+pub fn parse_utc(text: &str, now_ms: i64) -> Result<i64, UnitError> {
+    static NOTE: Once = Once::new();
+    let time_ms = parse_time(text, now_ms)?;
+    if std::io::stderr().is_terminal()
+        && let Some(note) = utc_note(text.trim(), time_ms, &TimeZone::system())
+    {
+        NOTE.call_once(|| note_directly(note));
+    }
+    Ok(time_ms)
+}
+
+fn utc_note(text: &str, time_ms: i64, zone: &TimeZone) -> Option<String> {
+    let time = Timestamp::from_millisecond(time_ms).ok()?;
+    let utc = TimeZone::UTC.to_datetime(time);
+    let here = time.to_zoned(zone.clone());
+    (local(text, utc.date()) == Some(utc) && !here.offset().is_zero()).then(|| {
+        format!(
+            "{text} is read as UTC, which is {} here; the local time is {}{}",
+            here.strftime("%F %H:%M %Z"),
+            utc.strftime("%FT%T"),
+            here.strftime("%:z")
+        )
+    })
+}
 
 const EXPECTED: &str = "expected a duration (15m, 2h, 1d), a time today (09:30), today or yesterday with an optional \
     time, a date (2026-01-01) with an optional time, or seconds or milliseconds since 1970";
 
-/// The time in milliseconds since 1970. The time zone is that of `now`.
-pub(super) fn parse(text: &str, now: &Zoned) -> Result<i64, String> {
+/// Parses the TIME of `--since` and `--until`, in the zone of `now`. A duration counts backward.
+pub fn parse_local(text: &str, now: &Zoned) -> Result<i64, String> {
     // `consume -o` puts an @ before a time.
     let trimmed = text.trim().trim_start_matches('@');
     let is_number = trimmed.bytes().all(|byte| byte.is_ascii_digit());
@@ -97,14 +129,27 @@ mod tests {
             ("1767225600000", "2026-01-01T00:00"),
         ] {
             let expected = format!("{utc}Z").parse::<Timestamp>().unwrap().as_millisecond();
-            assert_eq!(parse(text, &now()), Ok(expected), "{text}");
+            assert_eq!(parse_local(text, &now()), Ok(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_a_time_without_an_offset_gets_a_note_and_only_outside_utc() {
+        let note = |text, zone: &TimeZone| utc_note(text, parse_time(text, 1_767_225_600_000).unwrap(), zone);
+        let zone = now().time_zone().clone();
+        for text in ["22:10", "2026-01-01", "2026-01-01T22:10:05", "202601012210"] {
+            assert!(note(text, &zone).is_some_and(|note| note.ends_with("+01:00")), "{text}");
+            assert_eq!(note(text, &TimeZone::UTC), None, "{text}");
+        }
+        for text in ["22:10Z", "2026-01-01T22:10+09:00", "-15m", "now", "1767225600"] {
+            assert_eq!(note(text, &zone), None, "{text}");
         }
     }
 
     #[test]
     fn ambiguous_times_are_rejected() {
         for text in ["", "15", "0930", "25:00", "25:00:00", "soon", "yesterday noon", "2026-13-01", "1e99d"] {
-            assert!(parse(text, &now()).is_err_and(|error| error.contains("yesterday with")), "{text}");
+            assert!(parse_local(text, &now()).is_err_and(|error| error.contains("yesterday with")), "{text}");
         }
     }
 }

@@ -1,0 +1,252 @@
+//! The command line of `klamm produce`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::ArgGroup;
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::format::JSON;
+use klamm_cli_base::schemas::RegistryArgs;
+use klamm_client::Partitioner;
+use klamm_types::parse_duration;
+
+use super::csv::parse_separator;
+use super::rate::Rate;
+use super::transaction::CommitInterval;
+use crate::audit::AuditArgs;
+
+const INPUT: &str = "Input";
+const FILES: &str = "Log files";
+const RECORDS: &str = "Records";
+const DELIVERY: &str = "Delivery";
+
+const LINE_FORMATS: [&str; 5] = ["delimiter", "key_delimiter", "format", "json", "record_start"];
+
+/// Send records from standard input or files to a topic.
+#[derive(Debug, clap::Args)]
+#[command(group(ArgGroup::new("shipping").multiple(true)), group(ArgGroup::new("transactional").multiple(true)))]
+#[command(after_help = "\
+By default each line, even an empty one, is the value of one record.
+Format strings (-f) are the same as for 'klamm consume -f', so the output of one is valid input for the other.
+Timestamps in the input (--json, %T) are milliseconds and are sent unchanged. The record size limit is 1MiB \
+(-X max.request.size); with --json or -f it is the topic's max.message.bytes. If the disk is full, the command stops \
+immediately and reports the last line written.
+
+Exit codes: 0 success, 1 failure or a record was not sent, 3 lines of a shipped file are lost, 130 interrupted.
+
+Examples:
+  klamm produce numbers < numbers.txt
+  seq 1000 | klamm produce numbers
+  klamm produce logs --follow '/var/log/app/*.log' -d /var/lib/klamm
+  klamm produce orders --csv orders.csv --key-field .id
+  klamm produce orders orders.txt -K '\\t' -z zstd --report
+  klamm produce events events.jsonl --key-field .user --timestamp-field .ts
+  klamm produce logs --decompress app.log.*.gz --rate 1000
+  klamm produce blobs -D '' picture.png -H type=image/png -k picture.png
+  klamm consume a -e --json | klamm produce b --json
+  klamm consume a -e -f '%K{big32}%k%V{big32}%v' | klamm produce b -f '%K{big32}%k%V{big32}%v'
+  klamm produce orders orders.txt --audit audit
+  klamm produce orders monday.txt --transactional-id import       # commit the whole file or nothing
+  klamm produce logs --resume app.log --record-start '^[0-9]{4}-'
+  klamm produce orders orders.jsonl --schema orders-value
+  echo 42 | klamm produce reminders --delay 10m                   # for 'klamm work'
+  journalctl -f | klamm produce logs -d /var/lib/klamm")]
+pub struct Args {
+    /// The topic; if omitted or '-', each record names its own (--json, or %t in -f)
+    pub(super) topic: Option<String>,
+
+    /// Files to send, in order; '-' is standard input
+    pub(super) files: Vec<PathBuf>,
+
+    /// The record delimiter. If it is empty, each file is one record. Escapes: \n \t \r \0 \xNN
+    #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format",
+          "json"], help_heading = INPUT)]
+    pub(super) delimiter: String,
+
+    /// The delimiter between key and value
+    #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json", "key"],
+          help_heading = INPUT)]
+    pub(super) key_delimiter: Option<String>,
+
+    /// Parse records using a format string. It has %k for the key, %v the value, %K %V their lengths, %T the timestamp,
+    /// %H %h{…} the headers; 'json' is the same as --json
+    #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json", help_heading = INPUT)]
+    pub(super) format: Option<String>,
+
+    /// Read records as 'consume --json' prints them. That is one JSON object per line, as from 'kcat -J'. --report then
+    /// prints JSON too
+    #[arg(long, help_heading = INPUT)]
+    pub(super) json: bool,
+
+    /// Send each row of CSV as a JSON object. The header names the fields. A cell becomes a number only if that keeps its
+    /// text, unless --schema says otherwise
+    #[arg(long, conflicts_with_all = LINE_FORMATS, conflicts_with = "json_array", help_heading = INPUT)]
+    pub(super) csv: bool,
+
+    /// With --csv, the character between cells. Without it, a comma, a semicolon or a tab is recognized
+    #[arg(long, value_name = "CHAR", requires = "csv", value_parser = parse_separator, hide_short_help = true,
+          help_heading = INPUT)]
+    pub(super) separator: Option<u8>,
+
+    /// With --csv, read 2,5 as a number
+    #[arg(long, requires = "csv", hide_short_help = true, help_heading = INPUT)]
+    pub(super) decimal_comma: bool,
+
+    /// Send each element of a JSON array
+    #[arg(long, conflicts_with_all = LINE_FORMATS, help_heading = INPUT)]
+    pub(super) json_array: bool,
+
+    /// Begin a record only at lines that match. Other lines, such as those of a stack trace, belong to the record before
+    /// them. The last record ends after five seconds without input
+    #[arg(long, value_name = "REGEX", allow_hyphen_values = true, conflicts_with_all = ["format", "json"],
+          help_heading = INPUT)]
+    pub(super) record_start: Option<String>,
+
+    /// Decompress gzip and zstd input. Uncompressed input is read as it is
+    #[arg(long, help_heading = INPUT)]
+    pub(super) decompress: bool,
+
+    /// Treat an empty key or value as null
+    #[arg(short = 'Z', long, hide_short_help = true, help_heading = INPUT)]
+    pub(super) null: bool,
+
+    /// Stop after N records
+    #[arg(short = 'c', long, value_name = "N", help_heading = INPUT)]
+    pub(super) count: Option<u64>,
+
+    /// Send what the files have gained since the last run. Each line arrives once, also through rotation and kills. A
+    /// FILE may be a pattern in quotes
+    #[arg(long, groups = ["shipping", "transactional"], conflicts_with_all = ["audit", "json_array"],
+          help_heading = FILES)]
+    pub(super) resume: bool,
+
+    /// Like --resume, and keep sending. New files that match a pattern are sent too
+    #[arg(long, groups = ["shipping", "transactional"], conflicts_with_all = ["audit", "json_array"],
+          help_heading = FILES)]
+    pub(super) follow: bool,
+
+    /// Forget the positions in these files. They are then sent from their beginnings, as in a first run
+    #[arg(long, requires = "shipping", help_heading = FILES)]
+    pub(super) start_over: bool,
+
+    /// The key for records that have none
+    #[arg(short, long, value_name = "KEY", help_heading = RECORDS)]
+    pub(super) key: Option<String>,
+
+    /// Take the key from this field of the JSON value. That is any jq expression, such as .user. A record without the
+    /// field is an error, unless it has a key of its own or -k is given
+    #[arg(long, value_name = "FIELD", conflicts_with = "key_delimiter", help_heading = RECORDS)]
+    pub(super) key_field: Option<String>,
+
+    /// The timestamp for records that have none. It is ISO 8601, epoch seconds or milliseconds, 09:30 (UTC) or -15m
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, help_heading = RECORDS)]
+    pub(super) timestamp: Option<String>,
+
+    /// Take the timestamp from this field. It is ISO 8601, RFC 2822, or epoch seconds, milliseconds, microseconds or
+    /// nanoseconds. A record without the field is an error, unless it has a timestamp of its own or --timestamp is given
+    #[arg(long, value_name = "FIELD", help_heading = RECORDS)]
+    pub(super) timestamp_field: Option<String>,
+
+    /// Add a header to every record. Without '=' its value is null. May be repeated
+    #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", help_heading = RECORDS)]
+    pub(super) headers: Vec<String>,
+
+    /// Send every record to this partition
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..),
+          help_heading = RECORDS)]
+    pub(super) partition: Option<i32>,
+
+    /// Send each record to the partition given in the input (--json, or %p in -f)
+    #[arg(long, conflicts_with = "partition", hide_short_help = true, help_heading = RECORDS)]
+    pub(super) keep_partition: bool,
+
+    /// How records are partitioned: murmur2 (as in the Java client), crc32 (as in librdkafka), random, round-robin
+    #[arg(long, value_name = "NAME", value_parser = Partitioner::NAMES, conflicts_with = "partition",
+          hide_short_help = true, help_heading = RECORDS)]
+    pub(super) partitioner: Option<String>,
+
+    /// Serialize JSON values with this subject's schema. That is its latest version; SUBJECT:N selects version N
+    #[arg(long, value_name = "SUBJECT", help_heading = RECORDS)]
+    pub(super) schema: Option<String>,
+
+    /// Serialize JSON keys with the schema of this subject
+    #[arg(long, value_name = "SUBJECT", hide_short_help = true, help_heading = RECORDS)]
+    pub(super) key_schema: Option<String>,
+
+    /// With --schema, the Protobuf message type to use [default: the first in the file]
+    #[arg(long, value_name = "NAME", requires = "schema", hide_short_help = true, help_heading = RECORDS)]
+    pub(super) message: Option<String>,
+
+    /// With a schema, every Avro union names its branch, as 'klamm consume --union-branches' prints it
+    #[arg(long, hide_short_help = true, help_heading = RECORDS)]
+    pub(super) union_branches: bool,
+
+    /// Delay delivery to 'klamm work' by this long. That applies to all share groups; other consumers see the records
+    /// immediately. Requires klamm.delivery.delay.enable=true on the topic, which is set if this command creates the topic
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = RECORDS)]
+    pub(super) delay: Option<Duration>,
+
+    /// Like --delay, but until a given time: ISO 8601 (UTC by default), epoch milliseconds, +2h
+    #[arg(long, value_name = "TIME", conflicts_with = "delay", hide_short_help = true, help_heading = RECORDS)]
+    pub(super) at: Option<String>,
+
+    /// Compress with gzip, snappy, lz4 or zstd. A level may follow, as in zstd:9; the default is none
+    #[arg(short = 'z', long, value_name = "CODEC", help_heading = DELIVERY)]
+    pub(super) compression: Option<String>,
+
+    /// The acknowledgements to wait for: 0 (none), 1 (the leader) or all (all in-sync replicas)
+    #[arg(short, long, value_name = "ACKS", allow_negative_numbers = true, hide_short_help = true,
+          help_heading = DELIVERY)]
+    pub(super) acks: Option<AcksArg>,
+
+    /// Limit records or bytes of input: 100, 10/m, 1MB. Without a period, it is per second
+    #[arg(long, value_name = "RATE", help_heading = DELIVERY)]
+    pub(super) rate: Option<Rate>,
+
+    /// Send the whole input in one transaction. read_committed consumers see all of the records or none. With --resume
+    /// and --follow, this replaces the id that is made from the topic, the host and the files
+    #[arg(long, group = "transactional", value_name = "ID", conflicts_with = "audit", help_heading = DELIVERY)]
+    pub(super) transactional_id: Option<String>,
+
+    /// Commit every N records, or at an interval. A new transaction then begins. --resume and --follow commit at least
+    /// every second by default
+    #[arg(long, value_name = "N|DURATION", requires = "transactional", help_heading = DELIVERY)]
+    pub(super) commit_every: Option<CommitInterval>,
+
+    /// Print the offset of every acknowledged record. Its topic and partition precede it
+    #[arg(long, help_heading = DELIVERY)]
+    pub(super) report: bool,
+
+    /// Copy each record of the input to standard output as it is sent
+    #[arg(short = 'T', long, conflicts_with = "report", hide_short_help = true, help_heading = DELIVERY)]
+    pub(super) tee: bool,
+
+    /// With --tee, do not escape control characters on a terminal
+    #[arg(long, requires = "tee", hide_short_help = true, help_heading = DELIVERY)]
+    pub(super) raw: bool,
+
+    #[command(flatten)]
+    pub(super) registry: RegistryArgs,
+
+    #[command(flatten)]
+    pub(super) audit: AuditArgs,
+
+    #[command(flatten)]
+    pub(super) connection: Connection,
+}
+
+impl Args {
+    pub(super) fn reads_json(&self) -> bool {
+        self.json || self.format.as_deref() == Some(JSON)
+    }
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(super) enum AcksArg {
+    #[value(name = "0")]
+    None,
+    #[value(name = "1", alias = "leader")]
+    Leader,
+    #[value(name = "all", alias = "-1")]
+    All,
+}

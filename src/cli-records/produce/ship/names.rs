@@ -1,0 +1,118 @@
+//! The names that rotation gives a log file.
+//!
+//! ```text
+//! app.log.1   app.log.2.gz   app.log-20260101   app.log.2026-01-01_09   app.log.old
+//! app.1.log   app-20260101.log   app-2026-01-01T09-30-00.000.log.gz
+//! ```
+
+const COMPRESSED: [&str; 6] = [".gz", ".zst", ".xz", ".bz2", ".lz4", ".zip"];
+/// A longer number is a date or a time.
+const COUNTER_DIGITS_MAX: usize = 5;
+const DATE_DIGITS_MIN: usize = 8;
+
+/// The name that a file had before it was compressed.
+pub(super) fn uncompressed(name: &str) -> &str {
+    COMPRESSED.iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name)
+}
+
+fn is_stamp(text: &str) -> bool {
+    text.starts_with(|first: char| first.is_ascii_digit())
+        && text.bytes().all(|byte| byte.is_ascii_digit() || b".-_:TZ".contains(&byte))
+}
+
+/// The names that the file may have had before it was rotated, the shortest first.
+pub(super) fn originals(name: &str) -> Vec<String> {
+    let plain = uncompressed(name);
+    let extension = plain.rfind('.').unwrap_or(plain.len());
+    let mut originals = Vec::new();
+    for (at, separator) in plain.match_indices(['.', '-', '_']).filter(|(at, _)| *at > 0) {
+        if is_stamp(&plain[at + 1..]) || &plain[at..] == ".old" {
+            originals.push(plain[..at].to_owned());
+        }
+        // `worker-2.log` is another worker's file, not an older `worker.log`.
+        let inner = plain.get(at + 1..extension).filter(|inner| is_stamp(inner));
+        let is_date = |inner: &str| inner.bytes().filter(u8::is_ascii_digit).count() >= DATE_DIGITS_MIN;
+        if inner.is_some_and(|inner| separator == "." || is_date(inner))
+            && !is_stamp(&plain[extension..].replace('.', ""))
+        {
+            originals.push(format!("{}{}", &plain[..at], &plain[extension..]));
+        }
+    }
+    originals.extend((plain != name).then(|| plain.to_owned()));
+    originals.sort_by_key(String::len);
+    originals.dedup();
+    originals
+}
+
+/// The numbers in a name, in order.
+fn numbers(name: &str) -> Vec<u128> {
+    let runs = uncompressed(name).split(|character: char| !character.is_ascii_digit());
+    runs.filter_map(|digits| digits.parse().ok()).collect()
+}
+
+/// Sorts the rotated files of `original`, the oldest first. `describe` gives a file's name and modification time.
+///
+/// The names decide if they are of one kind, because not every way to compress a file keeps its time.
+pub(super) fn sort<T>(files: &mut [T], original: &str, describe: impl Fn(&T) -> (&str, i64)) {
+    let own = numbers(original).len();
+    let stamp = |file: &T| numbers(describe(file).0).into_iter().skip(own).collect::<Vec<_>>();
+    let is_counter =
+        |file: &T| matches!(stamp(file)[..], [only] if only < 10_u128.pow(COUNTER_DIGITS_MAX as u32));
+    if files.iter().all(is_counter) {
+        files.sort_by_key(stamp);
+        // logrotate counts toward the past, and Log4j toward the present.
+        let is_compressed = |file: &T| uncompressed(describe(file).0) != describe(file).0;
+        let alike = files.windows(2).filter(|pair| is_compressed(&pair[0]) == is_compressed(&pair[1]));
+        let rises: Vec<bool> = alike.map(|pair| describe(&pair[0]).1 < describe(&pair[1]).1).collect();
+        if rises.is_empty() || rises.contains(&false) {
+            files.reverse();
+        }
+    } else if files.iter().all(|file| !is_counter(file) && !stamp(file).is_empty()) {
+        files.sort_by_key(stamp);
+    } else {
+        files.sort_by_key(|file| describe(file).1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rotated_names_lead_to_their_original() {
+        let is_rotated = |name| originals(name).contains(&"app.log".to_owned());
+        for name in [
+            "app.log.1",
+            "app.log.12.gz",
+            "app.log.gz",
+            "app.log-20260101.zst",
+            "app.log.2026-01-01_09",
+            "app.log.old",
+            "app.1.log",
+            "app-20260101.log",
+            "app-2026-01-01T09-30-00.000.log.gz",
+        ] {
+            assert!(is_rotated(name), "{name}: {:?}", originals(name));
+        }
+        for name in ["app.log", "app-2.log", "app2.log", "app.log.swp", "app.error.log", "app.log2", ".1", ""]
+        {
+            assert!(!is_rotated(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn files_are_sorted_by_their_names_if_those_tell_their_age() {
+        for sorted in [
+            &[("a2.log.10.gz", 5), ("a2.log.2.gz", 9), ("a2.log.1", 7)][..],
+            &[("a2.log.3", 5), ("a2.log.2", 5), ("a2.log.1", 5)],
+            &[("a2.log.1", 5), ("a2.log.2", 6), ("a2.log.3", 7)],
+            &[("a2.log-20251231.gz", 9), ("a2.log-20260101", 7)],
+            &[("a2.log.old", 1), ("a2.log-20260101", 2), ("a2.log.1", 3)],
+        ] {
+            let mut files = sorted.to_vec();
+            files.rotate_left(1);
+            sort(&mut files, "a2.log", |file| *file);
+            assert_eq!(files, sorted);
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! `consume --cursor FILE`: keeps the position of each partition in a file, in place of a group's offsets.
+//!
+//! The file has one JSON object per line and partition. It is replaced as a whole, and locked while a command uses it.
+//! A position is saved only after the records before it have left stdout, so a killed command repeats records but loses
+//! none.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fs::{self, File};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use klamm_cli_base::exit::bad_file;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::text_file;
+use klamm_client::Assignment;
+use klamm_types::{TopicPartition, Uuid, plural};
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+
+use super::held::{PartitionId, id_of};
+use super::notices::Notices;
+use super::source::Span;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    topic: String,
+    /// Clusters before Kafka 2.8 have none.
+    topic_id: Option<String>,
+    partition: i32,
+    /// The next offset to read.
+    offset: i64,
+}
+
+type Entries = BTreeMap<PartitionId, Entry>;
+
+pub(crate) struct CursorFile {
+    path: PathBuf,
+    /// Holds the lock.
+    file: File,
+    /// With those of topics that this run does not read.
+    entries: Entries,
+    saved: Entries,
+    /// Whether a run has looked for its partitions. If it found none, the file has an empty line.
+    has_run: bool,
+    /// Positions that wait for the reader of stdout, each with the number of bytes that it must have taken.
+    pending: VecDeque<(u64, Entries)>,
+}
+
+fn id_text(id: Uuid) -> Option<String> {
+    (!id.is_zero()).then(|| id.to_string())
+}
+
+impl CursorFile {
+    /// Creates the file if it is missing. An empty file has no positions.
+    pub(crate) fn open(path: &Path) -> anyhow::Result<Self> {
+        let name = path.display();
+        let mut file = open_locked(path).with_context(|| format!("cannot use the cursor {name}"))?;
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes).with_context(|| name.to_string())?;
+        let remedy = "name a new file, or one that 'klamm consume --cursor' has written";
+        let text = text_file::decode(&bytes).map_err(|why| bad_file(format!("{name}: {why}; {remedy}")))?;
+        let mut entries = Entries::new();
+        for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
+            let entry = serde_json::from_str::<Entry>(line).ok().filter(|entry| entry.offset >= 0);
+            let entry =
+                entry.ok_or_else(|| bad_file(format!("{name}:{number} is not a position; {remedy}")))?;
+            entries.insert((entry.topic.as_str().into(), entry.partition), entry);
+        }
+        // A link stays a link.
+        let path = path.canonicalize().with_context(|| name.to_string())?;
+        let has_run = !bytes.is_empty();
+        let mut cursor =
+            Self { path, file, saved: entries.clone(), entries, has_run, pending: VecDeque::new() };
+        // Whatever keeps it from being replaced shows before a record is printed.
+        cursor.save(cursor.entries.clone())?;
+        Ok(cursor)
+    }
+
+    /// Moves the start of each span to its position, and reports what has happened to the log since then.
+    pub(crate) fn resume(
+        &mut self,
+        spans: &mut [Span],
+        notices: &mut Notices,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        let is_first_run = !std::mem::replace(&mut self.has_run, true);
+        if is_first_run && spans.is_empty() {
+            self.save(Entries::new())?;
+        }
+        for span in spans {
+            let Span { partition, earliest, latest, .. } = &*span;
+            let Some(entry) = self.entries.get(&id_of(partition)) else {
+                // All records of a partition that was added since the last run are new.
+                span.start = if is_first_run { span.start } else { *earliest };
+                continue;
+            };
+            let ids = entry.topic_id.clone().zip(id_text(span.topic_id));
+            span.start = if ids.is_some_and(|(known, found)| known != found) {
+                output.warn(format_args!(
+                    "{partition}: the topic was deleted and recreated since the last run; reading it from the beginning"
+                ));
+                *earliest
+            } else if entry.offset < *earliest {
+                output.error(format_args!(
+                    "{partition}: {} expired or were trimmed unread, from {} to {}; reading continues at {earliest}",
+                    plural((earliest - entry.offset).unsigned_abs(), "offset"),
+                    entry.offset,
+                    earliest - 1
+                ));
+                notices.note_loss();
+                *earliest
+            } else if entry.offset > *latest {
+                bail!(
+                    "{partition}: the cursor is at offset {}, but the log ends at {latest}: it has lost records, or is \
+                     an older copy; to read it anyway, remove its line from {}",
+                    entry.offset,
+                    self.path.display()
+                );
+            } else {
+                entry.offset
+            };
+        }
+        Ok(())
+    }
+
+    /// Notes where a partition is read from.
+    pub(super) fn begin(&mut self, Assignment { partition, topic_id, start, .. }: &Assignment) {
+        let TopicPartition { topic, partition: number } = partition;
+        let topic_id = id_text(*topic_id);
+        let entry = Entry { topic: topic.to_string(), topic_id, partition: *number, offset: *start };
+        self.entries.insert(id_of(partition), entry);
+    }
+
+    /// Notes that the records before `offset` have been given to stdout.
+    pub(super) fn advance(&mut self, partition_id: &PartitionId, offset: i64) {
+        if let Some(entry) = self.entries.get_mut(partition_id) {
+            entry.offset = offset;
+        }
+    }
+
+    /// Flushes stdout, and saves the latest positions whose records its reader has taken. Returns whether those are the
+    /// current ones.
+    pub(super) fn save_taken(&mut self, output: &mut Output) -> anyhow::Result<bool> {
+        let flushed = output.flush_all().and_then(|()| output.sync());
+        if flushed.is_ok() && *self.pending.back().map_or(&self.saved, |(_, last)| last) != self.entries {
+            self.pending.push_back((output.accepted_bytes(), self.entries.clone()));
+        }
+        let taken_bytes = output.reader().taken_bytes;
+        let taken = self.pending.partition_point(|(bytes, _)| *bytes <= taken_bytes);
+        let latest = self.pending.drain(..taken).next_back();
+        if let Some((_, entries)) = latest {
+            self.save(entries)?;
+        }
+        flushed?;
+        Ok(self.pending.is_empty())
+    }
+
+    fn save(&mut self, entries: Entries) -> anyhow::Result<()> {
+        self.replace(&entries).with_context(|| format!("cannot save the cursor {}", self.path.display()))?;
+        self.saved = entries;
+        Ok(())
+    }
+
+    fn replace(&mut self, entries: &Entries) -> io::Result<()> {
+        let mut text = Vec::new();
+        for entry in entries.values() {
+            serde_json::to_writer(&mut text, entry)?;
+            text.push(b'\n');
+        }
+        if text.is_empty() && self.has_run {
+            text.push(b'\n');
+        }
+        let name = self.path.file_name().unwrap_or_default().display();
+        let temporary = self.path.with_file_name(format!(".{name}.klamm-tmp"));
+        // Only a killed command leaves one.
+        let _ = fs::remove_file(&temporary);
+        let mut file = File::create_new(&temporary)?;
+        flock(&file, FlockOperation::NonBlockingLockExclusive)?;
+        file.set_permissions(self.file.metadata()?.permissions())?;
+        file.write_all(&text)?;
+        file.sync_data()?;
+        fs::rename(&temporary, &self.path)?;
+        self.file = file;
+        Ok(())
+    }
+}
+
+fn open_locked(path: &Path) -> anyhow::Result<File> {
+    loop {
+        let file = File::options().read(true).append(true).create(true).open(path)?;
+        let opened = file.metadata()?;
+        anyhow::ensure!(opened.is_file(), "it is not a regular file");
+        let is_opened = |other: fs::Metadata| (other.dev(), other.ino()) == (opened.dev(), opened.ino());
+        anyhow::ensure!(!fs::metadata("/dev/stdout").is_ok_and(is_opened), "it is the standard output too");
+        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+            Err(rustix::io::Errno::WOULDBLOCK) => bail!("another command is using it"),
+            locked => locked?,
+        }
+        // That command may have replaced it just before it ended.
+        if fs::metadata(path)?.ino() == opened.ino() {
+            return Ok(file);
+        }
+    }
+}

@@ -1,0 +1,112 @@
+"""The everyday commands beside others' programs: logrotate and Apache Kafka under a shipper, jq, Python's csv, DuckDB and pandas."""
+
+import csv
+import io
+import json
+import os
+import re
+import subprocess
+from pathlib import Path
+
+from harness import HERE, ROOT, Book, World, expect, expect_in, klamm, klamm_out, run_klamm, wait_until
+from suites.transactions import read, read_settled
+
+ROTATIONS = ["create", "create\ncompress", "create\ncompress\ndelaycompress", "copytruncate", "copytruncate\ncompress", "nocreate",
+             "create\ncompress\nextension .log", "create\ndateext\ndateformat -%s\ncompress"]
+PROGRAMS = [".", ".s", "{id, n: (.n * 2)}", "[.id, .s, .n, null] | @csv", "[.id, .s] | @tsv", ".tags[]", '"\\(.id / 2) \\(.tags)"',
+            "select(.id | IN(1, 3)) | .id", "to_entries | map(.key) | join(\",\")", ".s | @base64", "INDEX(.tags[]; .)"]
+VALUES = [{"id": 1, "s": 'say "hi",\tthen\\', "n": 1.5, "tags": ["a", "b"]}, {"id": 2, "s": "größe\nzwei", "n": -3, "tags": []}]
+
+
+def peer(name: str) -> str:
+    return subprocess.run([HERE / "peers/clients", name], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
+
+
+def ships_through_logrotate(folder: Path, to: tuple[str, ...], rotation: str, follows: bool) -> None:
+    folder.mkdir()
+    log = folder / "app.log"
+    log.touch()
+    (folder / "rotate.conf").write_text(f"{log} {{\nrotate 20\nmissingok\n{rotation}\n}}\n")
+    rotate = [peer("logrotate"), "--force", "--state", str(folder / "state"), str(folder / "rotate.conf")]
+    ship = ["produce", folder.name, str(log), *to]
+    klamm_out(*ship, "--resume")
+    follower = subprocess.Popen([klamm(), *ship, "--follow"]) if follows else None
+    lines: list[str] = []
+    try:
+        for step in range(6):
+            new = [f"{step} {number}" for number in range(1 + step % 2 * 400)]
+            with log.open("a") as file:
+                file.writelines(line + "\n" for line in new)
+            lines += new
+            if step == 2 and not follows:
+                klamm_out(*ship, "--resume")
+            # A name with the time is taken for one second.
+            wait_until("a rotation", lambda: subprocess.run(rotate, capture_output=True).returncode == 0
+                       and not (log.exists() and log.stat().st_size))
+        if not follows:
+            klamm_out(*ship, "--resume")
+        expect("the lines", read_settled(folder.name, to, len(lines)), lines)
+    finally:
+        if follower:
+            follower.terminate()
+            expect("the follower's exit code", follower.wait(60), 0)
+    klamm_out(*ship, "--resume")
+    expect("the lines after another run", read(folder.name, to), lines)
+
+
+def refuses_without_positions(folder: Path, to: tuple[str, ...]) -> None:
+    folder.mkdir()
+    (folder / "app.log").write_text("one\n")
+    ship = ["produce", "lost", "--resume", folder / "app.log", *to]
+    klamm_out(*ship)
+    klamm_out("topics", "delete", "_klamm_positions", "--execute", *to)
+    wait_until("the deletion", lambda: b"_klamm_positions" not in klamm_out("topics", "list", *to))
+    code, _, err = run_klamm(*ship)
+    expect("exit code", code, 1)
+    expect_in("the remedy", b"--start-over", err)
+
+
+def prints_what_jq_prints(directory: Path) -> None:
+    lines = "".join(json.dumps(value) + "\n" for value in VALUES)
+    klamm_out("produce", "values", "-d", directory, given=lines)
+    for program in PROGRAMS:
+        of_jq = subprocess.run([peer("jq"), "-rc", program], input=lines.encode(), stdout=subprocess.PIPE, check=True).stdout
+        expect(program, klamm_out("consume", "values", "-e", "-d", directory, "--jq", program), of_jq)
+
+
+def exchanges_csv_with_python(directory: Path) -> None:
+    rows = [["name", "a, b"], ['say "hi"', "two\r\nlines"], [" padded ", ""], ["007", "1.50"], ["größe;", "{x}"]]
+    for dialect in ("excel", "excel-tab", "unix"):
+        written = io.StringIO()
+        csv.writer(written, dialect).writerows(rows)
+        klamm_out("produce", dialect, "--csv", "-d", directory, given=written.getvalue())
+        printed = klamm_out("consume", dialect, "-e", "--csv", "-d", directory).decode()
+        expect(dialect, list(csv.reader(io.StringIO(printed, newline=""))), rows)
+
+
+def runs_the_examples_of_the_manual(folder: Path) -> None:
+    folder.mkdir()
+    (folder / "klamm").symlink_to(Path(klamm()).resolve())
+    klamm_out("produce", "logs", "-d", folder / "data", given='{"level":"info","ms":12}\n{"level":"error","ms":900}\n')
+    script = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/querying.md").read_text(), re.DOTALL)[0]
+    script += "duckdb -csv -noheader -c \"select count(*) from 'logs.parquet'\""
+    env = {**os.environ, "PATH": f"{folder}:{peer('analysis')}:{os.environ['PATH']}"}
+    done = subprocess.run(["bash", "-eo", "pipefail", "-c", script], cwd=folder, env=env, stdout=subprocess.PIPE, text=True, check=True)
+    expect("the answers", done.stdout.split(), ["level,ms", "error,900", "info,12", "912", "2"])
+
+
+def cases(world: World, book: Book) -> None:
+    directory = world.folder / "shell"
+    book.case("--jq prints what jq prints", prints_what_jq_prints, directory)
+    book.case("CSV goes from Python's writer to its reader unchanged", exchanges_csv_with_python, directory)
+    book.case("the manual's pipes into DuckDB, Parquet and pandas work", runs_the_examples_of_the_manual, world.folder / "analysis")
+    kafka = world.broker("kafka")
+    for kind, to in (("directory", ("-d", str(directory))), ("kafka", ("-b", kafka.bootstrap))):
+        for rotation in world.some(ROTATIONS, 2):
+            for flag in ("resume", "follow"):
+                name = f"{kind}-{flag}-{ROTATIONS.index(rotation)}"
+                book.case(f"{kind}, --{flag}: each line once with logrotate's {', '.join(rotation.splitlines())}",
+                          ships_through_logrotate, world.folder / name, to, rotation, flag == "follow")
+    book.case("kafka: a shipper refuses to run without its positions", refuses_without_positions, world.folder / "lost",
+              ("-b", kafka.bootstrap))
+    kafka.stop()

@@ -1,0 +1,324 @@
+//! `--resume` and `--follow`.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::process::Command;
+
+use nix::sys::signal::Signal;
+use tempfile::TempDir;
+
+use crate::support::ports::free_port;
+use crate::support::random::Random;
+use crate::support::{CommandOutput, Process, Server, eventually_blocking, klamm, run};
+
+/// A directory of log files, and where they are shipped to.
+struct Site {
+    home: TempDir,
+    target: [String; 2],
+}
+
+fn lines(numbers: Range<usize>) -> String {
+    numbers.map(|number| format!("line {number}\n")).collect()
+}
+
+impl Site {
+    fn new() -> Self {
+        Self { home: tempfile::tempdir().unwrap(), target: ["-d".to_owned(), "data".to_owned()] }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    fn append(&self, name: &str, text: &str) {
+        File::options()
+            .append(true)
+            .create(true)
+            .open(self.path(name))
+            .unwrap()
+            .write_all(text.as_bytes())
+            .unwrap();
+    }
+
+    fn shell(&self, script: &str) {
+        run(Command::new("sh").args(["-ec", script]).current_dir(self.home.path())).succeeded();
+    }
+
+    fn command(&self, arguments: &str) -> Command {
+        let mut command = klamm();
+        command.args(arguments.split(' ')).args(&self.target).current_dir(self.home.path());
+        command
+    }
+
+    fn run(&self, arguments: &str) -> CommandOutput {
+        run(&mut self.command(arguments))
+    }
+
+    /// Ships app.log, which must succeed without a word.
+    #[track_caller]
+    fn resume(&self) {
+        let output = self.run("produce t --resume app.log");
+        assert!(output.code == Some(0) && output.err.is_empty(), "{output:?}");
+    }
+
+    fn shipped(&self) -> String {
+        self.run("consume t -e").out
+    }
+
+    fn wait_for(&self, expected: &str) {
+        eventually_blocking("the shipped lines", || self.shipped().len() >= expected.len());
+        assert!(self.shipped() == expected, "{}", self.shipped());
+    }
+
+    /// Rotates app.log as logrotate does with `compress` and `delaycompress`. gzip keeps a file's time.
+    fn rotate(&self, copies: bool) {
+        self.shell(
+            "for n in $(seq 40 -1 2); do [ ! -e app.log.$n.gz ] || mv app.log.$n.gz app.log.$((n + 1)).gz; done
+             [ ! -e app.log.1 ] || { mv app.log.1 app.log.2; gzip app.log.2; }",
+        );
+        self.shell(if copies {
+            "cp app.log app.log.1; : > app.log"
+        } else {
+            "mv app.log app.log.1; : > app.log"
+        });
+    }
+}
+
+#[test]
+fn each_run_sends_what_is_new_and_an_unfinished_line_waits() {
+    let site = Site::new();
+    assert!(site.run("produce t --resume app.log").failed(1).contains("no such file"));
+    site.append("app.log.1", "older than the first run\n");
+    site.append("app.log", "\u{feff}one\ntw");
+    site.resume();
+    site.resume();
+    assert_eq!(site.shipped(), "one\n");
+    site.append("app.log", "o\nunfinished");
+    site.shell("ln -s app.log link");
+    site.run("produce t --resume link").succeeded();
+    site.rotate(false);
+    site.append("app.log", "three\n");
+    site.resume();
+    assert_eq!(site.shipped(), "one\ntwo\nunfinished\nthree\n");
+}
+
+#[test]
+fn every_history_of_rotations_gives_each_line_once_and_in_order() {
+    for seed in 0..6 {
+        let mut random = Random::from_seed(seed);
+        let site = Site::new();
+        let banner = if seed % 2 == 0 { "same start\n".repeat(200) } else { String::new() };
+        let mut expected = String::new();
+        site.append("app.log", "");
+        site.resume();
+        for step in 0..14 {
+            let size = fs::metadata(site.path("app.log")).unwrap().len();
+            let start = if size == 0 { &*banner } else { "" };
+            let text = start.to_owned() + &lines(step * 1_000..step * 1_000 + [1, 3, 300][random.below(3)]);
+            site.append("app.log", &text);
+            expected += &text;
+            if random.below(3) == 0 {
+                site.resume();
+            }
+            if random.below(2) == 0 {
+                site.rotate(seed % 3 == 0);
+            }
+        }
+        site.resume();
+        assert!(site.shipped() == expected, "seed {seed}: {}", site.shipped().replace("same start\n", ""));
+    }
+}
+
+#[test]
+fn a_run_between_the_steps_of_a_rotation_doubles_nothing() {
+    let site = Site::new();
+    site.append("app.log", &lines(0..3));
+    site.resume();
+    for (step, script) in [
+        "cp app.log app.log.1",
+        "echo 'line 3' >> app.log",
+        ": > app.log; echo 'line 4' >> app.log",
+        "gzip -c app.log.1 | head -c 20 > app.log.1.gz",
+        "gzip -f app.log.1",
+        "mv app.log elsewhere.txt; echo 'line 5' >> elsewhere.txt; echo 'line 6' > app.log",
+        "mkdir away; mv app.log* away",
+        "mv away/* .",
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        site.shell(script);
+        let output = site.run("produce t --resume app.log");
+        assert!(output.code == Some(0) && output.err.is_empty() != script.ends_with(" away"), "{output:?}");
+        assert_eq!(site.shipped(), lines(0..[3, 4, 5, 5, 5, 7, 7, 7][step]), "{script}");
+    }
+}
+
+#[test]
+fn equal_files_are_each_sent_and_rotated_names_may_match_the_pattern() {
+    let site = Site::new();
+    site.shell("mkdir logs; for n in $(seq 1000); do echo ok > logs/$n.log; done");
+    let ship = || site.run("produce t --resume logs/*").succeeded();
+    ship();
+    site.shell("cd logs; mv 1.log 1.log.1; echo ok > 1.log; gzip 2.log; cp 3.log new.log; echo ok >> 4.log");
+    ship();
+    ship();
+    assert_eq!(site.run("count t").succeeded(), "1003\n");
+}
+
+#[test]
+fn known_lines_that_are_gone_are_reported_once() {
+    let site = Site::new();
+    site.append("app.log", &lines(0..5));
+    site.run("produce t --resume app.log -c 2").succeeded();
+    fs::write(site.path("app.log"), "new\n").unwrap();
+    assert!(site.run("produce t --resume app.log").failed(3).contains("21 bytes after line 2"));
+    site.resume();
+    assert_eq!(site.shipped(), lines(0..2) + "new\n");
+}
+
+#[test]
+fn a_lost_position_is_refused_until_the_user_starts_over() {
+    let site = Site::new();
+    site.append("app.log", "one\n");
+    site.resume();
+    site.run("topics delete _klamm_positions --execute").succeeded();
+    for _ in 0..2 {
+        assert!(site.run("produce t --resume app.log").failed(1).contains("--start-over"));
+    }
+    site.run("produce t --resume app.log --start-over").succeeded();
+    site.resume();
+    site.run("produce t --resume app.log --start-over").succeeded();
+    assert_eq!(site.shipped(), "one\none\none\n");
+}
+
+#[test]
+fn bad_lines_are_named_by_their_number_in_the_file_and_block_nothing() {
+    let site = Site::new();
+    site.append("app.log", "{\"k\":1}\n");
+    site.run("produce t --resume app.log --key-field .typo").failed(1);
+    site.run("produce t --resume app.log --key-field .k").succeeded();
+    site.append("app.log", &format!("{}\ntext\n{{\"k\":2}}\n", "x".repeat(3 << 20)));
+    let said = site.run("produce t --resume app.log --key-field .k").failed(1);
+    assert!(said.contains("app.log:2: the record is too large") && said.contains("app.log:3: "), "{said}");
+    site.resume();
+    assert_eq!(site.run("consume t -e -f %k").succeeded(), "12");
+}
+
+#[test]
+fn headers_and_joined_records_carry_over_to_the_next_run() {
+    let site = Site::new();
+    for (rows, trace) in [("a;b\n1;\"x\n", "E one\n at"), ("y\"\n2;z\n", " a\nE two\n"), ("3;w\n", "")] {
+        site.append("rows.csv", rows);
+        site.append("trace.log", trace);
+        // A time in the past makes the file idle.
+        site.shell(if trace.is_empty() {
+            "touch -d '-1 minute' trace.log"
+        } else {
+            "touch -d '+1 hour' trace.log"
+        });
+        site.run("produce rows --resume rows.csv --csv").succeeded();
+        site.run("produce traces --resume trace.log --record-start ^E").succeeded();
+    }
+    assert_eq!(site.run("consume rows -e --csv").succeeded(), "a,b\n1,\"x\ny\"\n2,z\n3,w\n");
+    assert_eq!(site.run("consume traces -e -D |").succeeded(), "E one\n at a|E two|");
+}
+
+#[test]
+fn the_next_writer_aborts_the_transaction_of_a_killed_shipper() {
+    let site = Site::new();
+    site.append("app.log", &lines(0..100));
+    let slow = "produce t --follow app.log --commit-every 1h -X transaction.timeout.ms=900000";
+    let mut shipper = Process::start(&mut site.command(slow));
+    eventually_blocking("uncommitted lines", || site.run("count t --uncommitted").out == "100\n");
+    site.append("other", "other\n");
+    site.run("produce t other").succeeded();
+    assert_eq!(site.shipped(), "", "a running shipper keeps its transaction");
+    shipper.stop_with(Signal::SIGKILL);
+    site.run("produce unrelated other").succeeded();
+    assert_eq!(site.shipped(), "other\n");
+    site.resume();
+    assert_eq!(site.shipped(), "other\n".to_owned() + &lines(0..100));
+}
+
+#[test]
+fn a_follower_reads_new_files_and_the_last_lines_of_deleted_ones() {
+    let site = Site::new();
+    let mut shipper = Process::start(&mut site.command("produce t --follow *.log"));
+    shipper.wait_for_log("no file matches");
+    site.append("a.log", &lines(0..1));
+    site.wait_for(&lines(0..1));
+    shipper.suspend(Signal::SIGSTOP);
+    site.append("a.log", &lines(1..2));
+    fs::remove_file(site.path("a.log")).unwrap();
+    shipper.signal(Signal::SIGCONT);
+    site.wait_for(&lines(0..2));
+    site.append("b.log", &lines(2..3));
+    site.wait_for(&lines(0..3));
+    shipper.stop_with(Signal::SIGTERM).succeeded();
+}
+
+#[test]
+fn kills_restarts_rotations_and_a_second_shipper_double_no_line() {
+    let mut site = Site::new();
+    site.target = ["-b".to_owned(), format!("127.0.0.1:{}", free_port())];
+    let serve = || Server::at(&site.path("data"), &["--listen", &site.target[1]]);
+    let follow =
+        |file| Process::start(&mut site.command(&format!("produce t --follow {file} --commit-every 70")));
+    let mut server = serve();
+    site.append("app.log", "");
+    site.resume();
+    let mut shippers = [follow("app.log"), follow("app.lo?")];
+    for round in 0..9 {
+        site.append("app.log", &lines(round * 500..(round + 1) * 500));
+        let needle = format!("line {}\n", round * 500);
+        eventually_blocking("the first new line", || {
+            site.run("consume t -e --uncommitted").out.contains(&needle)
+        });
+        match round % 3 {
+            0 => shippers[0] = follow("app.log"),
+            1 => site.rotate(round % 2 == 0),
+            _ => {
+                server.stop_with(Signal::SIGKILL);
+                server = serve();
+            }
+        }
+    }
+    site.wait_for(&lines(0..4_500));
+    for shipper in &mut shippers {
+        shipper.stop_with(Signal::SIGTERM).succeeded();
+    }
+    assert!(site.shipped() == lines(0..4_500));
+}
+
+#[test]
+fn a_rotated_file_that_is_decompressed_beside_itself_is_not_sent_again() {
+    let site = Site::new();
+    site.append("app.log", &lines(0..1_000));
+    site.resume();
+    site.shell("mv app.log app.log.1; gzip app.log.1");
+    site.append("app.log", &lines(1_000..1_001));
+    site.resume();
+    for script in ["zcat app.log.1.gz > app.log.1", "rm app.log.1"] {
+        site.shell(script);
+        site.resume();
+        assert!(site.shipped() == lines(0..1_001), "{script}");
+    }
+}
+
+#[test]
+fn a_closed_stdout_and_a_file_that_is_gone_are_reported() {
+    let site = Site::new();
+    site.append("app.log", &lines(0..3));
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let output = site.command("produce t --resume app.log --tee").stdout(writer).output().unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    site.resume();
+    assert_eq!(site.shipped(), lines(0..3));
+    site.shell("rm app.log");
+    let output = site.run("produce t --resume app.log");
+    assert!(output.code == Some(0) && output.err.contains("was deleted or moved away"), "{output:?}");
+}
