@@ -96,13 +96,16 @@ impl MetadataDir<'_> {
         let options = log_options(self.config);
         let now_ms = self.now_ms;
         let snapshot_end = replayed.snapshot.map(|id| id.end_offset);
-        // Replay has validated every batch, so only the indexes can be stale. After a crash that includes the previous
-        // segment's, which may not have been synced after a roll.
+        // A clean shutdown leaves a producer snapshot at the end of the log.
+        let clean = self.is_clean && replayed.producer_snapshots.last() == Some(&replayed.end_offset);
+        // Otherwise only the indexes can be stale, because replay has validated every batch. After a crash that includes
+        // the previous segment's, which may not have been synced after a roll.
         let may_be_behind = if self.is_clean { 1 } else { 2 };
         let synced_to =
             replayed.segments.iter().rev().take(may_be_behind).next_back().copied().unwrap_or_default();
         let hints = OpenHints {
-            recovery_point: synced_to.min(replayed.end_offset),
+            clean,
+            recovery_point: if clean { replayed.end_offset } else { synced_to.min(replayed.end_offset) },
             log_start_offset: snapshot_end.filter(|_| replayed.segments.is_empty()),
             ..OpenHints::default()
         };

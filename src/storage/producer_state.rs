@@ -5,6 +5,7 @@
 //! unstable until its marker is below the high watermark.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use klamm_record::{BatchHeader, BatchRef, ControlKey, ControlType, DecompressionLimits, EndMarker, Scratch};
 use klamm_record::{NO_SEQUENCE, NO_TIMESTAMP, advance_sequence};
@@ -459,6 +460,15 @@ impl ProducerStateManager {
         let before = self.producers.len();
         self.producers.retain(|_, producer| !producer.is_expired(now_ms, expiration_ms));
         before - self.producers.len()
+    }
+
+    /// Removes the producers with these ids that have never had a transaction here.
+    pub(super) fn forget_idempotent(&mut self, ids: &Range<i64>) {
+        self.producers.retain(|id, producer| {
+            !ids.contains(&id.0)
+                || producer.transaction_first_offset.is_some()
+                || producer.coordinator_epoch != NO_COORDINATOR_EPOCH
+        });
     }
 
     /// Expiration uses record timestamps, so an active producer that copies old records appears expired. It may be

@@ -40,6 +40,7 @@ pub struct LockHolder {
     requests: UnboundedReceiver<Incoming>,
     /// The connections of processes that wait for the lock.
     releases: Vec<UnixStream>,
+    has_served_others: bool,
 }
 
 /// A request from a process with write access to the directory.
@@ -109,7 +110,7 @@ impl LockHolder {
                 }
             });
         }
-        Ok((node, Self { role, requests, releases: Vec::new() }))
+        Ok((node, Self { role, requests, releases: Vec::new(), has_served_others: false }))
     }
 
     pub async fn next(&mut self) -> Incoming {
@@ -124,7 +125,10 @@ impl LockHolder {
         let Incoming { request, mut stream, uid } = incoming;
         match request {
             // The socket buffer has space for these lines, unless the command has exited.
-            Request::Connect if stream.try_write(b"ok\n").is_ok() => node.attach_command(stream, uid),
+            Request::Connect if stream.try_write(b"ok\n").is_ok() => {
+                self.has_served_others = true;
+                node.attach_command(stream, uid);
+            }
             Request::Release if self.role == Role::Command => self.releases.push(stream),
             Request::Release => drop(stream.try_write(b"failed\n")),
             Request::Sync => {
@@ -142,6 +146,11 @@ impl LockHolder {
             }
             Request::Connect | Request::Ping => {}
         }
+    }
+
+    /// Whether another command has connected to the broker.
+    pub(super) fn has_served_others(&self) -> bool {
+        self.has_served_others
     }
 
     /// Whether `serve` waits for the lock.

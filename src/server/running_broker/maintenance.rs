@@ -58,6 +58,14 @@ impl RunningBroker {
         })
     }
 
+    /// Forgets the idempotent producers that have their ids from this standalone broker. All of them must have ended.
+    pub fn forget_own_producers(&self) {
+        let ids = self.broker.transactions.services.producer_ids.assigned();
+        for partition in self.broker.core.partitions.all() {
+            partition.with_log_unchecked(|log| log.forget_idempotent_producers(&ids));
+        }
+    }
+
     fn work<T, F>(&mut self, work: impl FnOnce(Arc<Broker>) -> F) -> Work<T>
     where
         T: Send + 'static,

@@ -1,6 +1,7 @@
 //! This broker's producer ids, which the controller allocates in blocks (AllocateProducerIds).
 
 use std::ops::Range;
+use std::sync::OnceLock;
 
 use klamm_metadata::Image;
 use klamm_protocol::ErrorCode;
@@ -15,13 +16,22 @@ use crate::core::Core;
 #[derive(Debug, Default)]
 pub struct ProducerIds {
     block: Mutex<Range<i64>>,
+    first: OnceLock<i64>,
     /// Allows one allocation at a time.
     refill: tokio::sync::Mutex<()>,
 }
 
 impl ProducerIds {
     pub fn next(&self, image: &Image) -> Option<ProducerId> {
-        self.usable(image).next().map(ProducerId)
+        let mut block = self.usable(image);
+        let id = block.next()?;
+        self.first.get_or_init(|| id);
+        Some(ProducerId(id))
+    }
+
+    /// The ids from the first to the last that this process has assigned.
+    pub fn assigned(&self) -> Range<i64> {
+        self.first.get().map_or(0..0, |first| *first..self.block.lock().start)
     }
 
     pub fn is_empty(&self, image: &Image) -> bool {

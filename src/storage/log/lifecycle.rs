@@ -143,6 +143,7 @@ impl Log {
         // Segments that were sealed but not synced before the last shutdown.
         let needs_flush =
             loaded.segments.iter().rev().skip(1).any(|it| loaded.unsynced_indexes.contains(&it.base));
+        let has_unsynced_entries = !hints.clean || loaded.may_have_new_files();
         let mut log = Self {
             location,
             partition,
@@ -161,8 +162,7 @@ impl Log {
             deletions: Arc::clone(&context.deletions),
             checkpoints: Arc::clone(&context.checkpoints),
             generation: Generation::default(),
-            // A log that was never written, or was just recovered, may have unsynced directory entries.
-            dir_changes: 1,
+            dir_changes: has_unsynced_entries.into(),
             dir_changes_synced: 0,
             is_dir_synced: hints.clean,
             unsynced_snapshots: loaded.unsynced_snapshots,

@@ -26,6 +26,7 @@ mod retention;
 mod truncate;
 mod verification;
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
@@ -250,6 +251,11 @@ impl Log {
     /// Removes producers that were idle for `producer.id.expiration.ms`, and returns their number.
     pub fn expire_producers(&mut self, now_ms: i64) -> usize {
         self.producers.expire(now_ms, self.options.producer_id_expiration_ms)
+    }
+
+    /// Removes the idempotent producers with these ids, which the caller knows will send nothing more.
+    pub fn forget_idempotent_producers(&mut self, ids: &Range<i64>) {
+        self.producers.forget_idempotent(ids);
     }
 
     pub(super) fn generation(&self) -> &Generation {

@@ -100,6 +100,15 @@ pub(super) struct LoadedLog {
     torn_end: Option<Offset>,
 }
 
+impl LoadedLog {
+    /// Whether loading may have created a file that must be durable. An empty segment may be one.
+    pub(super) fn may_have_new_files(&self) -> bool {
+        self.recovered != Recovered::default()
+            || !self.unsynced_snapshots.is_empty()
+            || self.segments.last().is_none_or(|active| active.size == 0)
+    }
+}
+
 pub(super) fn load(
     location: &LogLocation,
     deletions: &DeletionQueue,
