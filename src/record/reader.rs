@@ -225,6 +225,24 @@ impl<'s> RecordReader<'s> {
         Some(parse_body(body, &base).map_err(failed))
     }
 
+    /// Steps over the records that end before the position that `find` returns for the unread bytes, or over all for
+    /// `None`, without parsing them. Does nothing in a compressed batch.
+    #[inline]
+    pub fn skip_to(&mut self, find: impl FnOnce(&[u8]) -> Option<usize>) {
+        let Source::Plain(rest) = &mut self.source else { return };
+        let left_min = find(rest).map_or(0, |position| rest.len() - position);
+        while self.next_index < self.count {
+            let mut after = *rest;
+            // `next` reports an invalid length.
+            let is_valid = take_length(&mut after).and_then(|length| take_bytes(&mut after, length)).is_ok();
+            if !is_valid || after.len() < left_min {
+                return;
+            }
+            *rest = after;
+            self.next_index += 1;
+        }
+    }
+
     /// The number of unread records, according to the header.
     pub fn remaining(&self) -> i32 {
         self.count - self.next_index

@@ -6,6 +6,8 @@ use std::ops::Range;
 use klamm_query::QueryError;
 use klamm_record::RecordRef;
 use regex::bytes::Regex;
+use regex_syntax::ParserBuilder;
+use regex_syntax::hir::literal::Extractor;
 
 use super::{Conditions, LogRecord};
 use crate::schemas::Decoded;
@@ -25,6 +27,14 @@ impl Selection {
     #[inline]
     pub fn tests_content(&self) -> bool {
         !(self.filters.is_empty() && self.conditions.is_empty())
+    }
+
+    /// Bytes that every selected record has, before it is decoded with a schema.
+    pub fn required_bytes(&self) -> Option<Vec<u8>> {
+        // A shorter text is in too many records.
+        const LENGTH_MIN: usize = 3;
+        let required = self.filters.iter().filter_map(Filter::required_bytes);
+        required.max_by_key(Vec::len).filter(|bytes| bytes.len() >= LENGTH_MIN)
     }
 
     /// Whether all filters and conditions hold.
@@ -75,6 +85,14 @@ impl Filter {
         };
         let pattern = Regex::new(pattern).map_err(|error| format!("{text:?}: {error}"))?;
         Ok(Self::Matches { is_negated, what, pattern })
+    }
+
+    /// What every match begins with.
+    fn required_bytes(&self) -> Option<Vec<u8>> {
+        let Self::Matches { is_negated: false, what, pattern } = self else { return None };
+        let parsed = ParserBuilder::new().utf8(false).build().parse(pattern.as_str()).ok()?;
+        let start = Extractor::new().extract(&parsed).longest_common_prefix()?.to_vec();
+        (!matches!(what, Field::Topic)).then_some(start)
     }
 
     fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
@@ -132,6 +150,23 @@ mod tests {
         }
         for no in ["user", "!paid", "k:^\\d", "h:source=app", "h:other=web", "t:x"] {
             assert!(!holds(no), "{no}");
+        }
+    }
+
+    #[test]
+    fn only_what_every_match_has_is_required() {
+        for (text, required) in [
+            ("^error.*disk", Some("error")),
+            ("k:user-(1|2)", Some("user-")),
+            ("time(out)?", Some("time")),
+            ("error|warn", None),
+            ("(?i)error", None),
+            ("(error)?", None),
+            ("!error", None),
+            ("t:orders", None),
+        ] {
+            let selection = Selection { filters: vec![Filter::parse(text).unwrap()], ..Selection::default() };
+            assert_eq!(selection.required_bytes(), required.map(Vec::from), "{text}");
         }
     }
 

@@ -16,6 +16,7 @@ use klamm_cli_base::render::{LogRecord, Renderer, Totals};
 use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
 use klamm_record::{BatchError, batches};
+use memchr::memmem::Finder;
 use parking_lot::Mutex;
 
 use super::sink::Sink;
@@ -171,6 +172,7 @@ impl Worker {
         renderer.take_totals();
         let mut reading = ReadState::default();
         reading.shows_control = sink.reading.shows_control;
+        reading.required = renderer.selection.required_bytes().map(|bytes| Finder::new(&bytes).into_owned());
         Self { renderer, reading, spare: Arc::clone(spare) }
     }
 
@@ -285,9 +287,10 @@ mod tests {
         })
     }
 
-    fn sink(format: &str, selects: bool, count_max: u64) -> Sink {
+    fn sink(format: &str, selects: bool, pattern: Option<&str>, count_max: u64) -> Sink {
         let format = RecordFormat::compile(format, "format", false).unwrap();
         let mut selection = Selection::default();
+        selection.filters.extend(pattern.map(|pattern| Filter::parse(pattern).unwrap()));
         if selects {
             selection.filters.push(Filter::parse("!3,").unwrap());
             selection.conditions = Conditions::compile(&[".ms > 2".to_owned()]).unwrap();
@@ -333,10 +336,11 @@ mod tests {
             fetches in fetches(),
             format in select(&["%s\\n", "json", "%o %s{.id}\\n", "%o %s{json}\\n", "%i\\n"][..]),
             selects: bool,
+            pattern in prop::option::weighted(0.4, select(&[r#"^\{"id":1"#, r#"77,"ms":9"#, r#"xxx"\}$"#][..])),
             count_max in prop_oneof![Just(u64::MAX), 1..3_000u64],
         ) {
-            let [alone, with_pipeline] =
-                [false, true].map(|uses_pipeline| print(&fetches, sink(format, selects, count_max), uses_pipeline));
+            let sink = || sink(format, selects, pattern, count_max);
+            let [alone, with_pipeline] = [false, true].map(|uses_pipeline| print(&fetches, sink(), uses_pipeline));
             prop_assert!(alone == with_pipeline);
         }
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_record::{BatchError, BatchHeader, DecompressionLimits, RecordRef, Scratch, batches};
+use memchr::memmem::Finder;
 
 /// Complete batches of one partition, with verified CRCs.
 #[derive(Debug, Clone)]
@@ -32,6 +33,8 @@ pub struct ReadState {
     scratch: Scratch,
     /// Whether control records are included.
     pub shows_control: bool,
+    /// Records that do not have these bytes may be left out. One search of a batch is faster than one of each record.
+    pub required: Option<Finder<'static>>,
 }
 
 impl Fetched {
@@ -83,7 +86,11 @@ impl Fetched {
                 continue;
             }
             let mut records = batch.records(&limits, &mut reading.scratch).map_err(|error| (at, error))?;
-            while let Some(record) = records.next() {
+            loop {
+                if let Some(required) = &reading.required {
+                    records.skip_to(|bytes| required.find(bytes));
+                }
+                let Some(record) = records.next() else { break };
                 let record = record.map_err(|error| (at, error))?;
                 if record.offset.0 < self.from {
                     continue;
