@@ -48,7 +48,8 @@ pub(crate) struct CursorFile {
     pending: VecDeque<(u64, Entries)>,
 }
 
-fn id_text(id: Uuid) -> Option<String> {
+/// `None` for a cluster whose topics have no ids.
+pub(crate) fn id_text(id: Uuid) -> Option<String> {
     (!id.is_zero()).then(|| id.to_string())
 }
 

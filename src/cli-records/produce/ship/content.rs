@@ -115,10 +115,8 @@ impl Found {
 
     /// Whether the content is the one that `position` is in.
     pub(super) fn has(&self, position: &Position) -> anyhow::Result<bool> {
-        let is_there =
-            |tail: Tail| tail.end == position.sent_bytes && position.fingerprint.has_tail(&tail.window);
         Ok(position.fingerprint.has_head(self.head()?)
-            && self.tail_at(position.sent_bytes)?.is_some_and(is_there))
+            && self.tail_at(position.sent_bytes)?.is_some_and(|tail| position.follows(&tail)))
     }
 
     /// Like [`Self::has`], with the content as it is now.
@@ -137,6 +135,7 @@ impl Found {
             known_bytes: head.len() as u64,
             is_read: false,
             fingerprint: Fingerprint::of(head, &[]),
+            is_skipped: false,
             missing_since_ms: None,
         };
         self.with_size(position)
@@ -144,8 +143,11 @@ impl Found {
 
     /// The position at the end of the content, for a file that is not to be sent.
     pub(super) fn end(&self) -> anyhow::Result<Position> {
-        let Tail { window, end } = self.tail_at(u64::MAX)?.unwrap_or_default();
-        let fingerprint = Fingerprint::of(self.head()?, &window);
+        self.position_after(&self.tail_at(u64::MAX)?.unwrap_or_default())
+    }
+
+    pub(super) fn position_after(&self, &Tail { ref window, end }: &Tail) -> anyhow::Result<Position> {
+        let fingerprint = Fingerprint::of(self.head()?, window);
         Ok(Position { sent_bytes: end, known_bytes: end, is_read: true, fingerprint, ..self.start()? })
     }
 

@@ -99,7 +99,8 @@ impl<'a> Matcher<'a> {
                         let stamp = position.stamp;
                         if stamp == file.stamp || (stamp.is_same_file(file.stamp) && file.has(position)?) {
                             used.insert(std::ptr::from_ref(position));
-                            furthest = furthest.into_iter().chain([position]).max_by_key(|it| it.sent_bytes);
+                            let both = furthest.into_iter().chain([position]);
+                            furthest = both.max_by_key(|it| (!it.is_skipped, it.sent_bytes));
                         }
                     }
                     *place = furthest.map(|position| file.adopt(position)).transpose()?;
@@ -126,13 +127,14 @@ impl<'a> Matcher<'a> {
         let siblings: Vec<Position> = siblings.filter(|_| has_rotated).cloned().collect();
         for (file, position) in listed.files.iter().zip(positions) {
             let position = match position {
+                Some(position) if position.is_skipped && file.is_named => file.start()?,
                 Some(position) => position,
                 None if !file.is_rotated => file.start()?,
                 // Its position follows once the current file is truncated.
                 None if current.map_or(Ok(false), |current| is_copy(file, current))? => continue,
-                None if is_first_run && !file.is_named => file.end()?,
-                None if is_sent_before(file, &unused)? || is_duplicate(file, &siblings)? => file.end()?,
-                None => file.start()?,
+                None if is_first_run && !file.is_named => Position { is_skipped: true, ..file.end()? },
+                None if is_sent_before(file, &unused)? => file.end()?,
+                None => end_of_duplicate(file, &siblings)?.map_or_else(|| file.start(), Ok)?,
             };
             matched.files.push((file.clone(), position));
         }
@@ -303,13 +305,14 @@ fn is_sent_before(file: &Found, unused: &[&Position]) -> anyhow::Result<bool> {
     Ok(false)
 }
 
-/// Whether `file` has only lines that were sent from another file of its family, as after `gunzip --keep`.
-fn is_duplicate(file: &Found, siblings: &[Position]) -> anyhow::Result<bool> {
+/// The end of `file`, if it has only lines that were sent from another file of its family, as after `gunzip --keep`.
+fn end_of_duplicate(file: &Found, siblings: &[Position]) -> anyhow::Result<Option<Position>> {
     let head = file.head()?;
-    for sibling in siblings.iter().filter(|it| !it.is_short() && it.fingerprint.has_head(head)) {
-        if file.has(sibling)? && file.end()?.sent_bytes == sibling.sent_bytes {
-            return Ok(true);
-        }
+    let alike: Vec<&Position> =
+        siblings.iter().filter(|it| !it.is_short() && it.fingerprint.has_head(head)).collect();
+    if alike.is_empty() {
+        return Ok(None);
     }
-    Ok(false)
+    let tail = file.tail_at(u64::MAX)?.filter(|tail| alike.iter().any(|sibling| sibling.follows(tail)));
+    tail.map(|tail| file.position_after(&tail)).transpose()
 }

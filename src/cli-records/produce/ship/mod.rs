@@ -33,6 +33,7 @@ use store::Store;
 use twox_hash::XxHash3_64;
 
 use super::feed::Run;
+use crate::read::cursor_file::id_text;
 
 /// A killed shipper hides the records of other writers until its transaction has timed out.
 pub(super) const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -198,7 +199,7 @@ impl Run<'_> {
             shipping,
             outcome,
             store,
-            topic_id: (!id.is_zero()).then(|| id.to_string()),
+            topic_id: id_text(id),
             held: HashMap::new(),
             problems: BTreeMap::new(),
             look_time: Duration::ZERO,
@@ -291,13 +292,13 @@ impl Shipper<'_, '_> {
         let mut unsettled = 0;
         loop {
             let is_settled = self.round()?;
-            if !self.shipping.follows || self.run.is_over() || self.may_commit_now() {
-                self.commit()?;
-            }
-            unsettled = if is_settled { 0 } else { unsettled + 1 };
             if self.run.is_over() || (is_settled && !self.shipping.follows) {
                 return self.commit();
             }
+            if !self.shipping.follows || self.may_commit_now() {
+                self.commit()?;
+            }
+            unsettled = if is_settled { 0 } else { unsettled + 1 };
             if unsettled > ATTEMPTS_MAX && !self.shipping.follows {
                 return Err(anyhow!(content::Changed).context("not all lines were sent"));
             }

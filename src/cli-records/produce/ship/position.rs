@@ -63,6 +63,9 @@ pub(super) struct Position {
     /// Whether it has been read to its end since it got this stamp.
     pub(super) is_read: bool,
     pub(super) fingerprint: Fingerprint,
+    /// Whether the first run has passed over this rotated file, and nothing of it has been sent since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_skipped: bool,
     /// Since when the file cannot be found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) missing_since_ms: Option<i64>,
@@ -75,6 +78,11 @@ impl Position {
 
     pub(super) fn has_work(&self) -> bool {
         self.missing_since_ms.is_none() && (!self.is_read || self.unsent_bytes() > 0)
+    }
+
+    /// Whether `tail` is what precedes this position.
+    pub(super) fn follows(&self, tail: &Tail) -> bool {
+        tail.end == self.sent_bytes && XxHash3_64::oneshot(&tail.window) == self.fingerprint.tail
     }
 
     /// So little content may well occur twice.
@@ -115,10 +123,6 @@ impl Fingerprint {
     pub(super) fn begins_like(&self, head: &[u8]) -> bool {
         self.has_head(head)
             || (head.len() < self.head_bytes && XxHash3_64::oneshot(first_line(head)) == self.first_line)
-    }
-
-    pub(super) fn has_tail(&self, tail: &[u8]) -> bool {
-        XxHash3_64::oneshot(tail) == self.tail
     }
 }
 

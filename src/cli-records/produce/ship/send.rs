@@ -62,9 +62,10 @@ impl Shipper<'_, '_> {
 
     fn open(&mut self, Sending { file, position, .. }: &Sending<'_>) -> anyhow::Result<Content> {
         let content = file.open(position.sent_bytes)?;
-        let is_there =
-            content.tail.end == position.sent_bytes && position.fingerprint.has_tail(&content.tail.window);
-        anyhow::ensure!(is_there && position.fingerprint.has_head(file.head()?), Changed);
+        anyhow::ensure!(
+            position.follows(&content.tail) && position.fingerprint.has_head(file.head()?),
+            Changed
+        );
         self.run.begin_named(&content.source.name);
         if self.run.feed.splitter.reads_text() {
             reject_utf16(&content.source.name, file.head()?)?;
@@ -100,6 +101,7 @@ impl Shipper<'_, '_> {
                 content.consume(taken);
             }
             let position = &mut *sending.position;
+            position.is_skipped &= position.sent_bytes == content.tail.end;
             position.sent_bytes = content.tail.end;
             position.known_bytes = position.known_bytes.max(length);
             position.fingerprint = Fingerprint::of(head, &content.tail.window);

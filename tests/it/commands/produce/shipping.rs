@@ -322,3 +322,43 @@ fn a_closed_stdout_and_a_file_that_is_gone_are_reported() {
     let output = site.run("produce t --resume app.log");
     assert!(output.code == Some(0) && output.err.contains("was deleted or moved away"), "{output:?}");
 }
+
+#[test]
+fn rotated_files_that_the_first_run_left_out_are_sent_once_they_are_named() {
+    let site = Site::new();
+    site.append("app.log.1", "old\n");
+    site.append("app.log", "new\n");
+    site.resume();
+    site.shell("gzip app.log.1");
+    site.resume();
+    assert_eq!(site.shipped(), "new\n");
+    for _ in 0..2 {
+        site.run("produce t --resume app.log*").succeeded();
+        assert_eq!(site.shipped(), "new\nold\n");
+    }
+}
+
+#[test]
+fn a_file_that_cannot_be_decompressed_counts_as_sent_only_with_the_time_of_one_that_was() {
+    let site = Site::new();
+    site.shell("echo one > app.log; touch -d '2026-01-01 00:00:00.2' app.log");
+    site.resume();
+    let compress = r"printf '\3757zXZ\0 and more' >";
+    site.shell(&format!("{compress} app.log.1.xz; touch -r app.log app.log.1.xz; rm app.log"));
+    site.run("produce t --resume app.log").succeeded();
+    site.shell(&format!("mv app.log.1.xz app.log.2.xz; {compress} app.log.1.xz"));
+    site.shell("touch -d '2026-01-01 00:00:00.7' app.log.1.xz");
+    let output = site.run("produce t --resume app.log");
+    assert!(output.code != Some(0) && output.err.contains("app.log.1.xz"), "{output:?}");
+}
+
+#[test]
+fn a_command_that_was_alone_leaves_no_producer_behind() {
+    let site = Site::new();
+    site.append("line", "x\n");
+    let snapshot_bytes = |offset: usize| {
+        site.run("produce t line").succeeded();
+        fs::metadata(site.path(&format!("data/t-0/{offset:020}.snapshot"))).unwrap().len()
+    };
+    assert_eq!([1, 2, 3].map(snapshot_bytes), [10; 3]);
+}
