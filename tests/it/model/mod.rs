@@ -7,6 +7,7 @@ mod damage;
 mod readers;
 mod segments;
 mod shell;
+mod shippers;
 mod state;
 mod steps;
 mod world;

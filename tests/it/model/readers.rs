@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Value;
+
 use super::check::{FORMAT, Reading, Violation, check_verify};
 use super::damage::accept_torn_tails;
 use super::shell::Output;
@@ -152,7 +154,7 @@ impl World {
         newest.check(known, |number, record| has_key(number, record) && is_from(record, first))
     }
 
-    /// Whatever a reader may leave out for damage, `count` leaves out the same.
+    /// Whatever a reader may leave out for damage, `count`, the other formats and `topics list -l` leave out the same.
     fn count(&mut self, model: &Model, topic: Name) -> Result<(), Violation> {
         if !self.is_idle() {
             return Ok(());
@@ -161,10 +163,34 @@ impl World {
         reading.check(&model.topics[topic], |_, _| true)?;
         let counted = self.shell.run(&format!("klamm count {topic} -d {}", self.directory))?;
         let is_right = counted.stdout == format!("{}\n", reading.count());
-        if counted.code == reading.output.code && (is_right || counted.code == 1) {
+        if counted.code != reading.output.code || !(is_right || counted.code == 1) {
+            return Err(Violation::new("count and consume disagree", &counted));
+        }
+        if counted.code != 0 {
             return Ok(());
         }
-        Err(Violation::new("count and consume disagree", &counted))
+        let places = |text: &str| -> BTreeSet<String> {
+            let lines = text.lines().filter(|line| *line != "partition,offset");
+            lines.map(|line| line.split(',').take(2).collect::<Vec<_>>().join(",")).collect()
+        };
+        for flags in ["--csv --columns '$partition,$offset'", "--jq '[$partition, $offset] | @csv'"] {
+            let output = self.must(&format!("klamm consume {topic} -e {flags} -d {}", self.directory))?;
+            if places(&output.stdout) != places(&reading.output.stdout) {
+                return Err(Violation::new("two formats have different records", &output));
+            }
+        }
+        // It reports the damage of other topics too.
+        let listed = self.shell.run(&format!("klamm topics list -l --json -d {}", self.directory))?;
+        let mut rows = listed.stdout.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let records = |row: &Value| row["records"].as_u64().map(|records| records as usize);
+        let is_right = |row: Value| match records(&row) {
+            Some(records) if row["is_exact"] == true => records == reading.count(),
+            records => records.is_none_or(|records| records >= reading.count()),
+        };
+        if rows.find(|row| row["topic"] == topic).is_some_and(is_right) {
+            return Ok(());
+        }
+        Err(Violation::new("the list of topics has a wrong number of records", &listed))
     }
 
     /// In an intact partition, the table has the last record of each key that `consume` prints, unless that is a tombstone.
@@ -186,7 +212,7 @@ impl World {
 
     fn list_topics(&mut self, model: &Model) -> Result<(), Violation> {
         let output = self.must(&format!("klamm topics list -d {}", self.directory))?;
-        if output.stdout.lines().eq(model.topics.keys().copied()) {
+        if output.stdout.lines().filter(|name| *name != "_klamm_positions").eq(model.topics.keys().copied()) {
             return Ok(());
         }
         Err(Violation::new("a topic is missing, or a deleted one appears", &output))
@@ -271,23 +297,36 @@ impl World {
         }
     }
 
-    /// The step in which a group continues where it has stopped.
-    pub fn consume_in_group(
+    /// The step in which a group or a cursor continues where it has stopped.
+    pub fn resume_consuming(
         &mut self,
         topic: Name,
+        has_cursor: bool,
         count: Option<usize>,
         route: Route,
     ) -> Result<(), Violation> {
         if !self.model.topics.contains_key(topic) {
             return Ok(());
         }
-        self.model.allow_housekeeping();
-        let group = self.group.clone();
+        let (flag, group) = if has_cursor {
+            ("--cursor", format!("{}.{topic}", self.group))
+        } else {
+            self.model.allow_housekeeping();
+            ("-g", self.group.clone())
+        };
         let limit = count.map_or(String::new(), |count| format!(" -c {count}"));
         let mut reading =
-            self.read(topic, &format!("consume {topic} -g {group} -e{limit} {}", self.target(route)))?;
-        if reading.output.code == 0 {
+            self.read(topic, &format!("consume {topic} {flag} {group} -e{limit} {}", self.target(route)))?;
+        if reading.output.code == 0 && !has_cursor {
             self.note_messages();
+        }
+        let mut records = self.model.topics[topic].partitions.iter().flat_map(|it| &it.records);
+        let is_damaged = self.model.topics[topic].partitions.iter().any(|it| !it.damages.is_empty());
+        if reading.output.stderr.contains("trimmed unread")
+            && records.any(|it| !it.is_required())
+            && !is_damaged
+        {
+            reading.output.code = 0;
         }
         if self.model.is_served {
             self.add_broker_log("broker", &self.model.topics[topic], &mut reading);

@@ -36,6 +36,12 @@ const SETTING_PROBABILITIES: [f64; SETTINGS.len()] = [0.6, 0.35, 0.35, 0.3, 0.1,
 #[derive(Clone, Debug)]
 pub enum Step {
     Produce(Produce),
+    /// Of the options, it ignores the form, the transactional ID and the ending.
+    Ship {
+        options: Produce,
+        rotation: Option<Rotation>,
+        is_killed: bool,
+    },
     /// More input for a `produce` that is still running.
     Feed {
         writer: usize,
@@ -53,8 +59,10 @@ pub enum Step {
     Terminate {
         id: Name,
     },
-    ConsumeInGroup {
+    /// In a group, or with a cursor file.
+    Consume {
         topic: Name,
+        has_cursor: bool,
         count: Option<usize>,
         route: Route,
     },
@@ -103,6 +111,8 @@ pub enum Step {
         harm: Harm,
         location: usize,
     },
+    /// Changes the metadata so often that a command deletes the start of its log.
+    FillMetadata,
     PutBack,
     Repair,
     /// Renames the directory. Another one may take its name.
@@ -121,6 +131,7 @@ pub struct Produce {
     /// `None` for all of them.
     pub partition: Option<usize>,
     pub lines: Lines,
+    pub form: Form,
     pub age_days: u32,
     pub compression: Option<Name>,
     pub transactional_id: Option<Name>,
@@ -128,6 +139,23 @@ pub struct Produce {
     pub route: Route,
     /// `None` leaves it running.
     pub ending: Option<Ending>,
+}
+
+/// How the input has its records. All but `Lines` have one partition and one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    Lines,
+    Csv,
+    JsonArray,
+    RecordStart,
+    File,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Rotation {
+    Rename,
+    Compress,
+    CopyTruncate,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -208,15 +236,22 @@ fn when(applies: bool, weight: u32) -> u32 {
 
 const KINDS: &[Kind] = &[
     Kind { name: "produce", weight: |_| 8, steps: || produce(Just(None), Just(Some(Ending::EndOfInput))) },
+    Kind { name: "table", weight: |_| 2, steps: table },
+    Kind { name: "ship", weight: |_| 5, steps: ship },
     Kind { name: "transaction", weight: |_| 8, steps: transaction },
     Kind { name: "signal", weight: |_| 2, steps: || produce(Just(None), signal().prop_map(Some)) },
     Kind { name: "writer", weight: |plan| when(plan.writers < 2, 2), steps: start_writer },
     Kind { name: "writer", weight: |plan| when(plan.writers > 0, 10), steps: continue_writer },
     Kind { name: "suspend", weight: |plan| when(!plan.is_idle(), 2), steps: suspend },
     Kind { name: "terminate", weight: |plan| when(plan.has_transaction, 2), steps: terminate },
-    Kind { name: "group", weight: |plan| when(plan.produced > 0, 3), steps: group },
+    Kind { name: "group", weight: |plan| when(plan.produced > 0, 5), steps: group },
     Kind { name: "create", weight: |plan| if plan.steps == 0 { 60 } else { 2 }, steps: create_topic },
     Kind { name: "alter", weight: |plan| when(plan.steps > 0, 3), steps: alter },
+    Kind {
+        name: "metadata",
+        weight: |plan| when(plan.steps > 0, 1),
+        steps: || Just(Step::FillMetadata).boxed(),
+    },
     Kind { name: "trim", weight: |plan| when(plan.produced > 0, 2), steps: trim },
     Kind { name: "delete", weight: |plan| when(plan.produced > 0, 1), steps: delete_topic },
     Kind {
@@ -296,6 +331,7 @@ fn produce(
                     topic,
                     partition,
                     lines,
+                    form: Form::Lines,
                     age_days,
                     compression,
                     transactional_id,
@@ -305,6 +341,28 @@ fn produce(
                 })
             },
         )
+        .boxed()
+}
+
+/// The options of a `produce` of one partition, without tombstones.
+fn simple_options() -> impl Strategy<Value = Produce> {
+    produce(Just(None), Just(Some(Ending::EndOfInput))).prop_map(|step| {
+        let Step::Produce(options) = step else { unreachable!() };
+        let lines = Lines { is_tombstone: false, ..options.lines };
+        Produce { partition: options.partition.or(Some(0)), lines, has_commit_every: false, ..options }
+    })
+}
+
+fn table() -> BoxedStrategy<Step> {
+    (simple_options(), select(&[Form::Csv, Form::JsonArray, Form::RecordStart][..]))
+        .prop_map(|(options, form)| Step::Produce(Produce { form, ..options }))
+        .boxed()
+}
+
+fn ship() -> BoxedStrategy<Step> {
+    let rotation = option::of(select(&[Rotation::Rename, Rotation::Compress, Rotation::CopyTruncate][..]));
+    (simple_options(), rotation, prop::bool::weighted(0.35))
+        .prop_map(|(options, rotation, is_killed)| Step::Ship { options, rotation, is_killed })
         .boxed()
 }
 
@@ -336,8 +394,8 @@ fn terminate() -> BoxedStrategy<Step> {
 
 fn group() -> BoxedStrategy<Step> {
     prop_oneof![
-        5 => (topic(), option::of(1..4_usize), route())
-            .prop_map(|(topic, count, route)| Step::ConsumeInGroup { topic, count, route }),
+        5 => (topic(), any::<bool>(), option::of(1..4_usize), route())
+            .prop_map(|(topic, has_cursor, count, route)| Step::Consume { topic, has_cursor, count, route }),
         1 => (topic(), route()).prop_map(|(topic, route)| Step::ResetGroup { topic, route }),
     ]
     .boxed()
@@ -462,6 +520,7 @@ impl ReferenceStateMachine for Plan {
                 plan.has_transaction |=
                     produce.transactional_id.is_some() && produce.ending != Some(Ending::EndOfInput);
             }
+            Step::Ship { .. } => plan.produced += 1,
             Step::EndWriter { .. } => plan.writers = plan.writers.saturating_sub(1),
             Step::Terminate { .. } => plan.has_transaction = false,
             Step::Serve { .. } => plan.is_serving = true,

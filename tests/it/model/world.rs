@@ -1,5 +1,6 @@
 //! Runs each step with the real binary, and tells the model what the commands answered.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,6 +9,7 @@ use super::check::Violation;
 use super::damage::SavedFiles;
 use super::segments::{Segment, lacks_marker, segments};
 use super::shell::{Output, Shell};
+use super::shippers::LogFile;
 use super::state::{Model, Outcome, Settings};
 use super::steps::{Name, Route, SETTINGS, Step};
 use super::writers::Writer;
@@ -31,6 +33,7 @@ pub struct World {
     /// Directories that took an earlier name of `directory`. Each has one record.
     pub successors: Vec<String>,
     pub writers: Vec<Writer>,
+    pub log_files: BTreeMap<Name, LogFile>,
     pub saved: Vec<SavedFiles>,
     pub group: String,
     /// If set, only these readers run, beside the one that the model learns from. Commas separate the names.
@@ -46,6 +49,7 @@ impl World {
             directory: "d".to_owned(),
             successors: Vec::new(),
             writers: Vec::new(),
+            log_files: BTreeMap::new(),
             saved: Vec::new(),
             group: "g".to_owned(),
             readers: readers.map(str::to_owned),
@@ -76,11 +80,14 @@ impl World {
     fn apply(&mut self, step: &Step) -> Result<(), Violation> {
         match step {
             Step::Produce(produce) => self.produce(produce),
+            Step::Ship { options, rotation, is_killed } => self.ship(options, *rotation, *is_killed),
             Step::Feed { writer, lines } => self.feed(*writer, *lines),
             Step::EndWriter { writer, ending } => self.end_writer(*writer, *ending),
             Step::Suspend { writer, signal } => self.suspend(*writer, signal),
             Step::Terminate { id } => self.terminate(id),
-            Step::ConsumeInGroup { topic, count, route } => self.consume_in_group(topic, *count, *route),
+            Step::Consume { topic, has_cursor, count, route } => {
+                self.resume_consuming(topic, *has_cursor, *count, *route)
+            }
             Step::ResetGroup { topic, route } => self.reset_group(topic, *route),
             Step::CreateTopic { topic, partitions, settings, route } => {
                 self.create_topic(topic, *partitions, settings, *route)
@@ -94,6 +101,7 @@ impl World {
             Step::Damage { topic, partition, harm, location } => {
                 self.damage(topic, *partition, *harm, *location)
             }
+            Step::FillMetadata => self.fill_metadata(),
             Step::PutBack => self.put_back(),
             Step::Repair => self.repair(),
             Step::Move { has_successor } => self.rename(*has_successor),
@@ -204,7 +212,7 @@ impl World {
                 .unwrap()
                 .partitions
                 .iter_mut()
-                .for_each(|partition| partition.groups.clear());
+                .for_each(|partition| _ = partition.groups.remove(&group));
         })
     }
 
@@ -241,6 +249,13 @@ impl World {
         let pairs = broker_settings(settings).join(" ");
         self.write(&format!("configs set broker {pairs}"), route, |model| {
             model.dynamic_defaults.extend(settings);
+        })
+    }
+
+    fn fill_metadata(&mut self) -> Result<(), Violation> {
+        (0..12).try_for_each(|number| {
+            let command = format!("configs set client-metrics:m metrics=$(printf m%030000d {number})");
+            self.write(&command, Route::Directory, |_| {})
         })
     }
 

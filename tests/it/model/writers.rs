@@ -6,7 +6,7 @@ use super::check::Violation;
 use super::damage::accept_torn_tails;
 use super::shell::{BACKGROUND, Output};
 use super::state::{Deletion, Outcome, Record, Settings};
-use super::steps::{Ending, KEYS, Lines, Name, Produce, Route};
+use super::steps::{Ending, Form, KEYS, Lines, Name, Produce, Route};
 use super::world::World;
 
 /// On these, `produce` sends what it has read.
@@ -20,7 +20,7 @@ pub struct Writer {
     pub name: String,
     descriptor: usize,
     options: Produce,
-    partitions: Vec<usize>,
+    pub partitions: Vec<usize>,
     /// Whether its lines have a key delimiter.
     has_keys: bool,
     lines_written: usize,
@@ -34,7 +34,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    fn command(&self, target: &str) -> String {
+    pub fn command(&self, target: &str) -> String {
         let options = &self.options;
         let mut command = format!("klamm produce {} --report {target}", options.topic);
         match self.partitions[..] {
@@ -42,6 +42,15 @@ impl Writer {
             [partition] => command += &format!(" -p {partition}"),
             _ => command += r" -f '%p:%k:%s\n' --keep-partition -Z",
         }
+        if options.form != Form::Lines {
+            command += &format!(" -k {}", KEYS[0]);
+        }
+        command += match options.form {
+            Form::Lines | Form::File => "",
+            Form::Csv => " --csv",
+            Form::JsonArray => " --json-array",
+            Form::RecordStart => " --record-start ^r",
+        };
         if options.age_days > 0 {
             command += &format!(" --timestamp -{}d", options.age_days);
         }
@@ -104,15 +113,16 @@ impl World {
     }
 
     /// `--report` prints nothing before the commit, so the records of an open transaction have to be found in the log.
-    fn can_observe(&self, options: &Produce) -> bool {
+    pub fn can_observe(&self, options: &Produce) -> bool {
         options.transactional_id.is_none() || !self.model.is_expired(options.topic, options.age_days)
     }
 
-    fn new_writer(&mut self, options: &Produce) -> Writer {
+    pub fn new_writer(&mut self, options: &Produce) -> Writer {
         self.model.create_topic(options.topic, 1, Settings::new());
         if let Some(id) = options.transactional_id {
             self.fence(id);
         }
+        self.abort_killed_shippers(options.route);
         let count = self.model.topics[options.topic].partitions.len();
         let is_free = |descriptor: &usize| self.writers.iter().all(|writer| writer.descriptor != *descriptor);
         let descriptor = DESCRIPTORS.into_iter().find(is_free).unwrap();
@@ -142,32 +152,20 @@ impl World {
 
     /// Adds records to the model as not acknowledged, and returns the command that prints their lines.
     fn input(&mut self, writer: &mut Writer, lines: Lines) -> String {
-        let Produce { topic, age_days, transactional_id, .. } = writer.options;
+        let Produce { topic, transactional_id, form, .. } = writer.options;
         // An open transaction's records are found by their values.
         let stays_open = transactional_id.is_some() && writer.options.ending != Some(Ending::EndOfInput);
         let lines = Lines { is_tombstone: lines.is_tombstone && !stays_open, ..lines };
         let needs_key = lines.is_tombstone || self.model.has_policy(topic, "compact");
         let key = lines.key.or(needs_key.then_some(KEYS[0])).unwrap_or_default();
-        writer.has_keys |= !key.is_empty();
+        writer.has_keys |= !key.is_empty() && form == Form::Lines;
         let mut command = r"printf '%s\n'".to_owned();
         for partition in writer.partitions.clone() {
             let count = if lines.is_tombstone { 1 } else { lines.count };
             let first = self.take_numbers(count);
-            let records = &mut self.model.partition(topic, partition).records;
             for number in first..first + count {
-                writer.pending.push((partition, records.len()));
-                records.push(Record {
-                    key: key.to_owned(),
-                    value: if lines.is_tombstone { String::new() } else { format!("r{number}") },
-                    offset: None,
-                    age_days,
-                    transactional_id,
-                    ended_after: None,
-                    outcome: if transactional_id.is_some() { Outcome::Open } else { Outcome::Unknown },
-                    deletion: Deletion::Forbidden,
-                });
+                self.add_record(writer, partition, key, Some(number).filter(|_| !lines.is_tombstone));
             }
-            writer.lines_written += count;
             command += &match writer.partitions.len() {
                 1 if !writer.has_keys => " ".to_owned(),
                 1 => format!(" {key}:"),
@@ -180,11 +178,43 @@ impl World {
             };
         }
         command
+            + match form {
+                Form::Csv => " | sed '1i v'",
+                Form::JsonArray => r#" | sed 's/.*/"&",/; 1s/^/[/; $s/,$/]/'"#,
+                Form::Lines | Form::RecordStart | Form::File => "",
+            }
     }
 
-    /// Gives a running writer input, and waits until it is acknowledged, or in the log if it is part of a transaction.
+    /// Adds a record that is not acknowledged yet. Without a number it is a tombstone.
+    pub fn add_record(&mut self, writer: &mut Writer, partition: usize, key: &str, number: Option<usize>) {
+        let Produce { topic, age_days, transactional_id, form, .. } = writer.options;
+        let value = number.map(|number| match form {
+            Form::Csv => format!(r#"{{"v":"r{number}"}}"#),
+            Form::JsonArray => format!(r#""r{number}""#),
+            Form::Lines | Form::RecordStart | Form::File => format!("r{number}"),
+        });
+        let records = &mut self.model.partition(topic, partition).records;
+        writer.pending.push((partition, records.len()));
+        writer.lines_written += 1;
+        records.push(Record {
+            key: if form == Form::Lines { key } else { KEYS[0] }.to_owned(),
+            value: value.unwrap_or_default(),
+            offset: None,
+            age_days,
+            transactional_id,
+            ended_after: None,
+            outcome: if transactional_id.is_some() { Outcome::Open } else { Outcome::Unknown },
+            deletion: Deletion::Forbidden,
+        });
+    }
+
     fn send(&mut self, writer: &mut Writer, input: &str) -> Result<(), Violation> {
-        let Writer { name, descriptor, lines_written, .. } = &*writer;
+        self.await_written(writer, &format!("{input} >&{}; ", writer.descriptor))
+    }
+
+    /// Runs `first`, and waits until a running writer's input is acknowledged, or in the log if it is part of a transaction.
+    pub fn await_written(&mut self, writer: &mut Writer, first: &str) -> Result<(), Violation> {
+        let Writer { name, lines_written, .. } = &*writer;
         let topic = writer.options.topic;
         let uncommitted = format!("klamm consume {topic} --uncommitted --skip-damaged -d {}", self.directory);
         let mut condition = format!("[ $(wc -l < {name}.out) = {lines_written} ]");
@@ -196,8 +226,7 @@ impl World {
                 writer.partitions.iter().map(|it| format!(" -e {}", last_value(it))).collect();
             condition = format!("[ $({uncommitted} | grep -cx{patterns}) = {} ]", writer.partitions.len());
         }
-        let output =
-            self.run_writer(writer, &format!("{input} >&{descriptor}; await ${name} '{condition}'"))?;
+        let output = self.run_writer(writer, &format!("{first}await ${name} '{condition}'"))?;
         if output.code != 0 {
             return Err(Violation::new("a writer fails without a reason", &output));
         }
@@ -269,7 +298,7 @@ impl World {
         self.end(writer, ending)
     }
 
-    fn end(&mut self, mut writer: Writer, ending: Ending) -> Result<(), Violation> {
+    pub fn end(&mut self, mut writer: Writer, ending: Ending) -> Result<(), Violation> {
         let name = writer.name.clone();
         let descriptor = writer.descriptor;
         let line = match ending {
@@ -290,7 +319,7 @@ impl World {
     }
 
     /// Tells the model how a writer has ended.
-    fn conclude(&mut self, mut writer: Writer, ending: Ending, output: &Output) -> Result<(), Violation> {
+    pub fn conclude(&mut self, mut writer: Writer, ending: Ending, output: &Output) -> Result<(), Violation> {
         accept_torn_tails(&mut self.model, &output.stderr);
         let own: Vec<(usize, usize)> = writer.pending.clone();
         if !writer.is_orphaned {
@@ -363,6 +392,7 @@ impl World {
                 topic,
                 partition: Some(0),
                 lines: ONE_LINE,
+                form: Form::Lines,
                 age_days: 0,
                 compression: None,
                 transactional_id: None,

@@ -9,6 +9,7 @@ mod check;
 mod faults;
 mod metadata;
 mod run;
+mod shipper;
 mod story;
 mod workloads;
 
