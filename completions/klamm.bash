@@ -1,4 +1,4 @@
-# Completes the name of a topic, group or cluster. Fails if something else is expected at the cursor.
+# Completes the name of a topic, group, cluster or setting. Fails if something else is expected at the cursor.
 _klamm_names() {
     local line=${COMP_LINE-${COMP_WORDS[*]}} word=${2-${COMP_WORDS[COMP_CWORD]}} program=${COMP_WORDS[0]} endings ending
     local point=${COMP_POINT-${#line}} variable='[$][{]?([A-Za-z_][A-Za-z0-9_]*)(.*)'
@@ -18,6 +18,7 @@ _klamm_names() {
         COMPREPLY+=("$word$ending")
     done < <(printf %s "${endings%.}")
     compopt +o default +o bashdefault 2> /dev/null
+    [[ ${COMPREPLY[0]-} != *= ]] || compopt -o nospace 2> /dev/null
     return 0
 }
 
@@ -3289,12 +3290,16 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__offsets__subcmd__trim)
-            opts="-b -d -F -X -h --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --until --execute --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --until)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --bootstrap)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0

@@ -566,7 +566,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen_subcommand_from get trim" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen_subcommand_from get trim" -f -a "get" -d 'Look up the start or end offsets of partitions, or the offsets at a time'
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen_subcommand_from get trim" -f -a "trim" -d 'Delete all records before an offset. This cannot be undone'
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen_subcommand_from get trim" -f -a "trim" -d 'Delete all records before an offset or a time. This cannot be undone'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l at -d 'earliest, latest, max-timestamp, or a time (the first record at or after it); may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
@@ -575,6 +575,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l json -d 'Print one JSON object per line'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l until -d 'For partitions without =OFFSET: keep the first record from this local time on, and all after it. Examples: 30d, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
@@ -1181,7 +1182,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand man" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand completions" -s h -l help -d 'Print help (see more with \'--help\')'
 
-# Finds the names of the topics, groups or clusters at the cursor. Fails if something else is expected there.
+# Finds the names of the topics, groups, clusters or settings at the cursor. Fails if something else is expected there.
 function __fish_klamm_has_names
     set -l line (commandline -cp | string collect)
     set -l program (commandline -op)[1]
@@ -1196,9 +1197,12 @@ end
 
 complete -c klamm -n __fish_klamm_has_names -f -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l audit -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -l config -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l dead-letters -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l exclude -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l group -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -l set -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l topic -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -s b -l bootstrap -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -s c -l config -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -s g -l group -x -a '$__fish_klamm_names'

@@ -1,15 +1,18 @@
 //! `klamm offsets`: looks up offsets (ListOffsets) and deletes the oldest records (DeleteRecords).
 
-use anyhow::{anyhow, bail};
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, anyhow, bail};
 use clap::Subcommand;
+use jiff::Zoned;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
-use klamm_cli_base::exit::{Exit, block_on, in_one_line};
+use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
-use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::times::{parse_local, parse_utc};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
-use klamm_client::{ClientError, Cluster};
+use klamm_client::{ClientError, Cluster, IsolationLevel};
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, Offset, SystemClock, TopicPartition, UnitError};
 use serde_json::json;
@@ -60,17 +63,23 @@ struct GetArgs {
     connection: Connection,
 }
 
-/// Delete all records before an offset. This cannot be undone.
+/// Delete all records before an offset or a time. This cannot be undone.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm offsets trim orders:0=1000             # shows what it would delete
   klamm offsets trim orders:0=1000 --execute
-  klamm offsets trim orders=end --execute      # all partitions, everything")]
+  klamm offsets trim orders=end --execute      # all partitions, everything
+  klamm offsets trim orders --until 30d        # what is older than 30 days")]
 struct TrimArgs {
     /// Partitions and the first offset to keep; 'end' deletes all records
-    #[arg(required = true, value_name = "TOPIC[:PARTITIONS]=OFFSET", value_parser = parse_trim)]
+    #[arg(required = true, value_name = "TOPIC[:PARTITIONS][=OFFSET]", value_parser = parse_trim)]
     trims: Vec<Trim>,
+
+    /// For partitions without =OFFSET: keep the first record from this local time on, and all after it. Examples: 30d,
+    /// yesterday, 2026-01-01
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_until)]
+    until: Option<i64>,
 
     /// Delete the records; without this, only show what would be deleted
     #[arg(long)]
@@ -110,17 +119,37 @@ fn parse_point(text: &str) -> Result<Point, UnitError> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Trim {
     partitions: Partitions,
-    before: i64,
+    /// `None` for the offset at `--until`.
+    before: Option<i64>,
+}
+
+impl Trim {
+    fn before(&self, at_time: impl FnOnce() -> anyhow::Result<FoundOffset>) -> anyhow::Result<i64> {
+        self.before.map_or_else(|| Ok(at_time()?.offset.map_or(TO_HIGH_WATERMARK, |offset| offset.0)), Ok)
+    }
+}
+
+const TRIM_EXPECTED: &str = "TOPIC[:PARTITIONS]=OFFSET is expected, OFFSET a number or 'end'";
+
+fn parse_until(text: &str) -> Result<i64, String> {
+    let now = Zoned::now();
+    let until_ms = parse_local(text, &now)?;
+    if until_ms > now.timestamp().as_millisecond() {
+        return Err("it is in the future; TOPIC=end deletes all records".to_owned());
+    }
+    // ListOffsets has other meanings for negative times.
+    Ok(until_ms.max(0))
 }
 
 fn parse_trim(text: &str) -> Result<Trim, String> {
-    let expected = || "TOPIC[:PARTITIONS]=OFFSET is expected, OFFSET a number or 'end'".to_owned();
-    let (partitions, offset) = text.rsplit_once('=').ok_or_else(expected)?;
+    let Some((partitions, offset)) = text.rsplit_once('=') else {
+        return Ok(Trim { partitions: text.parse()?, before: None });
+    };
     let before = match offset {
         "end" | "latest" => TO_HIGH_WATERMARK,
-        number => number.parse().ok().filter(|&offset: &i64| offset >= 0).ok_or_else(expected)?,
+        number => number.parse().ok().filter(|&offset: &i64| offset >= 0).ok_or(TRIM_EXPECTED)?,
     };
-    Ok(Trim { partitions: partitions.parse()?, before })
+    Ok(Trim { partitions: partitions.parse()?, before: Some(before) })
 }
 
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
@@ -247,15 +276,15 @@ impl Plan {
     fn add(
         &mut self,
         partition: TopicPartition,
-        before: i64,
+        before: anyhow::Result<i64>,
         bounds: anyhow::Result<(FoundOffset, FoundOffset)>,
         output: &mut Output,
     ) -> anyhow::Result<()> {
         if self.trims.iter().any(|other| other.partition == partition) {
             bail!("{partition} is given twice");
         }
-        match bounds.map(|(start, end)| (start.offset, end.offset)) {
-            Ok((Some(start), Some(end))) => {
+        match bounds.and_then(|(start, end)| Ok((start.offset, end.offset, before?))) {
+            Ok((Some(start), Some(end), before)) => {
                 self.trims.push(PlannedTrim { partition, before, start: start.0, end: end.0 });
                 return Ok(());
             }
@@ -268,6 +297,13 @@ impl Plan {
 }
 
 fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    match (args.trims.iter().find(|trim| trim.before.is_none()), args.until) {
+        (Some(trim), None) => {
+            return Err(usage(format!("{}: {TRIM_EXPECTED}; or give '--until TIME'", trim.partitions.topic)));
+        }
+        (None, Some(_)) => return Err(usage("'--until' is for partitions without =OFFSET")),
+        _ => {}
+    }
     if args.execute {
         return args.connection.for_changing(output, async |cluster, output| {
             let plan = plan(args, &cluster, output).await?;
@@ -305,9 +341,20 @@ async fn plan(args: &TrimArgs, cluster: &Cluster, output: &mut Output) -> anyhow
     for trim in &args.trims {
         let (partitions, complete) = expand_in_cluster(cluster, [&trim.partitions], output).await?;
         plan.failed |= !complete;
-        for (partition, bounds) in cluster.bounds_of(&partitions).await {
-            let bounds = bounds.map_err(|error| anyhow!(error.naming(&partition)));
-            plan.add(partition, trim.before, bounds, output)?;
+        // The end comes first, so that a record that is appended in between is not taken for an old one.
+        let bounds = cluster.bounds_of(&partitions).await;
+        let mut at_time = match args.until.filter(|_| trim.before.is_none()) {
+            Some(until_ms) => {
+                cluster.offsets_at(&partitions, until_ms, IsolationLevel::ReadUncommitted).await
+            }
+            None => BTreeMap::new(),
+        };
+        for (partition, bounds) in bounds {
+            let named = |error: ClientError| anyhow!(error.naming(&partition));
+            let before =
+                trim.before(|| at_time.remove(&partition).context("no offset was found")?.map_err(named));
+            let bounds = bounds.map_err(named);
+            plan.add(partition, before, bounds, output)?;
         }
     }
     Ok(plan)
@@ -323,7 +370,8 @@ fn plan_in(args: &TrimArgs, directory: &Directory, output: &mut Output) -> anyho
         for partition in partitions {
             let start = directory.offset_at(&partition, EARLIEST);
             let bounds = start.and_then(|start| Ok((start, directory.offset_at(&partition, LATEST)?)));
-            plan.add(partition, trim.before, bounds, output)?;
+            let before = trim.before(|| directory.offset_at(&partition, args.until.unwrap_or_default()));
+            plan.add(partition, before, bounds, output)?;
         }
     }
     Ok(plan)
@@ -413,9 +461,9 @@ mod tests {
     #[test]
     fn trims_name_partitions_and_the_first_offset_to_keep() {
         let trim = parse_trim("orders:0=1000").unwrap();
-        assert_eq!((trim.partitions.topic.as_str(), trim.before), ("orders", 1000));
-        assert_eq!(parse_trim("orders=end").unwrap().before, TO_HIGH_WATERMARK);
-        for bad in ["orders", "orders:0=-1", "orders:0=x", "=1", "orders:x=1"] {
+        assert_eq!((trim.partitions.topic.as_str(), trim.before), ("orders", Some(1000)));
+        assert_eq!(parse_trim("orders=end").unwrap().before, Some(TO_HIGH_WATERMARK));
+        for bad in ["orders:0=-1", "orders:0=x", "=1", "orders:x=1"] {
             assert!(parse_trim(bad).is_err(), "{bad}");
         }
     }

@@ -1,7 +1,7 @@
 //! Where client settings come from besides flags: properties files and environment variables.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use klamm_config::properties;
 use klamm_observe::printable;
@@ -18,6 +18,8 @@ const CREDENTIALS_SOURCE: &str = "basic.auth.credentials.source";
 /// A client properties file, in Java's syntax.
 #[derive(Debug, Clone, Default)]
 pub struct Properties {
+    /// `None` if it cannot be read again, as with a pipe.
+    pub(crate) path: Option<PathBuf>,
     /// Its `bootstrap.servers`, used if no flag selects a target.
     pub(crate) bootstrap: Option<String>,
     pub(crate) pairs: Vec<(String, String)>,
@@ -61,7 +63,8 @@ impl Properties {
             .partition::<Vec<_>, _>(|(key, _)| key == "bootstrap.servers");
         let bootstrap = bootstraps.into_iter().next_back().map(|pair| providers::resolve_one(pair, &pairs));
         let registry = RegistryProperties::take(&mut pairs);
-        Ok(Self { bootstrap: bootstrap.transpose()?, pairs, registry })
+        let path = path.is_file().then(|| path.to_owned());
+        Ok(Self { path, bootstrap: bootstrap.transpose()?, pairs, registry })
     }
 }
 

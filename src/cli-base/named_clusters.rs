@@ -37,7 +37,7 @@ impl NamedCluster {
                 path.display()
             )));
         }
-        let Properties { bootstrap, mut pairs, registry } = Properties::read(&path).map_err(bad_file)?;
+        let Properties { bootstrap, mut pairs, registry, .. } = Properties::read(&path).map_err(bad_file)?;
         let Some(bootstrap) = bootstrap.filter(|list| !list.trim().is_empty() && !list.starts_with('@'))
         else {
             return Err(bad_file(format!(

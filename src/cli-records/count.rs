@@ -20,7 +20,6 @@ use crate::read::reader::Reader;
 use crate::read::times::TimeFlags;
 use crate::read::{follow, topics};
 
-const SCREEN_COLUMNS_DEFAULT: usize = 80;
 /// The last character of a bar, by eighths.
 const BAR_ENDS: [&str; 8] = ["", "▏", "▎", "▍", "▌", "▋", "▊", "▉"];
 
@@ -128,7 +127,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 fn print_groups(args: &Args, counts: &Counts, zone: &TimeZone, output: &mut Output) -> io::Result<()> {
     let groups = counts.sorted();
     if output.is_terminal() && !args.json {
-        let screen = output.screen_columns().unwrap_or(SCREEN_COLUMNS_DEFAULT);
+        let screen = output.line_columns();
         chart(args, &groups, zone, screen).iter().try_for_each(|line| output.line(line))?;
         if groups.is_empty() {
             output.info("no records");

@@ -99,8 +99,6 @@ pub(crate) fn with_summaries(tree: Command) -> Command {
         let summary = summary(&mut command.clone());
         command.override_help(summary)
     }
-    let mut tree = tree;
-    tree.build();
     apply(tree)
 }
 
@@ -197,7 +195,6 @@ mod tests {
             command.get_subcommands_mut().for_each(|below| find_long(below, long));
         }
         let mut tree = crate::command();
-        tree.build();
         let mut long = Vec::new();
         find_long(&mut tree, &mut long);
         assert_eq!(long, []);

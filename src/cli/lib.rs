@@ -62,7 +62,9 @@ struct Cli {
 }
 
 /// Every command. `help` lists them by task.
+// Building the arguments of all of them would take a tenth of a short run.
 #[derive(Debug, Subcommand)]
+#[command(defer = true)]
 enum Command {
     Serve(serve::Args),
     Produce(Box<produce::Args>),
@@ -139,9 +141,11 @@ impl Command {
     }
 }
 
-/// The whole tree, unbuilt: what the manual pages and completions are made from.
+/// The whole tree: what help, errors, manual pages and completions are made from.
 pub fn command() -> clap::Command {
-    let command = NEED_A_CLUSTER.iter().fold(Cli::command(), |command, path| without_dir(command, path));
+    let mut command = Cli::command();
+    command.build();
+    let command = NEED_A_CLUSTER.iter().fold(command, |command, path| without_dir(command, path));
     // Not `mut_subcommand`, which moves the command to the end of the list.
     command.mut_subcommands(|below| {
         if below.get_name() == "transactions" { below.mut_subcommands(without_dir_variable) } else { below }
@@ -211,9 +215,12 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 /// Parses a command line; if that fails, tries again with the flag aliases of other tools translated.
 fn parse(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let attempt = |line: &[OsString]| {
-        let tree = command();
+        let tree = Cli::command();
         let line = flag_aliases::with_tail_habits(&tree, line);
-        tree.try_get_matches_from(line)
+        match tree.try_get_matches_from(&line) {
+            Err(error) if error.use_stderr() => command().try_get_matches_from(line),
+            parsed => parsed,
+        }
     };
     attempt(line).or_else(|error| {
         if matches!(
@@ -261,7 +268,6 @@ fn report_error(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output
 /// A usage error that clap could not detect, in clap's style and with the usage line of the right command.
 fn as_clap_error(matches: &ArgMatches, message: &str) -> clap::Error {
     let mut command = command();
-    command.build();
     let mut level = matches;
     while let Some((name, below)) = level.subcommand() {
         if let Some(next) = command.find_subcommand(name).cloned() {

@@ -36,8 +36,7 @@ pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let page = if name == SETTINGS {
         settings_page()
     } else {
-        let mut tree = command();
-        tree.build();
+        let tree = command();
         let found = args.names.iter().try_fold(&tree, |command, name| command.find_subcommand(name));
         page(found.ok_or_else(|| usage(format!("unknown command '{name}'")))?)?
     };
@@ -64,8 +63,7 @@ pub fn pages() -> io::Result<Vec<(String, Vec<u8>)>> {
         pages.push((Man::new(command.clone()).get_filename(), page(command)?));
         command.get_subcommands().try_for_each(|below| add(below, pages))
     }
-    let mut tree = command();
-    tree.build();
+    let tree = command();
     let mut pages = Vec::new();
     add(&tree, &mut pages)?;
     Ok(pages)

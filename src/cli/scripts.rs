@@ -192,8 +192,7 @@ mod tests {
 
     #[test]
     fn every_command_in_the_table_exists() {
-        let mut tree = crate::command();
-        tree.build();
+        let tree = crate::command();
         for (script, action, words) in SCRIPTS {
             let mut names = words.iter().filter(|word| !word.starts_with('-'));
             let command = names.try_fold(&tree, |command, word| command.find_subcommand(word));

@@ -34,6 +34,13 @@ pub fn parse(text: &str) -> Result<Pairs, ConfigError> {
     Ok(pairs)
 }
 
+/// The number of the line whose value of `key` applies.
+pub fn line_of(text: &str, key: &str) -> Option<usize> {
+    let mut lines = LogicalLines { rest: text.strip_prefix('\u{feff}').unwrap_or(text), number: 0 };
+    let has_key = |(_, line): &(usize, String)| split_pair(line).is_ok_and(|(name, _)| name == key);
+    std::iter::from_fn(|| lines.next_line()).filter(has_key).last().map(|(number, _)| number)
+}
+
 /// Parses the text after a key's `=`, given on its own. Unlike in a file, a line break without a backslash does not end it.
 pub fn parse_value(text: &str) -> Result<String, String> {
     let mut joined = String::with_capacity(text.len());

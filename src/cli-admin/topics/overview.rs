@@ -139,10 +139,11 @@ pub(super) fn of_directory(directory: &Arc<Directory>, topics: &[TopicView]) -> 
     };
     let mut budget = COUNTED_BYTES_BUDGET;
     let overview = |topic: &TopicView| {
-        let first_records: Vec<Unread> = positions(topic).iter().map(|it| unread(directory, it)).collect();
+        let positions = positions(topic);
+        let first_records: Vec<Unread> = positions.iter().map(|it| unread(directory, it)).collect();
         let mut overview = Overview::new(topic, &first_records);
         if overview.affords_counting(&mut budget) {
-            overview.set_count(positions(topic).into_iter().fold(Some(0), count));
+            overview.set_count(positions.into_iter().fold(Some(0), count));
         }
         let entity = format!("topic:{}", topic.topic).parse().ok();
         let configs = entity.and_then(|entity| directory.configs(&entity).ok()).unwrap_or_default();

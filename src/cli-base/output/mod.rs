@@ -140,6 +140,11 @@ impl Output {
         screen_columns(stdout.get_ref())
     }
 
+    /// The terminal's width, or the usual one if that is unknown.
+    pub fn line_columns(&self) -> usize {
+        self.screen_columns().unwrap_or(80)
+    }
+
     /// Makes the flushed data durable, if stdout is a file.
     pub fn sync(&self) -> io::Result<()> {
         match &self.sink {

@@ -62,7 +62,7 @@ impl CsvTable {
         if query.is_none() && self.by_name.insert(name.into(), self.columns.len()).is_some() {
             return;
         }
-        self.columns.push(Column { name: name.to_owned(), was_found: query.is_some(), query });
+        self.columns.push(Column { name: name.to_owned(), was_found: false, query });
     }
 
     /// Appends the record's row, after the header if it is the first. A tombstone has no row, unless every column is an
@@ -108,11 +108,12 @@ impl CsvTable {
                 None => self.left_out.push(name.to_string()),
             }
         }
-        for (column, place) in self.columns.iter().zip(&mut cells) {
+        for (column, place) in self.columns.iter_mut().zip(&mut cells) {
             let Some(query) = &column.query else { continue };
             let mut count = 0;
             let evaluated = query.each(input, |result| {
                 count += 1;
+                column.was_found |= !matches!(result, Printed::Json(b"null"));
                 let text = String::from_utf8_lossy(result.bytes());
                 let is_string = matches!(result, Printed::String(_));
                 *place = if is_string { cell(&text) } else { cell_of_json(&text) }.into_owned().into();
@@ -152,7 +153,11 @@ impl CsvTable {
     }
 
     pub(super) fn report_unused_columns(&self, output: &mut Output) {
-        for Column { name, .. } in self.columns.iter().filter(|column| self.has_rows && !column.was_found) {
+        for Column { name, query, .. } in self.columns.iter().filter(|it| self.has_rows && !it.was_found) {
+            if query.is_some() {
+                output.warn(format_args!("'--columns': {name} is null for every record"));
+                continue;
+            }
             let hint =
                 if name.contains('.') { format!("; for a nested one, write .{name}") } else { String::new() };
             output.warn(format_args!("'--columns': no record has a field {name}{hint}"));

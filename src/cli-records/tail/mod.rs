@@ -26,7 +26,6 @@ use crate::read::{backward, follow, merge, topics};
 
 const LINES_DEFAULT: usize = 10;
 /// The width for `--cut` if stdout is not a terminal.
-const SCREEN_COLUMNS_DEFAULT: usize = 80;
 /// How often a cluster is polled for new topics and partitions.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -204,7 +203,7 @@ fn view(args: &Args, requested: &Requested, spans: &[Span], output: &Output) -> 
     let mut view =
         View::new(spans.iter().map(|span| (&span.partition, span.latest)), has_several_topics, color);
     if args.cut {
-        view.long_values = LongValues::Cut(output.screen_columns().unwrap_or(SCREEN_COLUMNS_DEFAULT));
+        view.long_values = LongValues::Cut(output.line_columns());
     } else if args.indent {
         view.long_values = LongValues::Indented;
     }

@@ -1,5 +1,5 @@
 //! `klamm completions`. clap_complete generates the part of a script that knows commands and options. For the names of
-//! topics, groups and clusters, the script calls `klamm completions SHELL --line LINE` first.
+//! topics, groups, clusters and settings, the script calls `klamm completions SHELL --line LINE` first.
 
 mod line;
 mod names;
@@ -21,8 +21,8 @@ const FUNCTION: &str = "_klamm() {\n";
 
 /// Print a shell completion script.
 ///
-/// In bash, zsh and fish, the script also completes the names of topics, groups and named clusters. It asks the cluster
-/// or reads the directory that the command line or the environment selects, for at most one second.
+/// In bash, zsh and fish, the script also completes configuration keys and the names of topics, groups and named
+/// clusters. It asks the cluster or reads the directory that the command line or the environment selects, for at most one second.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -1,4 +1,4 @@
-# Completes the name of a topic, group or cluster. Fails if something else is expected at the cursor.
+# Completes the name of a topic, group, cluster or setting. Fails if something else is expected at the cursor.
 _klamm_names() {
     local line=${COMP_LINE-${COMP_WORDS[*]}} word=${2-${COMP_WORDS[COMP_CWORD]}} program=${COMP_WORDS[0]} endings ending
     local point=${COMP_POINT-${#line}} variable='[$][{]?([A-Za-z_][A-Za-z0-9_]*)(.*)'
@@ -18,5 +18,6 @@ _klamm_names() {
         COMPREPLY+=("$word$ending")
     done < <(printf %s "${endings%.}")
     compopt +o default +o bashdefault 2> /dev/null
+    [[ ${COMPREPLY[0]-} != *= ]] || compopt -o nospace 2> /dev/null
     return 0
 }

@@ -1,4 +1,4 @@
-# Finds the names of the topics, groups or clusters at the cursor. Fails if something else is expected there.
+# Finds the names of the topics, groups, clusters or settings at the cursor. Fails if something else is expected there.
 function __fish_klamm_has_names
     set -l line (commandline -cp | string collect)
     set -l program (commandline -op)[1]

@@ -14,6 +14,7 @@ use klamm_cli_base::named_clusters;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientOptions, Topics};
+use klamm_config::{Scope, table};
 use klamm_types::{Clock as _, SystemClock, parse_duration};
 
 use super::line::{CURSOR, Line};
@@ -26,12 +27,16 @@ const REJECTION_TIME: Duration = Duration::from_millis(200);
 /// The ids and flags of the arguments that select what is asked.
 const CONNECTION_FLAGS: [(&str, &str); 4] =
     [("bootstrap", "-b"), ("dir", "-d"), ("command_config", "-F"), ("x", "-X")];
+/// The ids of the arguments whose KEY is a configuration key, and not that of a record or a client property.
+const KEY_ARGUMENTS: [&str; 4] = ["keys", "changes", "config", "settings"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Topic,
     Group,
     Cluster,
+    /// A configuration key.
+    Key,
 }
 
 impl Kind {
@@ -42,6 +47,7 @@ impl Kind {
         }
         forms(arg).find_map(|form| match form {
             "TOPIC" | "TOPICS" | "SRC" | "DST" => Some((Self::Topic, "")),
+            "KEY" if KEY_ARGUMENTS.contains(&arg.get_id().as_str()) => Some((Self::Key, "")),
             "GROUP" | "GROUPS" => Some((Self::Group, "")),
             "ENTITY" | "RESOURCE" => [(Self::Topic, "topic:"), (Self::Group, "group:")]
                 .into_iter()
@@ -69,6 +75,8 @@ pub(super) struct Question {
     /// The flags on the line that select the cluster or directory.
     connection: Vec<String>,
     timeout: Duration,
+    /// The candidates for [`Kind::Key`].
+    keys: Vec<String>,
 }
 
 impl Question {
@@ -110,12 +118,16 @@ impl Question {
             option: option.to_owned(),
             may_be_path,
             connection,
+            keys: if kind == Kind::Key { keys(&all, matches, arg)? } else { Vec::new() },
         })
     }
 
     /// The values, sorted; none if the lookup fails or takes too long.
     pub(super) fn candidates(&self) -> Vec<String> {
         let kind = self.kind;
+        if kind == Kind::Key {
+            return self.keys.clone();
+        }
         let flags = self.connection.clone();
         let timeout = self.timeout;
         let (sender, receiver) = mpsc::channel();
@@ -133,6 +145,21 @@ impl Question {
 
 fn values<'m>(matches: &'m ArgMatches, id: &str) -> impl Iterator<Item = &'m str> + use<'m> {
     matches.try_get_many::<String>(id).ok().flatten().into_iter().flatten().map(String::as_str)
+}
+
+/// The keys of what the command configures; `None` if it configures nothing that has a table of keys.
+fn keys(all: &ArgMatches, matches: &ArgMatches, arg: &Arg) -> Option<Vec<String>> {
+    let entity = values(matches, "entity").next().and_then(|entity| entity.split(':').next());
+    let scope = match (all.subcommand_name()?, entity) {
+        ("serve" | "check", _) | ("configs", Some("broker")) => Scope::Broker,
+        ("topics", _) | ("configs", Some("topic")) => Scope::Topic,
+        ("configs", Some("group")) => Scope::Group,
+        ("configs", Some("client-metrics")) => Scope::ClientMetrics,
+        _ => return None,
+    };
+    let takes_value = arg.get_value_names().into_iter().flatten().any(|name| name.contains('='));
+    let end = if takes_value { "=" } else { "" };
+    Some(table::keys(scope).map(|key| format!("{}{end}", key.name)).collect())
 }
 
 /// Creates no topic, and neither locks nor writes a directory.

@@ -1,4 +1,4 @@
-# Completes the name of a topic, group or cluster. Fails if something else is expected at the cursor.
+# Completes the name of a topic, group, cluster or setting. Fails if something else is expected at the cursor.
 _klamm_names() {
     local line="${(j: :)words[1,CURRENT-1]} $QIPREFIX$IPREFIX$PREFIX" rest=" ${(j: :)words[CURRENT+1,-1]}"
     local program=$words[1] names expl
@@ -12,6 +12,10 @@ _klamm_names() {
         done > /dev/null 2>&1
         command $program completions zsh --line "$line" --rest "$rest" 2> /dev/null < /dev/null
     ) || return 1
-    _wanted names expl name compadd -- ${(f)names}
+    if [[ $names == *= ]]; then
+        _wanted names expl name compadd -S '' -- ${(f)names}
+    else
+        _wanted names expl name compadd -- ${(f)names}
+    fi
     return 0
 }

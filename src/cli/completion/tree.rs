@@ -20,7 +20,7 @@ pub(super) fn visible() -> Command {
         let about = command.get_about().cloned().unwrap_or_default();
         bare(command).about(about).args(args).subcommands(subcommands.map(copy))
     }
-    copy(&built())
+    copy(&crate::command())
 }
 
 /// A tree that parses any line as far as it can. It checks no value, so it reads no file.
@@ -37,13 +37,7 @@ pub(super) fn lenient() -> Command {
         });
         bare(command).ignore_errors(true).args(args).subcommands(command.get_subcommands().map(copy))
     }
-    copy(&built())
-}
-
-fn built() -> Command {
-    let mut tree = crate::command();
-    tree.build();
-    tree
+    copy(&crate::command())
 }
 
 /// A built command has `--help` among its arguments already.

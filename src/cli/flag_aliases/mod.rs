@@ -19,11 +19,9 @@ pub(crate) use tail::with_tail_habits;
 /// Returns the translated command line, or `None` if there is nothing to translate. Fails
 /// if a flag has no equivalent.
 pub fn translate(tree: &Command, line: &[OsString]) -> Result<Option<Vec<OsString>>, clap::Error> {
-    let mut tree = tree.clone();
-    tree.build();
     let mut rest: VecDeque<OsString> = line.iter().cloned().collect();
     let mut translated: Vec<OsString> = rest.pop_front().into_iter().collect();
-    let mut translator = Translator { command: &tree, path: Vec::new(), early: Vec::new(), rest };
+    let mut translator = Translator { command: tree, path: Vec::new(), early: Vec::new(), rest };
     translator.find_command()?;
     translated.extend(translator.path.iter().map(OsString::from));
     translated.extend(translator.arguments()?);
@@ -382,8 +380,7 @@ mod tests {
 
     #[test]
     fn every_alias_target_exists() {
-        let mut tree = crate::command();
-        tree.build();
+        let tree = crate::command();
         let find = |path: &str| {
             path.split([' ', '*'])
                 .filter(|name| !name.is_empty())

@@ -6,6 +6,7 @@
 //! Without a terminal, SIGHUP reloads the certificates instead, if there are any.
 
 mod environment;
+mod invalid_setting;
 mod metadata_dir;
 mod metrics;
 mod references;
@@ -168,6 +169,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let registry = args.registry.address.take();
     let is_for_image = args.environment.environment;
     let timeout = args.timeout;
+    let file = args.config.clone();
     let users = users::read(&args.users, |name| std::env::var(name).ok())?;
     let mut layers = args.layers(|name| std::env::var_os(name).filter(|value| !value.is_empty()))?;
     if is_for_image {
@@ -180,7 +182,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     layers.users = users.iter().map(|user| user.name.clone()).collect();
     references::add_jaas_file(&mut layers).iter().for_each(|warning| tracing::warn!("{warning}"));
     let registry = registry.map(|address| registry::configure(address, &mut layers)).transpose()?;
-    let (config, warnings) = BrokerConfig::load(layers).map_err(|error| usage(error.to_string()))?;
+    let (config, warnings) = invalid_setting::load(layers, file.as_deref())?;
     for warning in warnings {
         tracing::warn!("{warning}");
     }

@@ -7,13 +7,14 @@ use klamm_cli_base::schemas::FieldTypes;
 use klamm_json::scan;
 use klamm_types::plural;
 
-use super::Table;
+use super::{NOT_UTF8, Table};
 
 /// Most programs that read JSON would round a longer integer.
 const INTEGER_DIGITS_MAX: usize = 15;
 const NESTED_DEPTH_MAX: usize = 200;
 
 pub(super) struct Column {
+    name: String,
     /// `"NAME":`
     label: Vec<u8>,
     types: Option<FieldTypes>,
@@ -24,7 +25,7 @@ impl Column {
         let mut label = Vec::new();
         write_string(name, &mut label);
         label.push(b':');
-        Self { label, types }
+        Self { name: name.to_owned(), label, types }
     }
 }
 
@@ -34,7 +35,7 @@ pub(super) fn write_object(
     row: &ByteRecord,
     out: &mut Vec<u8>,
 ) -> Result<Option<String>, String> {
-    const NOT_UTF8: &str = "the row is not UTF-8; if the file was saved on Windows, 'iconv -f WINDOWS-1252 -t UTF-8' converts it";
+    let not_utf8 = || format!("the row {NOT_UTF8}");
     let width = table.columns.len();
     if row.len() != width
         && (row.len() < width || row.iter().skip(width).any(|cell| !cell.trim_ascii().is_empty()))
@@ -43,14 +44,14 @@ pub(super) fn write_object(
         let hint = if row.len() > width { hint.as_str() } else { "" };
         return Err(format!("the row has {}, and the header {width}{hint}", plural(row.len(), "cell")));
     }
-    let all = str::from_utf8(row.as_slice()).map_err(|_| NOT_UTF8)?;
-    let mut warning = row.iter().eq(table.names.iter().map(String::as_bytes)).then(|| {
+    let all = str::from_utf8(row.as_slice()).map_err(|_| not_utf8())?;
+    let mut warning = row.iter().eq(table.columns.iter().map(|column| column.name.as_bytes())).then(|| {
         "the row repeats the header, and is sent as a record; name several files instead of joining them"
             .to_owned()
     });
     out.push(b'{');
     for (index, column) in table.columns.iter().enumerate() {
-        let cell = row.range(index).and_then(|range| all.get(range)).ok_or(NOT_UTF8)?;
+        let cell = row.range(index).and_then(|range| all.get(range)).ok_or_else(not_utf8)?;
         let cell = if table.is_spaced { cell.strip_prefix(' ').unwrap_or(cell) } else { cell };
         out.extend_from_slice(&column.label);
         let with_point =

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use klamm_cli_base::csv::{SEPARATORS, named_separator, unescaped};
 
+use super::NOT_UTF8;
 use super::rows::{Rows, line_count};
 
 /// The number of rows that are examined.
@@ -76,10 +77,9 @@ pub(super) fn find(bytes: &[u8], is_last: bool, given: Option<u8>) -> Result<Opt
 
 fn check_encoding(bytes: &[u8]) -> Result<(), String> {
     match str::from_utf8(bytes) {
-        Err(error) if error.error_len().is_some() => Err(format!(
-            "line {} is not UTF-8; if the file was saved on Windows, 'iconv -f WINDOWS-1252 -t UTF-8' converts it",
-            line_count(&bytes[..error.valid_up_to()]) + 1
-        )),
+        Err(error) if error.error_len().is_some() => {
+            Err(format!("line {} {NOT_UTF8}", line_count(&bytes[..error.valid_up_to()]) + 1))
+        }
         _ => Ok(()),
     }
 }

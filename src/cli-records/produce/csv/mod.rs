@@ -15,6 +15,9 @@ use rows::{Rows, line_count};
 
 use super::feed::Run;
 
+const NOT_UTF8: &str =
+    "is not UTF-8; if the file was saved on Windows, 'iconv -f WINDOWS-1252 -t UTF-8' converts it";
+
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CsvOptions {
     /// `None` finds it in each input.
@@ -36,7 +39,6 @@ pub(super) struct Table {
     separator: u8,
     /// Whether a space follows each separator.
     is_spaced: bool,
-    names: Vec<String>,
     columns: Vec<Column>,
     has_decimal_commas: bool,
     /// Whether a number with a decimal comma is still to be pointed out.
@@ -63,7 +65,6 @@ impl Run<'_> {
             separator,
             is_spaced,
             columns: names.iter().map(|name| Column::new(name, types(name))).collect(),
-            names,
             has_decimal_commas: options.has_decimal_commas,
             watches_commas: separator != b',' && !options.has_decimal_commas && !is_quiet,
         });

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{Target, on_both};
-use crate::support::{run, run_with_input};
+use crate::support::{Server, run, run_with_input};
 
 const EVENTS: &str = r#"{"ts":"2026-01-01T00:00:30Z","level":"info","n":1}
 {"ts":"2026-01-01T00:01:10Z","level":"error","n":2}
@@ -46,6 +46,9 @@ fn consume_tail_and_count_select_the_same_records() {
         {
             assert!(target.run(future).err.contains("in the future"), "{future:?}");
         }
+        assert!(
+            target.run(&["count", "^logs-", "-p", "7"]).err.contains("has a partition of '--partitions'")
+        );
         assert!(target.run(&["count", "logs-a:7"]).failed(1).contains("no partition 7"));
         assert!(target.run(&["consume", "logs-a:0", "-g", "g"]).failed(2).contains("whole topics"));
     });
@@ -114,6 +117,10 @@ fn a_record_without_output_is_named_and_the_others_are_printed() {
         let chosen = target.run(&["consume", "t", "-e", "--grep", "b", "--columns", "$offset,c,typo"]);
         assert_eq!(chosen.succeeded(), "offset,c,typo\n0,,\n2,3,\n");
         assert!(chosen.err.contains("no record has a field typo"), "{chosen:?}");
+        let nested = target.run(&["consume", "t", "-e", "--grep", "b", "--columns", ".a,.x.y"]);
+        assert_eq!(nested.err, "warning: '--columns': x.y is null for every record\n");
+        let numbers = target.run(&["consume", "t", "-c", "1", "--jq", ".b * -1.5e17, .b / 2e9"]);
+        assert_eq!(numbers.succeeded(), "3e+17\n-1e-9\n");
         assert_eq!(
             target.run(&["consume", "t", "-e", "--grep", "none", "--columns", "a"]).succeeded(),
             "a\n"
@@ -151,6 +158,29 @@ fn the_commands_that_undo_a_reset_and_a_deletion_work() {
             let undo = undo.replace("| klamm", &format!("| {}", crate::support::KLAMM));
             run(std::process::Command::new("sh").args(["-c", &undo])).succeeded();
             assert_eq!(target.run(&["groups", "export", group, "--csv"]).succeeded(), "t,0,2\n", "{undo}");
+        }
+    });
+}
+
+#[test]
+fn a_command_to_undo_repeats_the_client_properties() {
+    let broker = Server::start(&[]);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let path = file.path().to_str().unwrap();
+    broker.run(&["topics", "create", "t"]).succeeded();
+    let said = broker.run(&["groups", "reset", "g", "t", "--to", "0", "--execute", "-F", path]).err;
+    assert!(said.contains(&format!(" -F {path} g ")), "{said}");
+}
+
+#[test]
+fn a_trim_by_time_keeps_the_first_record_from_then_on_and_all_after_it() {
+    with_events(|target| {
+        let trim = ["offsets", "trim", "logs-a", "logs-b", "--until", "2026-01-01T00:01:00Z"];
+        assert!(target.run(&trim).succeeded().contains("would delete 1 offsets of logs-a-0"));
+        target.run(&[&trim[..], &["--execute"]].concat()).succeeded();
+        assert_eq!(target.run(&["consume", "^logs-", "-e", "--jq", ".n"]).succeeded(), "2\n3\n4\n");
+        for wrong in [&["logs-a"][..], &["logs-a=1", "--until", "1d"], &["logs-a", "--until", "2099-01-01"]] {
+            target.run(&[&["offsets", "trim", "--execute"], wrong].concat()).failed(2);
         }
     });
 }

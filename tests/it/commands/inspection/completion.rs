@@ -46,6 +46,22 @@ fn names_are_offered_where_an_argument_takes_them() {
 }
 
 #[test]
+fn configuration_keys_are_those_of_what_is_configured() {
+    let cwd = WorkingDir::new();
+    for (line, expected) in [
+        ("configs set topic:t retention.|", Some("retention.bytes= retention.ms=")),
+        ("configs get broker:1 num.part|", Some("num.partitions")),
+        ("configs unset group:g consumer.sess|", Some("consumer.session.timeout.ms")),
+        ("topics create t --config cleanup|", Some("cleanup.policy=")),
+        ("serve --set num.part|", Some("num.partitions=")),
+        ("configs set user:alice |", None),
+        ("consume t -X re|", None),
+    ] {
+        assert_eq!(names(&cwd, line).as_deref(), expected, "{line}");
+    }
+}
+
+#[test]
 fn a_cluster_that_does_not_respond_has_no_names() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     for address in [silent.local_addr().unwrap().to_string(), "unix:none".to_owned(), "@unknown".to_owned()] {

@@ -118,3 +118,12 @@ fn a_single_column_comes_back_with_its_semicolons_and_blank_cells() {
     dir.produce(&["again", "--csv"], exported.as_bytes());
     assert_eq!(dir.consume("again", "%s\\n"), records);
 }
+
+#[test]
+fn a_repeated_header_is_pointed_out() {
+    let output = LogDir::new().klamm(&["produce", "t", "--csv"], b"a,b\n1,2\na,b\n3,4\n");
+    assert!(
+        output.code == Some(0) && output.err.contains("stdin:3: the row repeats the header"),
+        "{output:?}"
+    );
+}
