@@ -13,11 +13,11 @@ const IDS: [(Name, Name); 2] = [("a", "klamm-files-a"), ("b", "klamm-files-b")];
 pub struct LogFile {
     /// The numbers of the lines that no run has committed.
     unsent: Vec<usize>,
-    has_commit: bool,
+    has_had_run: bool,
 }
 
 impl World {
-    /// A shipper that is killed follows the file, and has not committed yet.
+    /// A shipper that is killed follows the file, and has not committed its lines yet.
     pub fn ship(
         &mut self,
         options: &Produce,
@@ -39,7 +39,7 @@ impl World {
         let mut file = self.log_files.remove(topic).unwrap_or_default();
         file.unsent.extend(first..=last);
         // The first run leaves out the files that are rotated already.
-        if let Some(rotation) = rotation.filter(|_| file.has_commit) {
+        if let Some(rotation) = rotation.filter(|_| file.has_had_run) {
             let old = format!("{topic}.log-{}", 20_000_000 + first);
             self.must(&match rotation {
                 Rotation::Rename => format!("mv {topic}.log {old}"),
@@ -47,12 +47,13 @@ impl World {
                 Rotation::CopyTruncate => format!("cp {topic}.log {old}; : > {topic}.log"),
             })?;
         }
+        file.has_had_run = true;
         let mut writer = self.new_writer(&options);
         let partition = writer.partitions[0];
         file.unsent.iter().for_each(|number| self.add_record(&mut writer, partition, "", Some(*number)));
         let command = writer.command(&self.target(options.route));
         if !is_killed {
-            self.log_files.insert(topic, LogFile { unsent: Vec::new(), has_commit: true });
+            self.log_files.insert(topic, LogFile { unsent: Vec::new(), ..file });
             let output = self.shell.run(&format!("{command} --resume {topic}.log"))?;
             return self.conclude(writer, ending, &output);
         }

@@ -135,7 +135,7 @@ impl Found {
             known_bytes: head.len() as u64,
             is_read: false,
             fingerprint: Fingerprint::of(head, &[]),
-            is_skipped: false,
+            skipped_bytes: None,
             missing_since_ms: None,
         };
         self.with_size(position)
@@ -143,11 +143,8 @@ impl Found {
 
     /// The position at the end of the content, for a file that is not to be sent.
     pub(super) fn end(&self) -> anyhow::Result<Position> {
-        self.position_after(&self.tail_at(u64::MAX)?.unwrap_or_default())
-    }
-
-    pub(super) fn position_after(&self, &Tail { ref window, end }: &Tail) -> anyhow::Result<Position> {
-        let fingerprint = Fingerprint::of(self.head()?, window);
+        let Tail { window, end } = self.tail_at(u64::MAX)?.unwrap_or_default();
+        let fingerprint = Fingerprint::of(self.head()?, &window);
         Ok(Position { sent_bytes: end, known_bytes: end, is_read: true, fingerprint, ..self.start()? })
     }
 

@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use klamm_cli_base::exit::usage;
+use klamm_cli_base::exit::{in_one_line, usage};
 
 use super::content::Found;
 use super::names;
@@ -18,7 +18,7 @@ use super::position::{Family, Stamp};
 pub(super) struct Pattern {
     /// As it was given.
     pub(super) text: String,
-    /// The same for every working directory.
+    /// With its links unresolved, because they may come to point elsewhere.
     pub(super) absolute: String,
 }
 
@@ -29,6 +29,8 @@ pub(super) struct Listed {
     pub(super) files: Vec<Found>,
     /// The stored families whose positions belong here. That is its own, and any that turned out to be a rotated file.
     pub(super) stored: Vec<PathBuf>,
+    /// Why `files` may be incomplete.
+    pub(super) error: Option<String>,
 }
 
 /// By the path of the file that is being written.
@@ -44,11 +46,7 @@ impl Pattern {
                  'logs/*.log'"
             )));
         }
-        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let absolute = match (parent.canonicalize(), path.file_name()) {
-            (Ok(parent), Some(name)) => parent.join(name),
-            _ => std::path::absolute(path)?,
-        };
+        let absolute = std::path::absolute(path)?;
         let pattern = Self { text: text.to_owned(), absolute: absolute.display().to_string() };
         if pattern.is_glob() {
             glob::Pattern::new(text).map_err(|error| usage(format!("{text}: {}", error.msg)))?;
@@ -60,68 +58,122 @@ impl Pattern {
         self.text.contains(['*', '?', '[']) && !Path::new(&self.text).exists()
     }
 
-    /// The real paths of the files that it names now. A name counts even while no file has it.
+    /// The real paths that it names now. A name counts even while no file has it, and so does one that cannot be looked up.
     fn expand(&self) -> anyhow::Result<Vec<PathBuf>> {
         if !self.is_glob() {
-            return Ok(vec![
-                Path::new(&self.text).canonicalize().unwrap_or_else(|_| self.absolute.clone().into()),
-            ]);
+            return Ok(vec![real_path(Path::new(&self.absolute))]);
         }
         let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
+        let last = self.text.rsplit('/').next().unwrap_or_default();
+        let matcher = glob::Pattern::new(last)?;
+        // A file may exist only under its rotated names.
+        let with_rotated = if last.ends_with('*') { self.text.clone() } else { format!("{}*", self.text) };
         let mut paths = Vec::new();
-        for path in glob::glob_with(&self.text, options)? {
+        for path in glob::glob_with(&with_rotated, options)? {
             let path = match path {
+                Ok(path) => path,
                 Err(error) if error.error().kind() == io::ErrorKind::NotFound => continue,
-                path => path?,
+                Err(error) => error.path().join(last),
             };
-            paths.extend(path.canonicalize().ok().filter(|path| path.is_file()));
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            let mut names = [name.to_string()].into_iter().chain(names::originals(&name));
+            let name = names.find(|name| name == last || matcher.matches_with(name, options));
+            let is_file = metadata(&path).map_or(true, |found| found.is_some());
+            paths.extend(name.filter(|_| is_file).map(|name| real_path(&path.with_file_name(name))));
         }
         Ok(paths)
     }
 }
 
+/// `None` if there is no regular file.
+fn metadata(path: &Path) -> io::Result<Option<fs::Metadata>> {
+    match fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(error),
+        found => Ok(found.ok().filter(fs::Metadata::is_file)),
+    }
+}
+
+fn real_directory(directory: &Path) -> PathBuf {
+    let directory = Path::new(".").join(directory);
+    directory.canonicalize().or_else(|_| std::path::absolute(&directory)).unwrap_or(directory)
+}
+
+/// Follows links, except one that points to its own newest rotated name, as `app.log` to `app-20260101.log`.
+fn real_path(path: &Path) -> PathBuf {
+    let own = real_directory(path.parent().unwrap_or(path)).join(path.file_name().unwrap_or_default());
+    let target = own.is_symlink().then(|| own.canonicalize().ok()).flatten();
+    target.filter(|target| root_of(target, &|path| path == own) != own).unwrap_or(own)
+}
+
+/// Each stored family with the path that it has now. Its directory may have been replaced by a link.
+fn relocated(stored: &BTreeMap<PathBuf, Family>) -> impl Iterator<Item = (&PathBuf, PathBuf)> {
+    let mut directories = HashMap::new();
+    stored.keys().map(move |path| {
+        let directory = path.parent().unwrap_or(path);
+        let directory = directories.entry(directory).or_insert_with(|| real_directory(directory));
+        (path, directory.join(path.file_name().unwrap_or_default()))
+    })
+}
+
 /// `stored` has the families of this host. Those that a pattern has named before stay its own.
 pub(super) fn list(patterns: &[Pattern], stored: &BTreeMap<PathBuf, Family>) -> anyhow::Result<Listing> {
     let mut owners = BTreeMap::<PathBuf, Vec<&str>>::new();
-    let mut named = HashSet::new();
     for pattern in patterns {
         for path in pattern.expand()? {
-            owners.entry(path.clone()).or_default().push(&pattern.absolute);
-            named.insert(path);
+            owners.entry(path).or_default().push(&pattern.absolute);
         }
     }
+    let named: HashSet<PathBuf> = owners.keys().cloned().collect();
     let given: HashSet<&str> = patterns.iter().map(|pattern| pattern.absolute.as_str()).collect();
-    for (path, family) in stored {
-        for pattern in family.patterns.iter().filter(|pattern| given.contains(pattern.as_str())) {
-            owners.entry(path.clone()).or_default().push(pattern);
+    let places: Vec<(&PathBuf, PathBuf)> = relocated(stored).collect();
+    for (path, place) in &places {
+        for pattern in stored[*path].patterns.iter().filter(|pattern| given.contains(pattern.as_str())) {
+            owners.entry(place.clone()).or_default().push(pattern);
         }
     }
-    let root_of = |path: &Path| root_of(path, &|path| owners.contains_key(path) || stored.contains_key(path));
+    let known: HashSet<&Path> =
+        owners.keys().chain(places.iter().map(|(_, place)| place)).map(PathBuf::as_path).collect();
+    let root_of = |path: &Path| root_of(path, &|path| known.contains(path));
     let mut listing = Listing::new();
     for (path, patterns) in &owners {
         listing.entry(root_of(path)).or_default().patterns.extend(patterns.iter().map(|it| (*it).to_owned()));
     }
-    for path in stored.keys() {
-        listing.get_mut(&root_of(path)).into_iter().for_each(|listed| listed.stored.push(path.clone()));
+    for (path, place) in &places {
+        listing.get_mut(&root_of(place)).into_iter().for_each(|listed| listed.stored.push((*path).clone()));
     }
+    add_files(&mut listing, &root_of, &named);
+    listing.iter_mut().for_each(|(root, listed)| put_in_order(root, &mut listed.files));
+    Ok(listing)
+}
+
+fn add_files(listing: &mut Listing, root_of: &dyn Fn(&Path) -> PathBuf, named: &HashSet<PathBuf>) {
     let directories: BTreeSet<PathBuf> =
         listing.keys().filter_map(|path| Some(path.parent()?.to_owned())).collect();
-    let mut seen = HashSet::new();
+    let mut paths = Vec::new();
     for directory in directories {
-        for path in entries(&directory)? {
-            let root = root_of(&path);
-            let Some(listed) = listing.get_mut(&root) else { continue };
-            let Some(metadata) = fs::metadata(&path).ok().filter(fs::Metadata::is_file) else { continue };
-            // A file with two names is one file.
-            if seen.insert((metadata.dev(), metadata.ino())) {
+        match entries(&directory) {
+            Ok(entries) => paths.extend(entries.into_iter().map(|path| (root_of(&path), path))),
+            Err(error) => {
+                let inside = listing.iter_mut().filter(|(root, _)| root.parent() == Some(&directory));
+                inside.for_each(|(_, listed)| listed.error = Some(in_one_line(&error)));
+            }
+        }
+    }
+    // A file with two names is one file, and not a rotated one if either name says so.
+    paths.sort_by_key(|(root, path)| root != path);
+    let mut seen = HashSet::new();
+    for (root, path) in paths {
+        let Some(listed) = listing.get_mut(&root) else { continue };
+        match metadata(&path) {
+            Ok(Some(metadata)) if seen.insert((metadata.dev(), metadata.ino())) => {
                 let mut found = Found::new(path.clone(), Stamp::of(&metadata), path != root);
                 found.is_named = named.contains(&path);
                 listed.files.push(found);
             }
+            Ok(_) => {}
+            Err(error) => listed.error = Some(format!("{}: {error}", path.display())),
         }
     }
-    listing.iter_mut().for_each(|(root, listed)| put_in_order(root, &mut listed.files));
-    Ok(listing)
 }
 
 /// The paths in a directory, sorted; none if it does not exist.

@@ -13,6 +13,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_types::plural;
+
 use super::content::Found;
 use super::listing::{Listed, Listing, entries};
 use super::position::{Family, Position, Stamp};
@@ -30,6 +32,7 @@ pub(super) struct Matched {
     pub(super) missing: Vec<Position>,
     /// Those of them that were there at the last look.
     pub(super) gone: Vec<Position>,
+    pub(super) warnings: Vec<String>,
     /// Whether a file has appeared, vanished or been replaced.
     pub(super) has_rotated: bool,
 }
@@ -100,7 +103,7 @@ impl<'a> Matcher<'a> {
                         if stamp == file.stamp || (stamp.is_same_file(file.stamp) && file.has(position)?) {
                             used.insert(std::ptr::from_ref(position));
                             let both = furthest.into_iter().chain([position]);
-                            furthest = both.max_by_key(|it| (!it.is_skipped, it.sent_bytes));
+                            furthest = both.max_by_key(|it| (!it.is_skipped(), it.sent_bytes));
                         }
                     }
                     *place = furthest.map(|position| file.adopt(position)).transpose()?;
@@ -123,20 +126,34 @@ impl<'a> Matcher<'a> {
         let is_first_run =
             listed.stored.is_empty() && !listed.patterns.iter().any(|it| self.stored.has_pattern(it));
         let current = listed.files.last().filter(|file| !file.is_rotated);
-        let siblings = positions.iter().flatten().chain(matched.files.iter().map(|(_, position)| position));
-        let siblings: Vec<Position> = siblings.filter(|_| has_rotated).cloned().collect();
+        let known = listed.files.iter().zip(&positions).filter_map(|(file, it)| Some((file, it.as_ref()?)));
+        let known = known.chain(matched.files.iter().map(|(file, position)| (file, position)));
+        let siblings: Vec<(Found, Position)> =
+            known.filter(|_| has_rotated).map(|(file, position)| (file.clone(), position.clone())).collect();
+        let mut skipped = Vec::new();
         for (file, position) in listed.files.iter().zip(positions) {
             let position = match position {
-                Some(position) if position.is_skipped && file.is_named => file.start()?,
+                Some(position) if file.is_named => unskip(file, position, &mut matched.warnings)?,
                 Some(position) => position,
                 None if !file.is_rotated => file.start()?,
                 // Its position follows once the current file is truncated.
                 None if current.map_or(Ok(false), |current| is_copy(file, current))? => continue,
-                None if is_first_run && !file.is_named => Position { is_skipped: true, ..file.end()? },
+                None if is_first_run && !file.is_named => {
+                    skipped.push(file);
+                    file.end().map(|end| Position { skipped_bytes: Some(end.sent_bytes), ..end })?
+                }
                 None if is_sent_before(file, &unused)? => file.end()?,
                 None => end_of_duplicate(file, &siblings)?.map_or_else(|| file.start(), Ok)?,
             };
             matched.files.push((file.clone(), position));
+        }
+        if let Some(newest) = skipped.last() {
+            matched.warnings.push(format!(
+                "this first run leaves out {}, up to {}; a pattern that names rotated files sends them too, as in \
+                 'app.log*'",
+                plural(skipped.len(), "rotated file"),
+                newest.path.display()
+            ));
         }
         matched.gone =
             unused.iter().filter(|it| it.missing_since_ms.is_none()).map(|it| (*it).clone()).collect();
@@ -160,7 +177,7 @@ impl<'a> Draft<'a> {
             unused: stored.flat_map(|family| &family.files).collect(),
             others: Vec::new(),
             has_rotated: false,
-            error: None,
+            error: listed.error.clone().map(anyhow::Error::msg),
         }
     }
 
@@ -305,14 +322,35 @@ fn is_sent_before(file: &Found, unused: &[&Position]) -> anyhow::Result<bool> {
     Ok(false)
 }
 
-/// The end of `file`, if it has only lines that were sent from another file of its family, as after `gunzip --keep`.
-fn end_of_duplicate(file: &Found, siblings: &[Position]) -> anyhow::Result<Option<Position>> {
+/// The end of `file`, if another file of its family has all of it: after `gunzip --keep`, or as a copy that was made before
+/// the last lines were added.
+fn end_of_duplicate(file: &Found, siblings: &[(Found, Position)]) -> anyhow::Result<Option<Position>> {
     let head = file.head()?;
-    let alike: Vec<&Position> =
-        siblings.iter().filter(|it| !it.is_short() && it.fingerprint.has_head(head)).collect();
-    if alike.is_empty() {
-        return Ok(None);
+    let mut alike =
+        siblings.iter().filter(|(_, it)| !it.is_short() && it.fingerprint.has_head(head)).peekable();
+    let Some(end) = alike.peek().map(|_| file.end()).transpose()? else { return Ok(None) };
+    for (sibling, position) in alike {
+        // A later file that only begins alike was written after the last line of that one.
+        let may_be_copy =
+            end.sent_bytes == position.sent_bytes || file.stamp.modified_ns <= sibling.stamp.modified_ns;
+        if may_be_copy && end.sent_bytes > 0 && sibling.has(&end)? {
+            return Ok(Some(end));
+        }
     }
-    let tail = file.tail_at(u64::MAX)?.filter(|tail| alike.iter().any(|sibling| sibling.follows(tail)));
-    tail.map(|tail| file.position_after(&tail)).transpose()
+    Ok(None)
+}
+
+/// The position in a file that an argument names, which the first run may have left out.
+fn unskip(file: &Found, position: Position, warnings: &mut Vec<String>) -> anyhow::Result<Position> {
+    if position.is_skipped() {
+        return file.start();
+    }
+    warnings.extend(position.skipped_bytes.map(|bytes| {
+        format!(
+            "{}: the first run left out its first {bytes} bytes, and later lines have been sent; 'head -c {bytes}' \
+             prints the rest for 'klamm produce'",
+            file.path.display()
+        )
+    }));
+    Ok(Position { skipped_bytes: None, ..position })
 }

@@ -38,6 +38,7 @@ pub(super) fn originals(name: &str) -> Vec<String> {
             originals.push(format!("{}{}", &plain[..at], &plain[extension..]));
         }
     }
+    originals.extend(plain.strip_suffix(".old").map(self::originals).unwrap_or_default());
     originals.extend((plain != name).then(|| plain.to_owned()));
     originals.sort_by_key(String::len);
     originals.dedup();
@@ -48,6 +49,12 @@ pub(super) fn originals(name: &str) -> Vec<String> {
 fn numbers(name: &str) -> Vec<u128> {
     let runs = uncompressed(name).split(|character: char| !character.is_ascii_digit());
     runs.filter_map(|digits| digits.parse().ok()).collect()
+}
+
+/// Whether dates that begin with this number sort by time. So do seconds since 1970.
+fn begins_with_year(number: &u128) -> bool {
+    let digits = number.to_string();
+    (digits.len() >= 4 && digits.starts_with("20")) || (digits.len() >= 10 && digits.starts_with('1'))
 }
 
 /// Sorts the rotated files of `original`, the oldest first. `describe` gives a file's name and modification time.
@@ -67,7 +74,8 @@ pub(super) fn sort<T>(files: &mut [T], original: &str, describe: impl Fn(&T) -> 
         if rises.is_empty() || rises.contains(&false) {
             files.reverse();
         }
-    } else if files.iter().all(|file| !is_counter(file) && !stamp(file).is_empty()) {
+    } else if files.iter().all(|file| !is_counter(file) && stamp(file).first().is_some_and(begins_with_year))
+    {
         files.sort_by_key(stamp);
     } else {
         files.sort_by_key(|file| describe(file).1);
@@ -88,6 +96,7 @@ mod tests {
             "app.log-20260101.zst",
             "app.log.2026-01-01_09",
             "app.log.old",
+            "app.log.2.old.gz",
             "app.1.log",
             "app-20260101.log",
             "app-2026-01-01T09-30-00.000.log.gz",
@@ -107,6 +116,7 @@ mod tests {
             &[("a2.log.3", 5), ("a2.log.2", 5), ("a2.log.1", 5)],
             &[("a2.log.1", 5), ("a2.log.2", 6), ("a2.log.3", 7)],
             &[("a2.log-20251231.gz", 9), ("a2.log-20260101", 7)],
+            &[("a2.log-31-12-2026", 5), ("a2.log-01-01-2027", 7)],
             &[("a2.log.old", 1), ("a2.log-20260101", 2), ("a2.log.1", 3)],
         ] {
             let mut files = sorted.to_vec();

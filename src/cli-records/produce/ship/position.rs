@@ -63,9 +63,9 @@ pub(super) struct Position {
     /// Whether it has been read to its end since it got this stamp.
     pub(super) is_read: bool,
     pub(super) fingerprint: Fingerprint,
-    /// Whether the first run has passed over this rotated file, and nothing of it has been sent since.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) is_skipped: bool,
+    /// The length of a rotated file that the first run has left out. It is part of `sent_bytes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) skipped_bytes: Option<u64>,
     /// Since when the file cannot be found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) missing_since_ms: Option<i64>,
@@ -74,6 +74,11 @@ pub(super) struct Position {
 impl Position {
     pub(super) fn unsent_bytes(&self) -> u64 {
         self.known_bytes.saturating_sub(self.sent_bytes)
+    }
+
+    /// Whether the first run has left the file out, and nothing of it has been sent since.
+    pub(super) fn is_skipped(&self) -> bool {
+        self.skipped_bytes == Some(self.sent_bytes)
     }
 
     pub(super) fn has_work(&self) -> bool {
@@ -117,6 +122,10 @@ impl Fingerprint {
 
     pub(super) fn has_head(&self, head: &[u8]) -> bool {
         head.get(..self.head_bytes).is_some_and(|head| XxHash3_64::oneshot(head) == self.head)
+    }
+
+    pub(super) fn has_first_line_of(&self, other: &Self) -> bool {
+        self.first_line == other.first_line
     }
 
     /// Like [`Self::has_head`], for content that may be shorter.

@@ -13,6 +13,7 @@ use super::matching::{Matched, Matcher};
 use super::position::{Family, Position};
 use super::send::Sending;
 use super::{Setback, Shipper};
+use crate::produce::feed::Structure;
 
 /// A rotated file that has not changed for this long is finished, even if no newer one has content.
 const FINISHED_MS: i64 = 60_000;
@@ -45,9 +46,15 @@ impl Shipper<'_, '_> {
                 }
             }
         }
+        let is_first_run =
+            self.shipping.patterns.iter().any(|it| !self.store.stored.has_pattern(&it.absolute));
         // Only then do the rotated files of the first run count as old.
         if is_complete {
             self.note_patterns();
+        }
+        // Otherwise the run after a kill would be the first again, and leave out what has been rotated since.
+        if is_first_run {
+            self.commit()?;
         }
         self.hold(&families, now_ms);
         families.sort_by_key(|(_, matched)| matched.files.last().map(|(file, _)| file.stamp.modified_ns));
@@ -99,9 +106,11 @@ impl Shipper<'_, '_> {
             }
         }
         // The files of a glob are expected to come and go.
-        let is_named = patterns.iter().any(|pattern| Path::new(pattern) == root);
+        let is_named = !matched.gone.is_empty()
+            && self.shipping.patterns.iter().any(|it| patterns.contains(&it.absolute) && !it.is_glob());
         let family = Family { patterns: patterns.into_iter().collect(), files: positions_of(matched) };
         self.store.set_family(root.to_owned(), family);
+        matched.warnings.iter().for_each(|warning| self.run.output.warn(warning));
         for position in &matched.gone {
             let path = root.with_file_name(&position.name);
             let Position { sent_lines, .. } = position;
@@ -143,6 +152,7 @@ impl Shipper<'_, '_> {
         let count = matched.files.len();
         for index in 0..count {
             let mut content = None;
+            let was_unsent = matched.files[index].1.sent_bytes == 0;
             while !self.run.is_over() && (content.is_some() || matched.files[index].1.has_work()) {
                 let (file, position) = &mut matched.files[index];
                 let is_left = index + 1 < count || file.stamp.idle_ms(self.run.clock.now_ms()) >= FINISHED_MS;
@@ -158,8 +168,25 @@ impl Shipper<'_, '_> {
                 }
                 self.commit()?;
             }
+            if was_unsent {
+                self.warn_of_new_header(matched, index);
+            }
         }
         Ok(())
+    }
+
+    /// A program that does not know of the rotation writes no header, so a row has been taken for one.
+    fn warn_of_new_header(&mut self, matched: &Matched, index: usize) {
+        let (file, position) = &matched.files[index];
+        let before = matched.files[..index].last().map(|(_, position)| position).or(matched.missing.last());
+        let differs = before.is_some_and(|it| !it.fingerprint.has_first_line_of(&position.fingerprint));
+        if differs && position.sent_bytes > 0 && matches!(self.run.feed.structure, Some(Structure::Csv(_))) {
+            self.run.output.warn(format_args!(
+                "{}: its first row is taken as the header, but differs from that of the file before it; each rotated \
+                 file needs a header, so do not use copytruncate",
+                file.path.display()
+            ));
+        }
     }
 
     /// Reports why a family cannot be sent, unless that was the reason the last time too.

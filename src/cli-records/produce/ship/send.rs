@@ -101,7 +101,6 @@ impl Shipper<'_, '_> {
                 content.consume(taken);
             }
             let position = &mut *sending.position;
-            position.is_skipped &= position.sent_bytes == content.tail.end;
             position.sent_bytes = content.tail.end;
             position.known_bytes = position.known_bytes.max(length);
             position.fingerprint = Fingerprint::of(head, &content.tail.window);

@@ -92,7 +92,7 @@ fn each_run_sends_what_is_new_and_an_unfinished_line_waits() {
     assert!(site.run("produce t --resume app.log").failed(1).contains("no such file"));
     site.append("app.log.1", "older than the first run\n");
     site.append("app.log", "\u{feff}one\ntw");
-    site.resume();
+    assert!(site.run("produce t --resume app.log").err.contains("leaves out 1 rotated file"));
     site.resume();
     assert_eq!(site.shipped(), "one\n");
     site.append("app.log", "o\nunfinished");
@@ -328,7 +328,7 @@ fn rotated_files_that_the_first_run_left_out_are_sent_once_they_are_named() {
     let site = Site::new();
     site.append("app.log.1", "old\n");
     site.append("app.log", "new\n");
-    site.resume();
+    site.run("produce t --resume app.log").succeeded();
     site.shell("gzip app.log.1");
     site.resume();
     assert_eq!(site.shipped(), "new\n");
@@ -361,4 +361,57 @@ fn a_command_that_was_alone_leaves_no_producer_behind() {
         fs::metadata(site.path(&format!("data/t-0/{offset:020}.snapshot"))).unwrap().len()
     };
     assert_eq!([1, 2, 3].map(snapshot_bytes), [10; 3]);
+}
+
+#[test]
+fn lines_arrive_once_wherever_links_and_rotation_put_them() {
+    for (argument, scripts, count) in [
+        (
+            "app.log",
+            &[
+                "seq 0 0 > app-20260101.log; ln -s app-20260101.log app.log",
+                "seq 1 1 > app-20260102.log; seq 2 2 > app-20260103.log; ln -sf app-20260103.log app.log",
+            ][..],
+            3,
+        ),
+        (
+            "now/a",
+            &["mkdir 1 2; ln -s 1 now; seq 0 0 > 1/a", "seq 1 1 >> 1/a; ln -sfn 2 now; seq 2 2 > 2/a"],
+            3,
+        ),
+        (
+            "l/a",
+            &[
+                "mkdir l; seq 0 0 > l/a",
+                "mv l/a l/a.1; seq 1 1 > l/a",
+                "cp -a l big; rm -r l; ln -s big l; seq 2 2 >> l/a",
+            ],
+            3,
+        ),
+        ("*.log", &["seq 0 0 > x.log", "seq 1 1 > a.log.1", "seq 2 2 > a.log"], 3),
+        ("a", &["seq 0 499 > a", "cp a a.20261228; seq 500 500 >> a", "mv a a.1; seq 501 501 > a"], 502),
+    ] {
+        let site = Site::new();
+        for script in scripts {
+            site.shell(script);
+            let output = site.run(&format!("produce t --resume {argument}"));
+            assert!(output.code == Some(0) && output.err.is_empty(), "{script}: {output:?}");
+        }
+        assert!(site.shipped() == (0..count).map(|it| format!("{it}\n")).collect::<String>(), "{scripts:?}");
+    }
+}
+
+#[test]
+fn lines_that_may_be_missing_or_misread_are_pointed_out() {
+    let site = Site::new();
+    let warnings = |script: &str, arguments: &str| {
+        site.shell(script);
+        site.run(&format!("produce t --resume {arguments}")).err
+    };
+    warnings("echo 1 > a.1; echo 3 > a", "a");
+    assert_eq!(warnings("echo 2 >> a.1", "a"), "");
+    assert!(warnings(":", "a*").contains("left out its first 2 bytes"));
+    assert_eq!(warnings(r"printf 'h,i\nx,1\n' > c", "c --csv"), "");
+    assert_eq!(warnings(r"mv c c.1; printf 'h,i\ny,2\n' > c", "c --csv"), "");
+    assert!(warnings(r"mv c.1 c.2; mv c c.1; printf 'z,a\nw,b\n' > c", "c --csv").contains("needs a header"));
 }
