@@ -7,6 +7,7 @@ use klamm_cli_base::schemas::FieldTypes;
 use klamm_json::scan;
 use klamm_types::plural;
 
+use super::rows::{has_stray_quote, line_count};
 use super::{NOT_UTF8, Table};
 
 /// Most programs that read JSON would round a longer integer.
@@ -29,12 +30,19 @@ impl Column {
     }
 }
 
-/// Appends the row's object. Returns a warning, or why the row is no record.
+/// Appends the object of the row that is written as `text`. Returns a warning, or why the row is no record.
 pub(super) fn write_object(
     table: &mut Table,
     row: &ByteRecord,
+    text: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<Option<String>, String> {
+    if has_stray_quote(text, table.separator) {
+        return Err(format!(
+            "text follows a closing quote in this row of {}; a quote is missing, or one inside a cell is not doubled",
+            plural(line_count(text.trim_ascii_end()) + 1, "line")
+        ));
+    }
     let not_utf8 = || format!("the row {NOT_UTF8}");
     let width = table.columns.len();
     if row.len() != width
@@ -45,7 +53,10 @@ pub(super) fn write_object(
         return Err(format!("the row has {}, and the header {width}{hint}", plural(row.len(), "cell")));
     }
     let all = str::from_utf8(row.as_slice()).map_err(|_| not_utf8())?;
-    let mut warning = row.iter().eq(table.columns.iter().map(|column| column.name.as_bytes())).then(|| {
+    // A byte-order mark in the middle of the input begins another file.
+    let is_header =
+        all.starts_with('\u{feff}') || row.iter().eq(table.columns.iter().map(|it| it.name.as_bytes()));
+    let mut warning = is_header.then(|| {
         "the row repeats the header, and is sent as a record; name several files instead of joining them"
             .to_owned()
     });

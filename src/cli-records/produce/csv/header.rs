@@ -71,7 +71,14 @@ pub(super) fn find(bytes: &[u8], is_last: bool, given: Option<u8>) -> Result<Opt
         )
     })?;
     let is_spaced = names.len() > 1 && row.cells[1..names.len()].iter().all(|cell| cell.starts_with(' '));
-    let warnings = warnings(&names, line, index > 0);
+    let mut warnings = warnings(&names, line, index > 0);
+    warnings.extend(sample.may_be_title(index).then(|| {
+        format!(
+            "line {line} is taken as the header, although the next row looks like one; if it is a title, remove it \
+             with 'tail -n +{}'",
+            line + 1
+        )
+    }));
     Ok(Some(Header { separator: sample.separator, names, is_spaced, length, warnings }))
 }
 
@@ -166,6 +173,18 @@ impl Sample {
         later.or((first.cells.len() > 1).then_some(0))
     }
 
+    /// Whether the row after a header has only text, and either an empty line is between them or numbers follow below it.
+    fn may_be_title(&self, header: usize) -> bool {
+        let [next, rest @ ..] = &self.rows[header + 1..] else { return false };
+        let is_number = |cell: &String| cell.trim().parse::<f64>().is_ok();
+        let has_numbers = |column: usize| rest.iter().all(|row| row.cells.get(column).is_some_and(is_number));
+        let is_text = |cell: &String| cell.trim_start().starts_with(char::is_alphabetic) && !is_number(cell);
+        let is_set_apart = next.follows_gap && rest.iter().all(|row| !row.follows_gap);
+        !rest.is_empty()
+            && next.cells.iter().all(is_text)
+            && (is_set_apart || (0..next.cells.len()).any(has_numbers))
+    }
+
     /// Whether all rows after a header fit it.
     fn is_regular(&self, header: usize) -> bool {
         let width = self.rows[header].width();
@@ -233,6 +252,17 @@ mod tests {
         ] {
             assert_eq!(header(text), Ok((separator, names.to_owned())), "{text:?}");
         }
+    }
+
+    #[test]
+    fn a_header_that_may_be_a_title_is_pointed_out() {
+        let warns = |text: &str| !find(text.as_bytes(), true, None).unwrap().unwrap().warnings.is_empty();
+        assert!(
+            [",Sales\nid,name\n1,Anna\n", "Report\n\nname\nAnna\n", "Account:;DE12\nDay;Sum\nMon;5\n"]
+                .map(warns)
+                == [true; 3]
+        );
+        assert!(["a,b\nx,y\nz,w\n", "a,b\nx,1\nz,2\n", "a\n\nx\n\ny\n"].map(warns) == [false; 3]);
     }
 
     #[test]

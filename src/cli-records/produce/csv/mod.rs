@@ -105,7 +105,7 @@ impl Run<'_> {
             // The tag is the number of the row's first line.
             self.tag += line_count(&bytes[taken..place.start]) + 1;
             value.clear();
-            match (!cells::is_empty(row, text)).then(|| cells::write_object(table, row, &mut value)) {
+            match (!cells::is_empty(row, text)).then(|| cells::write_object(table, row, text, &mut value)) {
                 None => {}
                 Some(Ok(warning)) => {
                     if let Some(warning) = warning {

@@ -64,3 +64,25 @@ pub(super) fn line_count(bytes: &[u8]) -> u64 {
         count => count as u64,
     }
 }
+
+/// Whether text follows the closing quote of a cell in `row`. The parser joins them, but mostly a quote is missing, and the
+/// cell has swallowed other rows.
+pub(super) fn has_stray_quote(row: &[u8], separator: u8) -> bool {
+    let mut is_quoted = false;
+    let mut quotes = memchr::memchr_iter(b'"', row);
+    while let Some(at) = quotes.next() {
+        let rest = &row[at + 1..];
+        if !is_quoted {
+            is_quoted = at == 0 || row[at - 1] == separator;
+        } else if rest.starts_with(b"\"") {
+            quotes.next();
+        } else {
+            let next = rest.iter().find(|byte| **byte == separator || !byte.is_ascii_whitespace());
+            if next.is_some_and(|byte| *byte != separator) {
+                return true;
+            }
+            is_quoted = false;
+        }
+    }
+    false
+}

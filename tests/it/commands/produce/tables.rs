@@ -58,6 +58,11 @@ fn bad_input_is_named_with_its_place_and_cause() {
     let dir = LogDir::new();
     for (flags, input, words) in [
         (&["--csv"][..], &b"a,b\r\n\"1\r\n\",2\r\n\r\n3,4,5\r\n"[..], "stdin:5: the row has 3 cells"),
+        (
+            &["--csv"],
+            b"id,name\n1,\"Anna\n2,Bert\n3,\"Carl\"\n",
+            "stdin:2: text follows a closing quote in this row of 3",
+        ),
         (&["--csv"], b"a,b\n1,2\n3,\"4\n5,6\n", "stdin:3: a quote is never closed"),
         (&["--csv"], b"a,b\n1,K\xf6ln\n", "line 2 is not UTF-8"),
         (&["--csv"], b"PK\x03\x04....", "save a workbook as CSV"),
