@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Subcommand;
-use jiff::Zoned;
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, Zoned};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
@@ -129,9 +130,13 @@ impl Trim {
     }
 }
 
-const TRIM_EXPECTED: &str = "TOPIC[:PARTITIONS]=OFFSET is expected, OFFSET a number or 'end'";
+const TRIM_EXPECTED: &str =
+    "TOPIC[:PARTITIONS]=OFFSET is expected, OFFSET a number or 'end'; or give '--until TIME' without =OFFSET";
 
 fn parse_until(text: &str) -> Result<i64, String> {
+    if text.trim_end().strip_suffix('M').is_some_and(|rest| rest.ends_with(char::is_numeric)) {
+        return Err("M is ambiguous; m is minutes, and mo is months".to_owned());
+    }
     let now = Zoned::now();
     let until_ms = parse_local(text, &now)?;
     if until_ms > now.timestamp().as_millisecond() {
@@ -299,10 +304,14 @@ impl Plan {
 fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match (args.trims.iter().find(|trim| trim.before.is_none()), args.until) {
         (Some(trim), None) => {
-            return Err(usage(format!("{}: {TRIM_EXPECTED}; or give '--until TIME'", trim.partitions.topic)));
+            return Err(usage(format!("{}: {TRIM_EXPECTED}", trim.partitions.topic)));
         }
         (None, Some(_)) => return Err(usage("'--until' is for partitions without =OFFSET")),
-        _ => {}
+        (_, Some(until_ms)) => {
+            let until = Timestamp::from_millisecond(until_ms)?.to_zoned(TimeZone::system());
+            output.info(format_args!("keeping the records from {} on", until.strftime("%F %T %Z")));
+        }
+        (None, None) => {}
     }
     if args.execute {
         return args.connection.for_changing(output, async |cluster, output| {
@@ -420,6 +429,11 @@ fn report_trim(
             ErrorCode::OffsetOutOfRange.name(),
             partition.topic,
             partition.partition
+        )),
+        Err(error) if error.code() == Some(ErrorCode::PolicyViolation) => output.error(format_args!(
+            "{partition}: a topic that is only compacted cannot be trimmed ({}); cleanup.policy=compact,delete \
+             allows it, but also applies retention.ms",
+            ErrorCode::PolicyViolation.name()
         )),
         Err(error) => output.error(error.naming(partition)),
     }

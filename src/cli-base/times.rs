@@ -53,7 +53,7 @@ pub fn parse_local(text: &str, now: &Zoned) -> Result<i64, String> {
         None if is_number => parse_time(trimmed, 0).ok(),
         None => before(trimmed, now).or_else(|| parse_time(trimmed, now.timestamp().as_millisecond()).ok()),
     };
-    time_ms.ok_or_else(|| format!("{text:?} is not a time: {EXPECTED}"))
+    time_ms.ok_or_else(|| format!("{text:?} is not a time; {EXPECTED}"))
 }
 
 /// A date or time without an offset.

@@ -73,8 +73,8 @@ const COLUMNS: usize = 80;
 const FLAG_COLUMNS: usize = 29;
 const EXAMPLES_MAX: usize = 2;
 
-/// Makes the help of the top level list the commands by task.
-pub(crate) fn with_overview(tree: Command) -> Command {
+/// Makes the help of the top level list the commands by task. The short one has no empty lines, and only the examples after it.
+pub(crate) fn with_overview(tree: Command, is_short: bool) -> Command {
     let styles = Styles::default();
     let header = styles.get_header();
     let literal = styles.get_literal();
@@ -87,7 +87,17 @@ pub(crate) fn with_overview(tree: Command) -> Command {
         }
     }
     template += "\n'klamm COMMAND -h' sums up a command, and --help explains it.\n--version prints the version.{after-help}";
-    tree.help_template(template)
+    if !is_short {
+        return tree.help_template(template);
+    }
+    let after = tree.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let examples = after.find("Examples:").map_or("", |start| &after[start..]);
+    tree.help_template(
+        template
+            .replace("\n\n", "\n")
+            .replace("{about-with-newline}", "{about}")
+            .replace("{after-help}", &format!("\n{examples}")),
+    )
 }
 
 /// Makes the help of each command without subcommands its summary.

@@ -244,8 +244,8 @@ fn parse(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
 
 /// The help that `line` asks for. Other command lines are spared the work of laying it out.
 fn help_for(line: &[OsString]) -> Option<clap::Error> {
-    let tree = help::with_overview(command());
     let is_short = line.iter().any(|word| word == "-h");
+    let tree = help::with_overview(command(), is_short);
     let tree = if is_short { help::with_summaries(tree) } else { tree };
     tree.try_get_matches_from(flag_aliases::with_tail_habits(&command(), line)).err()
 }

@@ -128,7 +128,10 @@ impl Checker<'_> {
         }
         let metadata = ClusterMetadata::new(&response);
         let cluster = metadata.cluster_id.as_deref().unwrap_or("without an id");
-        self.pass(Step::Metadata, format!("cluster {cluster}, {} broker(s)", metadata.brokers.len()));
+        self.pass(
+            Step::Metadata,
+            format!("cluster {cluster}, {}", klamm_types::plural(metadata.brokers.len(), "broker")),
+        );
         Ok(ReachedBroker { connection, metadata })
     }
 

@@ -7,7 +7,7 @@ use klamm_client::denial::grant;
 use klamm_client::{ClientError, ClientOptions, Connection, Retry, TopicMetadata, group_coordinator_at};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::Operation;
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, plural};
 
 use super::connect::ReachableBrokers;
 use super::report::{Finding, Report};
@@ -62,17 +62,17 @@ fn evaluate_leaders(
     if !leaderless.is_empty() {
         let remedy =
             format!("start the brokers that host their replicas: 'klamm topics describe {name}' lists them");
-        return Finding::failed(step, format!("partition(s) without a leader: {leaderless}"), Some(remedy));
+        return Finding::failed(step, format!("partitions without a leader: {leaderless}"), Some(remedy));
     }
     let unreachable = partitions(&|leader| leader.is_some_and(|leader| !reached.contains(&leader)));
     if !unreachable.is_empty() {
         return Finding::failed(
             step,
-            format!("partition(s) whose leader cannot be reached: {unreachable}"),
+            format!("partitions whose leader cannot be reached: {unreachable}"),
             None,
         );
     }
-    Finding::ok(step, format!("{} partition(s), each with a leader", topic.partitions.len()))
+    Finding::ok(step, format!("{}, each with a leader", plural(topic.partitions.len(), "partition")))
 }
 
 fn evaluate_permissions(

@@ -306,7 +306,8 @@ fn time(time: Option<Duration>) -> String {
 pub(super) fn progress_table(all: &[Progress], has_ages: bool) -> Table {
     let headings = ["GROUP", "TOPIC", ">PARTITION", ">CURRENT", ">END", ">LAG", "MEMBER", "CLIENT", "HOST"];
     // Last, so that scripts that count columns keep working.
-    let mut table = Table::new(headings.into_iter().chain(has_ages.then_some(">BEHIND")));
+    let mut table = Table::new(headings.into_iter().chain(has_ages.then_some(">BEHIND")))
+        .with_expendable(&["MEMBER", "HOST", "CLIENT"]);
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
     let mut total = Total::default();
     for (index, one) in all.iter().enumerate() {

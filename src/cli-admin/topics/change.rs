@@ -322,10 +322,16 @@ fn show_deletion<E: std::fmt::Display>(
             }))?;
         } else {
             let size = ByteSize(u64::try_from(bytes).unwrap_or(0));
+            let count = topic.partitions.len();
+            // Scripts may match the form that a pipe gets.
+            let partitions = if output.is_terminal() {
+                plural(count, "partition")
+            } else {
+                format!("{count} partition(s)")
+            };
             output.line(format_args!(
-                "would delete {}: {} partition(s), {records} offsets, {size}",
-                topic.topic,
-                topic.partitions.len()
+                "would delete {}: {partitions}, {records} offsets, {size}",
+                topic.topic
             ))?;
         }
     }

@@ -32,7 +32,7 @@ pub(super) struct Overview {
     records: Option<i64>,
     is_exact: bool,
     size_bytes: Option<i64>,
-    /// The earliest timestamp among the first records of the partitions.
+    /// The earliest timestamp; unless `is_exact`, among the first records of the partitions.
     oldest_ms: Option<i64>,
     cleanup_policy: Option<String>,
     /// -1 for no limit, also if the policy deletes nothing.
@@ -59,13 +59,22 @@ fn assignment(Position { partition, start, end, .. }: Position) -> Assignment {
     Assignment { partition, topic_id: Uuid::ZERO, start, start_epoch: None, end: Some(end) }
 }
 
+/// What reading a topic has found.
+#[derive(Clone, Copy, Default)]
+struct Count {
+    records: i64,
+    oldest_ms: Option<i64>,
+}
+
 /// Counts the records in the events of a read. `None` once one says that something could not be read.
-fn add_records(count: Option<i64>, event: &ConsumerEvent) -> Option<i64> {
+fn add_records(count: Option<Count>, event: &ConsumerEvent) -> Option<Count> {
     let mut count = count?;
     match event {
         ConsumerEvent::Data(fetched) => {
-            let read = fetched.read(&mut ReadState::default(), |_, _| {
-                count += 1;
+            let read = fetched.read(&mut ReadState::default(), |_, record| {
+                count.records += 1;
+                let time_ms = Some(record.timestamp_ms).filter(|time_ms| *time_ms >= 0);
+                count.oldest_ms = count.oldest_ms.into_iter().chain(time_ms).min();
                 Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
             });
             read.ok().map(|_| count)
@@ -96,9 +105,12 @@ impl Overview {
         size.inspect(|size| *budget -= size).is_some() && self.records.is_some()
     }
 
-    fn set_count(&mut self, count: Option<i64>) {
+    fn set_count(&mut self, count: Option<Count>) {
         self.is_exact = count.is_some();
-        self.records = count.or(self.records);
+        if let Some(Count { records, oldest_ms }) = count {
+            self.records = Some(records);
+            self.oldest_ms = oldest_ms;
+        }
     }
 
     fn set_retention(&mut self, value: impl Fn(&str) -> Option<String>) {
@@ -130,7 +142,7 @@ impl Overview {
 pub(super) fn of_directory(directory: &Arc<Directory>, topics: &[TopicView]) -> Vec<Overview> {
     let knows_defaults =
         directory.image().is_some_and(|image| topic_defaults::are_known(directory.path(), image));
-    let count = |count: Option<i64>, position: Position| {
+    let count = |count: Option<Count>, position: Position| {
         let mut reader = PartitionReader::open(directory, assignment(position), READ_BYTES).ok()?;
         let events = std::iter::from_fn(|| reader.read(true).transpose());
         events
@@ -143,7 +155,7 @@ pub(super) fn of_directory(directory: &Arc<Directory>, topics: &[TopicView]) -> 
         let first_records: Vec<Unread> = positions.iter().map(|it| unread(directory, it)).collect();
         let mut overview = Overview::new(topic, &first_records);
         if overview.affords_counting(&mut budget) {
-            overview.set_count(positions.into_iter().fold(Some(0), count));
+            overview.set_count(positions.into_iter().fold(Some(Count::default()), count));
         }
         let entity = format!("topic:{}", topic.topic).parse().ok();
         let configs = entity.and_then(|entity| directory.configs(&entity).ok()).unwrap_or_default();
@@ -178,7 +190,7 @@ pub(super) async fn of_cluster(cluster: &Cluster, topics: &[TopicView]) -> Vec<O
             // The read would wait at an open transaction.
             let partitions: Vec<TopicPartition> = positions.iter().map(|it| it.partition.clone()).collect();
             let mut count =
-                hidden::now(cluster, &partitions, options.isolation).await.is_empty().then_some(0);
+                hidden::now(cluster, &partitions, options.isolation).await.is_empty().then(Count::default);
             let mut consumer =
                 Consumer::start(cluster, &options, positions.into_iter().map(assignment).collect());
             while count.is_some()

@@ -26,7 +26,7 @@ pub struct ListArgs {
     selection: Selection,
 
     /// Also show records, size, oldest record and retention. Topics of up to 16MiB are read to count their records; of
-    /// others, ≤ marks the number of offsets. The oldest record is the oldest first record of a partition, in local time
+    /// others, ≤ marks the number of offsets, and the oldest record is the oldest first one of a partition. Times are local
     #[arg(short, long)]
     long: bool,
 

@@ -286,18 +286,20 @@ pub fn columns_of(text: &str) -> usize {
     text.width()
 }
 
-/// The printable form of `text`, with `…` in place of what exceeds `columns`.
+/// The printable form of `text`, with `…` in place of what exceeds `columns`. That is its middle, because names often differ
+/// only at one end.
 pub fn cut(text: &str, columns: usize) -> String {
     let text = printable(text);
     if text.width() <= columns {
         return text.into_owned();
     }
-    let mut used = 0;
-    let fits = |character: &char| {
-        used += character.width().unwrap_or(0);
-        used < columns
+    let fits = |mut left: usize| {
+        move |character: &char| {
+            left.checked_sub(character.width().unwrap_or(0)).map(|rest| left = rest).is_some()
+        }
     };
-    text.chars().take_while(fits).chain(['…']).collect()
+    let end: Vec<char> = text.chars().rev().take_while(fits(columns.saturating_sub(1) / 2)).collect();
+    text.chars().take_while(fits(columns / 2)).chain(['…']).chain(end.into_iter().rev()).collect()
 }
 
 fn write_message(prefix: &str, style: Style, message: &str) {

@@ -18,12 +18,24 @@ const CUT_COLUMNS_MIN: usize = 16;
 pub struct Table {
     headings: Vec<String>,
     rows: Vec<Vec<String>>,
+    /// The headings of the columns that a narrow terminal does without, the least useful first.
+    expendable: &'static [&'static str],
 }
 
 impl Table {
     /// A heading that begins with `>` marks a right-aligned column.
     pub fn new<'a>(headings: impl IntoIterator<Item = &'a str>) -> Self {
-        Self { headings: headings.into_iter().map(str::to_owned).collect(), rows: Vec::new() }
+        Self {
+            headings: headings.into_iter().map(str::to_owned).collect(),
+            rows: Vec::new(),
+            expendable: &[],
+        }
+    }
+
+    /// Lets a terminal that is too narrow leave out the columns with these headings, in this order.
+    #[must_use]
+    pub fn with_expendable(self, expendable: &'static [&'static str]) -> Self {
+        Self { expendable, ..self }
     }
 
     /// Adds a row; an empty cell prints as `-`.
@@ -40,7 +52,7 @@ impl Table {
     }
 
     /// On a `screen` that is too narrow, a table loses its empty columns, then has the columns that are the same in all
-    /// rows above it, and then has its longest text cut. If that is not enough, its rows are folded instead of cut.
+    /// rows above it, then loses the expendable ones, and then has its longest text cut. If that is not enough, its rows are folded instead of cut.
     pub(super) fn render(&self, screen: Option<usize>) -> String {
         let Some(screen) = screen.filter(|screen| self.width() > *screen) else { return self.folded(None) };
         let mut table = self.clone();
@@ -49,12 +61,24 @@ impl Table {
             && let Some(column) =
                 table.find_constant(|cell| cell == "-").or_else(|| table.find_constant(|_| true))
         {
-            let heading = table.headings.remove(column);
-            let cells: Vec<String> = table.rows.iter_mut().map(|row| row.remove(column)).collect();
+            let (heading, cells) = table.remove(column);
             common
                 .extend(cells.first().filter(|cell| *cell != "-").map(|cell| format!("{heading}: {cell}\n")));
         }
+        let mut left_out = Vec::new();
+        for heading in self.expendable {
+            let column =
+                table.headings.iter().position(|it| it == heading).filter(|_| table.width() > screen);
+            left_out.extend(column.map(|column| table.remove(column).0));
+        }
+        if !left_out.is_empty() {
+            common.push(format!("{}: in a wider terminal, a pipe or --json\n", left_out.join(", ")));
+        }
         common.concat() + &table.clone().cut(screen).unwrap_or(table).folded(Some(screen))
+    }
+
+    fn remove(&mut self, column: usize) -> (String, Vec<String>) {
+        (self.headings.remove(column), self.rows.iter_mut().map(|row| row.remove(column)).collect())
     }
 
     /// The widest column of text that has the same cell in all rows, if `accepts` that. An empty one may be of numbers.
@@ -165,9 +189,13 @@ mod tests {
         assert_eq!(table.render(Some(52)), table.render(None));
         assert_eq!(lines(51)[0], "GROUP    PARTITION  LAG  MEMBER");
         assert_eq!(lines(45)[..2], ["GROUP: billing", "PARTITION  LAG  MEMBER"]);
-        assert_eq!(lines(33)[2], "        0   12  consumer-1-5f0c2…");
+        assert_eq!(lines(33)[2], "        0   12  consumer…0c2a7e9b");
         assert_eq!(lines(26)[3..5], ["        0   12", "  consumer-1-5f0c2a7e9b"]);
         // A single column stays whole however narrow it is.
         assert_eq!(lines(1).len(), 10);
+        let narrow = table.clone().with_expendable(&["MEMBER"]).render(Some(33));
+        assert!(narrow.ends_with(
+            "MEMBER: in a wider terminal, a pipe or --json\nPARTITION  LAG\n        0   12\n       11    -\n"
+        ));
     }
 }

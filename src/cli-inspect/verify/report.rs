@@ -82,7 +82,9 @@ pub(super) fn done(done: &[RepairAction], shown: ReportOptions, output: &mut Out
         if shown.json {
             output.json(&json!({"mended": file.display().to_string(), "what": what}))?;
         } else {
-            output.line(format_args!("mended: {}: {what}", near(file).display()))?;
+            // Scripts may match the word that a pipe gets.
+            let verb = if output.is_terminal() { "repaired" } else { "mended" };
+            output.line(format_args!("{verb}: {}: {what}", near(file).display()))?;
         }
     }
     Ok(())

@@ -14,7 +14,7 @@ use klamm_cli_base::named_clusters;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientOptions, Topics};
-use klamm_config::{Scope, table};
+use klamm_config::{ConfigKey, Scope, table};
 use klamm_types::{Clock as _, SystemClock, parse_duration};
 
 use super::line::{CURSOR, Line};
@@ -159,7 +159,8 @@ fn keys(all: &ArgMatches, matches: &ArgMatches, arg: &Arg) -> Option<Vec<String>
     };
     let takes_value = arg.get_value_names().into_iter().flatten().any(|name| name.contains('='));
     let end = if takes_value { "=" } else { "" };
-    Some(table::keys(scope).map(|key| format!("{}{end}", key.name)).collect())
+    let is_offered = |key: &&ConfigKey| entity != Some("broker") || !takes_value || key.is_dynamic();
+    Some(table::keys(scope).filter(is_offered).map(|key| format!("{}{end}", key.name)).collect())
 }
 
 /// Creates no topic, and neither locks nor writes a directory.

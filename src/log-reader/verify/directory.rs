@@ -189,7 +189,7 @@ impl Plan {
             ) => Ok(()),
             _ if is_backup_file(name) || name == klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE => Ok(()),
             _ if name.ends_with(KEPT_SUFFIX) => {
-                let note = Finding::damage(path, "kept by a repair", Remedy::Nothing);
+                let note = Finding::damage(path, "kept by a repair", Remedy::Kept);
                 self.findings.push(note.with_severity(Severity::Note));
                 Ok(())
             }

@@ -77,6 +77,8 @@ pub enum Remedy {
     WriteProperties(Box<MetaProperties>),
     /// No automatic repair; the text advises the operator.
     Manual(&'static str),
+    /// The file is left for the user.
+    Kept,
     /// Lost metadata records that no snapshot covers.
     LostMetadata {
         first: Offset,
@@ -102,6 +104,7 @@ impl Remedy {
         let is_left = matches!(
             self,
             Self::Nothing
+                | Self::Kept
                 | Self::NeedsOperator
                 | Self::DirectorySkipped
                 | Self::FixedAtStartup
@@ -124,6 +127,7 @@ impl fmt::Display for Remedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Nothing => f.write_str("--repair cannot fix it"),
+            Self::Kept => f.write_str("remove it when you no longer need it"),
             Self::NeedsOperator => f.write_str("recovery would truncate the log here; --repair does not change it"),
             Self::DirectorySkipped => f.write_str(
                 "--repair does not change this folder, because recovery would delete intact records too; restore it \

@@ -311,7 +311,7 @@ impl Names {
                 findings.push(note("left over from a deletion", Remedy::FixedAtStartup));
             }
         } else if name.ends_with(KEPT_SUFFIX) {
-            findings.push(note("kept by a repair", Remedy::Nothing));
+            findings.push(note("kept by a repair", Remedy::Kept));
         } else {
             self.files -= 1;
             if state != State::Running {

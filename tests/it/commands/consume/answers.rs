@@ -179,7 +179,12 @@ fn a_trim_by_time_keeps_the_first_record_from_then_on_and_all_after_it() {
         assert!(target.run(&trim).succeeded().contains("would delete 1 offsets of logs-a-0"));
         target.run(&[&trim[..], &["--execute"]].concat()).succeeded();
         assert_eq!(target.run(&["consume", "^logs-", "-e", "--jq", ".n"]).succeeded(), "2\n3\n4\n");
-        for wrong in [&["logs-a"][..], &["logs-a=1", "--until", "1d"], &["logs-a", "--until", "2099-01-01"]] {
+        for wrong in [
+            &["logs-a"][..],
+            &["logs-a=1", "--until", "1d"],
+            &["logs-a", "--until", "1M"],
+            &["logs-a", "--until", "2099-01-01"],
+        ] {
             target.run(&[&["offsets", "trim", "--execute"], wrong].concat()).failed(2);
         }
     });
