@@ -18,6 +18,8 @@ LINES = 1_500_000
 FOLLOWED_LINES = 60
 CONDITION = '.level == "error" and .ms > 2900'
 SQL = "SELECT * FROM read_ndjson('lines') WHERE level = 'error' AND ms > 2900"
+GROUPING_SQL = "SELECT level, count(*) FROM read_ndjson('lines') GROUP BY 1"
+SINGLE_RUNS = 200
 # What separates a key from its value in each shape: the first member of an object, or the client's address.
 KEY_ENDS = {"flat": ",", "nested": ",", "access": " "}
 LITERALS = {"flat": "u4711", "nested": "u4711", "access": "192.0.2.47"}
@@ -42,6 +44,11 @@ def jobs(shape: str) -> Iterator[Job]:
     yield Job("with keys, 24 partitions", keyed, "`cat`, synced", synced, f"{fresh}; klamm topics create t -p 24 -d new >&2")
     yield Job("with `-z zstd`", "klamm produce t -d new -z zstd < lines", "`zstd -T0 -3`, synced",
               "zstd -q -T0 -3 > copy < lines && sync copy", fresh)
+    yield Job("`produce --resume`", "klamm produce t -d new --resume lines", "`cat`, synced", synced, fresh)
+    if shape == "flat":
+        yield Job("`produce --csv`", "klamm produce t -d new --csv rows.csv", "`mlr --icsv --ojsonl`, synced",
+                  "mlr --icsv --ojsonl cat rows.csv > copy && sync copy", fresh)
+    yield Job("a topic to stdout", "klamm consume plain -d data -e", "`cat`", "cat lines")
     yield Job("a zstd topic to stdout", "klamm consume packed -d data -e", "`zstd -dc`", "zstd -dc lines.zst")
     yield Job("`consume --json`", "klamm consume plain -d data -e --json", "`cat`", "cat lines")
     literal = LITERALS[shape]
@@ -52,6 +59,7 @@ def jobs(shape: str) -> Iterator[Job]:
         yield Job("`--where`", where, "jq", f"jq -c 'select({CONDITION})' lines")
         yield Job("`--where`", where, "DuckDB", f'duckdb -jsonlines -c "{SQL}"')
         yield Job("`-f '%s{.id}\\n'`", "klamm consume plain -d data -e -f '%s{.id}\\n'", "jq", "jq .id lines")
+        yield Job("`count --by`", "klamm count plain -d data --by .level", "DuckDB", f'duckdb -jsonlines -c "{GROUPING_SQL}"')
 
 
 def shell(command: str, folder: Path) -> tuple[float, int]:
@@ -70,6 +78,8 @@ def prepare(shape: str, folder: Path) -> None:
     with open(folder / "lines", "wb") as lines:
         subprocess.run([sys.executable, Path(__file__).parent / "peers/lines", shape, str(LINES)], stdout=lines, check=True)
     shell("zstd -q -3 lines && klamm produce plain -d data lines && klamm produce packed -d data -z zstd lines && sync", folder)
+    if shape == "flat":
+        shell("klamm consume plain -d data -e --csv > rows.csv", folder)
 
 
 def measure(job: Job, folder: Path, runs: int) -> tuple[float, float]:
@@ -106,9 +116,24 @@ def latencies(folder: Path) -> list[float]:
     return times
 
 
+def single_lines(folder: Path) -> str:
+    """Compares a run of `produce -d` for one line with a run of `sqlite3` for one row. They take turns."""
+    folder.mkdir()
+    subprocess.run(["sqlite3", "t.db", "CREATE TABLE t(line)"], cwd=folder, check=True)
+    commands = [[str(Path(klamm()).resolve()), "produce", "t", "-d", "data"], ["sqlite3", "t.db", "INSERT INTO t VALUES ('x')"]]
+    times: list[list[float]] = [[], []]
+    for _ in range(SINGLE_RUNS):
+        for command, own in zip(commands, times, strict=True):
+            began = time.perf_counter()
+            subprocess.run(command, input=b"x\n", cwd=folder, check=True)
+            own.append(time.perf_counter() - began)
+    ours, theirs = map(statistics.median, times)
+    return f"One line with `produce -d`: {ours * 1000:.1f} ms; one `sqlite3` insert: {theirs * 1000:.1f} ms; ratio {theirs / ours:.2f}"
+
+
 def rows(world: World, runs: int, shapes: list[str]) -> Iterator[str]:
     """The table, as lines."""
-    if missing := [tool for tool in ("zstd", "jq", "duckdb") if not shutil.which(tool)]:
+    if missing := [tool for tool in ("zstd", "jq", "duckdb", "mlr", "sqlite3") if not shutil.which(tool)]:
         raise SystemExit(f"not found: {', '.join(missing)}; DuckDB's command is in the Python package duckdb-cli")
     yield "| Lines | Job | klamm | Peer | The peer's time | Ratio |\n|---|---|---|---|---|---|"
     for shape in shapes or SHAPES:
@@ -121,3 +146,4 @@ def rows(world: World, runs: int, shapes: list[str]) -> Iterator[str]:
         shutil.rmtree(folder)
     followed = statistics.median(latencies(world.folder / "followed"))
     yield f"\nFrom the input of `produce -d` to the output of a following `consume -d`: {followed * 1000:.1f} ms"
+    yield single_lines(world.folder / "single")
