@@ -51,7 +51,11 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("consume", "-t --topic", Positional(0)),
     ("consume", "-C -q --from-beginning --follow", Ignored),
     ("consume", "-n --num --max-messages", Flag("--count")),
-    ("consume", "--color --cut --indent --pretty", Hint("'klamm tail' formats records for people, and has this flag")),
+    (
+        "consume",
+        "--color --cut --indent --pretty",
+        Hint("'klamm tail' formats records for people, and has this flag"),
+    ),
     ("offsets trim", "--before --older-than", Flag("--until")),
     ("consume", "--partition", Flag("--partitions")),
     ("consume", "-G", Flag("--group")),
