@@ -78,26 +78,28 @@ pub(crate) fn with_overview(tree: Command, is_short: bool) -> Command {
     let styles = Styles::default();
     let header = styles.get_header();
     let literal = styles.get_literal();
-    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    let (about, gap, end) = if is_short {
+        ("{about}", "", format!("\nExamples:\n{}", examples(&tree)))
+    } else {
+        ("{about-with-newline}", "\n", "{after-help}".to_owned())
+    };
+    let mut template = format!("{about}\n{{usage-heading}} {{usage}}\n");
     for (task, commands) in TASKS {
         // Writing to memory cannot fail.
-        let _ = writeln!(template, "\n{header}{task}:{header:#}");
+        let _ = writeln!(template, "{gap}{header}{task}:{header:#}");
         for (name, about) in *commands {
             let _ = writeln!(template, "  {literal}{name:14}{literal:#}{about}");
         }
     }
-    template += "\n'klamm COMMAND -h' sums up a command, and --help explains it.\n--version prints the version.{after-help}";
-    if !is_short {
-        return tree.help_template(template);
-    }
-    let after = tree.get_after_help().map(ToString::to_string).unwrap_or_default();
-    let examples = after.find("Examples:").map_or("", |start| &after[start..]);
-    tree.help_template(
-        template
-            .replace("\n\n", "\n")
-            .replace("{about-with-newline}", "{about}")
-            .replace("{after-help}", &format!("\n{examples}")),
-    )
+    tree.help_template(format!(
+        "{template}{gap}'klamm COMMAND -h' sums up a command, and --help explains it.\n--version prints the version.{end}"
+    ))
+}
+
+/// The lines below `Examples:` in the help of a command.
+fn examples(command: &Command) -> String {
+    let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    after.split_once("Examples:\n").map_or("", |(_, examples)| examples).to_owned()
 }
 
 /// Makes the help of each command without subcommands its summary.
@@ -132,10 +134,9 @@ fn summary(command: &mut Command) -> StyledStr {
         let _ = writeln!(text, "{header}{heading}:{header:#}");
         text.extend(shown.iter().filter(|arg| heading_of(arg) == *heading).map(|arg| entry(arg)));
     }
-    let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    let examples = after.split_once("Examples:\n").map_or("", |(_, examples)| examples).lines();
     let _ = writeln!(text, "{header}Examples:{header:#}");
-    for example in examples.filter(|line| line.chars().count() <= COLUMNS).take(EXAMPLES_MAX) {
+    for example in examples(command).lines().filter(|line| line.chars().count() <= COLUMNS).take(EXAMPLES_MAX)
+    {
         let _ = writeln!(text, "{example}");
     }
     let rare: Vec<String> = rare.iter().filter_map(|arg| Some(format!("--{}", arg.get_long()?))).collect();

@@ -214,32 +214,29 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// Parses a command line; if that fails, tries again with the flag aliases of other tools translated.
 fn parse(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
-    let attempt = |line: &[OsString]| {
-        let tree = Cli::command();
-        let line = flag_aliases::with_tail_habits(&tree, line);
-        match tree.try_get_matches_from(&line) {
-            Err(error) if error.use_stderr() => command().try_get_matches_from(line),
-            parsed => parsed,
-        }
+    let error = match attempt(Cli::command(), line) {
+        Ok(matches) => return Ok(matches),
+        Err(error) => error,
     };
-    attempt(line).or_else(|error| {
-        if matches!(
-            error.kind(),
-            ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
-        ) {
-            return Err(help_for(line).unwrap_or(error));
-        }
-        if !error.use_stderr() {
-            return Err(error);
-        }
-        match flag_aliases::translate(&command(), line)? {
-            Some(line) => attempt(&line).map_err(|error| match error.kind() {
-                ErrorKind::DisplayHelp => help_for(&line).unwrap_or(error),
-                _ => error,
-            }),
-            None => Err(error),
-        }
+    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) {
+        return Err(help_for(line).unwrap_or(error));
+    }
+    if !error.use_stderr() {
+        return Err(error);
+    }
+    // Aliases and the text of an error need the whole tree.
+    let tree = command();
+    let translated = flag_aliases::translate(&tree, line)?;
+    let line = translated.as_deref().unwrap_or(line);
+    attempt(tree, line).map_err(|error| match error.kind() {
+        ErrorKind::DisplayHelp => help_for(line).unwrap_or(error),
+        _ => error,
     })
+}
+
+fn attempt(tree: clap::Command, line: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let line = flag_aliases::with_tail_habits(&tree, line);
+    tree.try_get_matches_from(line)
 }
 
 /// The help that `line` asks for. Other command lines are spared the work of laying it out.
@@ -247,7 +244,7 @@ fn help_for(line: &[OsString]) -> Option<clap::Error> {
     let is_short = line.iter().any(|word| word == "-h");
     let tree = help::with_overview(command(), is_short);
     let tree = if is_short { help::with_summaries(tree) } else { tree };
-    tree.try_get_matches_from(flag_aliases::with_tail_habits(&command(), line)).err()
+    attempt(tree, line).err()
 }
 
 /// Prints an error if it needs a message, and returns its exit code.

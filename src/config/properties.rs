@@ -26,7 +26,7 @@ pub fn parse_bytes(bytes: &[u8]) -> Result<(Pairs, Option<Warning>), ConfigError
 
 pub fn parse(text: &str) -> Result<Pairs, ConfigError> {
     let mut pairs = Vec::new();
-    let mut lines = LogicalLines { rest: text.strip_prefix('\u{feff}').unwrap_or(text), number: 0 };
+    let mut lines = LogicalLines::of(text);
     while let Some((number, line)) = lines.next_line() {
         let syntax = |why: String| ConfigError::Syntax { line: number, why };
         pairs.push(split_pair(&line).map_err(syntax)?);
@@ -36,7 +36,7 @@ pub fn parse(text: &str) -> Result<Pairs, ConfigError> {
 
 /// The number of the line whose value of `key` applies.
 pub fn line_of(text: &str, key: &str) -> Option<usize> {
-    let mut lines = LogicalLines { rest: text.strip_prefix('\u{feff}').unwrap_or(text), number: 0 };
+    let mut lines = LogicalLines::of(text);
     let has_key = |(_, line): &(usize, String)| split_pair(line).is_ok_and(|(name, _)| name == key);
     std::iter::from_fn(|| lines.next_line()).filter(has_key).last().map(|(number, _)| number)
 }
@@ -77,7 +77,11 @@ struct LogicalLines<'a> {
     number: usize,
 }
 
-impl LogicalLines<'_> {
+impl<'a> LogicalLines<'a> {
+    fn of(text: &'a str) -> Self {
+        Self { rest: text.strip_prefix('\u{feff}').unwrap_or(text), number: 0 }
+    }
+
     fn next_physical(&mut self) -> Option<&str> {
         if self.rest.is_empty() {
             return None;

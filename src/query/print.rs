@@ -14,9 +14,13 @@ pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
         Val::Num(Num::Float(number)) if number.is_nan() => out.extend_from_slice(b"null"),
         Val::Num(Num::Float(number)) => {
             let finite = numbers::without_zero_fraction(number.clamp(f64::MIN, f64::MAX).into());
-            let text = finite.to_string();
-            let has_bare_exponent = !text.contains("e-") && !text.contains("e+");
-            out.extend_from_slice(if has_bare_exponent { text.replace('e', "e+") } else { text }.as_bytes());
+            let start = out.len();
+            // Writing to memory cannot fail.
+            let _ = write!(out, "{finite}");
+            // jq gives every exponent a sign.
+            if let Some(at) = out[start..].windows(2).position(|pair| matches!(pair, [b'e', b'0'..=b'9'])) {
+                out.insert(start + at + 1, b'+');
+            }
         }
         Val::Arr(items) => {
             out.push(b'[');

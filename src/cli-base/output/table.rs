@@ -52,7 +52,8 @@ impl Table {
     }
 
     /// On a `screen` that is too narrow, a table loses its empty columns, then has the columns that are the same in all
-    /// rows above it, then loses the expendable ones, and then has its longest text cut. If that is not enough, its rows are folded instead of cut.
+    /// rows above it, then loses the expendable ones, and then has its longest text cut. If that is not enough, its rows
+    /// are folded instead of cut.
     pub(super) fn render(&self, screen: Option<usize>) -> String {
         let Some(screen) = screen.filter(|screen| self.width() > *screen) else { return self.folded(None) };
         let mut table = self.clone();

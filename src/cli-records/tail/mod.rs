@@ -25,7 +25,6 @@ use crate::read::times::{TimeFlags, Times};
 use crate::read::{backward, follow, merge, topics};
 
 const LINES_DEFAULT: usize = 10;
-/// The width for `--cut` if stdout is not a terminal.
 /// How often a cluster is polled for new topics and partitions.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 

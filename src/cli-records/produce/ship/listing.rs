@@ -59,9 +59,9 @@ impl Pattern {
     }
 
     /// The real paths that it names now. A name counts even while no file has it, and so does one that cannot be looked up.
-    fn expand(&self) -> anyhow::Result<Vec<PathBuf>> {
+    fn expand(&self, links: &mut Links) -> anyhow::Result<Vec<PathBuf>> {
         if !self.is_glob() {
-            return Ok(vec![real_path(Path::new(&self.absolute))]);
+            return Ok(vec![links.real_path(Path::new(&self.absolute))]);
         }
         let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
         let last = self.text.rsplit('/').next().unwrap_or_default();
@@ -76,10 +76,15 @@ impl Pattern {
                 Err(error) => error.path().join(last),
             };
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            let mut names = [name.to_string()].into_iter().chain(names::originals(&name));
-            let name = names.find(|name| name == last || matcher.matches_with(name, options));
-            let is_file = metadata(&path).map_or(true, |found| found.is_some());
-            paths.extend(name.filter(|_| is_file).map(|name| real_path(&path.with_file_name(name))));
+            let matches = |name: &String| name == last || matcher.matches_with(name, options);
+            let name = Some(name.to_string())
+                .filter(matches)
+                .or_else(|| names::originals(&name).into_iter().find(matches));
+            if let Some(name) = name
+                && !matches!(metadata(&path), Ok(None))
+            {
+                paths.push(links.real_path(&path.with_file_name(name)));
+            }
         }
         Ok(paths)
     }
@@ -93,39 +98,47 @@ fn metadata(path: &Path) -> io::Result<Option<fs::Metadata>> {
     }
 }
 
-fn real_directory(directory: &Path) -> PathBuf {
-    let directory = Path::new(".").join(directory);
-    directory.canonicalize().or_else(|_| std::path::absolute(&directory)).unwrap_or(directory)
+/// Resolves links during one listing, those of each directory once.
+#[derive(Default)]
+struct Links {
+    directories: HashMap<PathBuf, PathBuf>,
 }
 
-/// Follows links, except one that points to its own newest rotated name, as `app.log` to `app-20260101.log`.
-fn real_path(path: &Path) -> PathBuf {
-    let own = real_directory(path.parent().unwrap_or(path)).join(path.file_name().unwrap_or_default());
-    let target = own.is_symlink().then(|| own.canonicalize().ok()).flatten();
-    target.filter(|target| root_of(target, &|path| path == own) != own).unwrap_or(own)
-}
+impl Links {
+    /// `path` in the real place of its directory.
+    fn place(&mut self, path: &Path) -> PathBuf {
+        // A bare name has an empty parent.
+        let directory = Path::new(".").join(path.parent().unwrap_or(path));
+        let real = self.directories.entry(directory).or_insert_with_key(|directory| {
+            directory
+                .canonicalize()
+                .or_else(|_| std::path::absolute(directory))
+                .unwrap_or_else(|_| directory.clone())
+        });
+        real.join(path.file_name().unwrap_or_default())
+    }
 
-/// Each stored family with the path that it has now. Its directory may have been replaced by a link.
-fn relocated(stored: &BTreeMap<PathBuf, Family>) -> impl Iterator<Item = (&PathBuf, PathBuf)> {
-    let mut directories = HashMap::new();
-    stored.keys().map(move |path| {
-        let directory = path.parent().unwrap_or(path);
-        let directory = directories.entry(directory).or_insert_with(|| real_directory(directory));
-        (path, directory.join(path.file_name().unwrap_or_default()))
-    })
+    /// Follows links, except one that points to its own newest rotated name, as `app.log` to `app-20260101.log`.
+    fn real_path(&mut self, path: &Path) -> PathBuf {
+        let own = self.place(path);
+        let target = own.is_symlink().then(|| own.canonicalize().ok()).flatten();
+        target.filter(|target| root_of(target, &|path| path == own) != own).unwrap_or(own)
+    }
 }
 
 /// `stored` has the families of this host. Those that a pattern has named before stay its own.
 pub(super) fn list(patterns: &[Pattern], stored: &BTreeMap<PathBuf, Family>) -> anyhow::Result<Listing> {
     let mut owners = BTreeMap::<PathBuf, Vec<&str>>::new();
+    let mut links = Links::default();
     for pattern in patterns {
-        for path in pattern.expand()? {
+        for path in pattern.expand(&mut links)? {
             owners.entry(path).or_default().push(&pattern.absolute);
         }
     }
     let named: HashSet<PathBuf> = owners.keys().cloned().collect();
     let given: HashSet<&str> = patterns.iter().map(|pattern| pattern.absolute.as_str()).collect();
-    let places: Vec<(&PathBuf, PathBuf)> = relocated(stored).collect();
+    // The directory of a stored family may have been replaced by a link.
+    let places: Vec<(&PathBuf, PathBuf)> = stored.keys().map(|path| (path, links.place(path))).collect();
     for (path, place) in &places {
         for pattern in stored[*path].patterns.iter().filter(|pattern| given.contains(pattern.as_str())) {
             owners.entry(place.clone()).or_default().push(pattern);

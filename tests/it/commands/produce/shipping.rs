@@ -92,7 +92,8 @@ fn each_run_sends_what_is_new_and_an_unfinished_line_waits() {
     assert!(site.run("produce t --resume app.log").failed(1).contains("no such file"));
     site.append("app.log.1", "older than the first run\n");
     site.append("app.log", "\u{feff}one\ntw");
-    assert!(site.run("produce t --resume app.log").err.contains("leaves out 1 rotated file"));
+    let first = site.run("produce t --resume app.log");
+    assert!(first.code == Some(0) && first.err.contains("leaves out 1 rotated file"), "{first:?}");
     site.resume();
     assert_eq!(site.shipped(), "one\n");
     site.append("app.log", "o\nunfinished");
@@ -406,7 +407,9 @@ fn lines_that_may_be_missing_or_misread_are_pointed_out() {
     let site = Site::new();
     let warnings = |script: &str, arguments: &str| {
         site.shell(script);
-        site.run(&format!("produce t --resume {arguments}")).err
+        let output = site.run(&format!("produce t --resume {arguments}"));
+        output.succeeded();
+        output.err
     };
     warnings("echo 1 > a.1; echo 3 > a", "a");
     assert_eq!(warnings("echo 2 >> a.1", "a"), "");
