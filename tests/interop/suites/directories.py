@@ -250,6 +250,34 @@ def left_by_a_killed_command(world):
     kafka.stop()
 
 
+def created_by_commands(world):
+    """Kafka expects 50 partitions in each internal topic, and finds one, in a metadata log whose start was deleted."""
+    folder = world.folder / "of-commands"
+    folder.mkdir()
+    log = folder / "app.log"
+
+    def ship_and_read(number, *to):
+        with log.open("a") as file:
+            print(number, file=file)
+        klamm_out("produce", "lines", "--resume", log, *to)
+        for group in ("readers", "billing"):
+            read = klamm_out("consume", "lines", "-g", group, "-c", "1", *to)
+            expect(f"line {number} in group {group}", read, f"{number}\n".encode())
+
+    directory = ("-d", folder / "1")
+    ship_and_read(1, *directory)
+    for number in range(12):
+        klamm_out("configs", "set", "client-metrics:m", f"metrics=m{number:030000}", *directory)
+    expect("the first metadata segment", (folder / "1/__cluster_metadata-0" / f"{0:020}.log").exists(), False)
+    expect("internal partitions", len(list((folder / "1").glob("__*"))), 3)
+    kafka = KafkaBroker(folder, "--standalone", "--adopt")
+    world.running.append(kafka)
+    expect("what Kafka's tool shows", committed(world, kafka.bootstrap), [("lines", "0", "1")])
+    ship_and_read(2, "-b", kafka.bootstrap)
+    kafka.stop()
+    ship_and_read(3, *directory)
+
+
 def other_voters(world):
     folder = world.folder / "cluster-node"
     shutil.copytree(ROOT / "testdata/kafka/cluster-node", folder)
@@ -294,6 +322,7 @@ def cases(world, book):
     book.case("Kafka's directory in klamm and back", kafka_to_klamm, world)
     book.case("klamm's directory in Kafka and back", klamm_to_kafka, world)
     book.case("Kafka starts on a directory that a killed command has left", left_by_a_killed_command, world)
+    book.case("groups and a shipper go on in Kafka, on a directory that commands have created", created_by_commands, world)
     book.case("Kafka recovers and writes a promoted mirror", promoted_mirror, world)
     world.kafkas = set()
     book.case("topics, settings, groups and snapshots over two disks, from Kafka to klamm and back, twice", there_and_back, world)
