@@ -462,12 +462,20 @@ impl ProducerStateManager {
         before - self.producers.len()
     }
 
-    /// Removes the producers with these ids that have never had a transaction here.
-    pub(super) fn forget_idempotent(&mut self, ids: &Range<i64>) {
+    /// Marks the idempotent producers with these ids as expired, and removes those that were marked before. They stay for
+    /// one more snapshot, because readers compare its entries with the batches to recognize a segment of another log.
+    pub(super) fn expire_idempotent(&mut self, ids: &Range<i64>) {
         self.producers.retain(|id, producer| {
-            !ids.contains(&id.0)
-                || producer.transaction_first_offset.is_some()
+            if producer.transaction_first_offset.is_some()
                 || producer.coordinator_epoch != NO_COORDINATOR_EPOCH
+            {
+                return true;
+            }
+            if ids.contains(&id.0) {
+                producer.last_timestamp_ms = NO_TIMESTAMP;
+                return true;
+            }
+            producer.last_timestamp_ms != NO_TIMESTAMP
         });
     }
 

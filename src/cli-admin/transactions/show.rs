@@ -226,7 +226,7 @@ pub(super) fn active_table(active: &[ActiveProducer]) -> Table {
             one.producer_epoch.to_string(),
             known(one.coordinator_epoch),
             known(one.last_sequence),
-            print_millis(now_ms - one.last_timestamp),
+            if one.last_timestamp < 0 { String::new() } else { print_millis(now_ms - one.last_timestamp) },
             one.start_offset.map(|offset| offset.to_string()).unwrap_or_default(),
         ]);
     }

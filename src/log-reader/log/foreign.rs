@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use klamm_record::NO_TIMESTAMP;
 use klamm_storage::gaps::{is_filler, shows_compaction};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::producer_snapshot::{self, SnapshotEntry};
@@ -223,9 +224,11 @@ fn contradicts_epochs(listed: &[(LeaderEpoch, Offset)], epoch: LeaderEpoch, offs
 
 fn is_last_batch_of(entry: &SnapshotEntry, batch: &ScannedBatch) -> bool {
     batch.header.is_some_and(|header| {
-        // A marker replaces the entry's timestamp, and the cleaner may lower the batch's.
-        let may_differ =
-            entry.coordinator_epoch >= 0 || header.is_transactional() || shows_compaction(&header);
+        // A marker replaces the entry's timestamp, and a command's exit removes it, and the cleaner may lower the batch's.
+        let may_differ = entry.coordinator_epoch >= 0
+            || entry.timestamp_ms == NO_TIMESTAMP
+            || header.is_transactional()
+            || shows_compaction(&header);
         header.producer_id == entry.producer_id
             && batch.last_offset == entry.last_offset
             && header.last_sequence() == entry.last_sequence

@@ -197,7 +197,7 @@ async fn serve(
     // Otherwise each run would add a producer to the snapshots that every later command reads, for a day.
     let was_alone = node.ready().listeners.is_empty() && !holder.has_served_others();
     if let Some(broker) = node.broker().filter(|_| was_alone && reason == StopReason::Finished) {
-        broker.forget_own_producers();
+        broker.expire_own_producers();
     }
     node.shutdown().await?;
     Ok(reason)

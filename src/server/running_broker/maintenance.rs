@@ -58,11 +58,11 @@ impl RunningBroker {
         })
     }
 
-    /// Forgets the idempotent producers that have their ids from this standalone broker. All of them must have ended.
-    pub fn forget_own_producers(&self) {
+    /// Expires the idempotent producers that have their ids from this standalone broker. All of them must have ended.
+    pub fn expire_own_producers(&self) {
         let ids = self.broker.transactions.services.producer_ids.assigned();
         for partition in self.broker.core.partitions.all() {
-            partition.with_log_unchecked(|log| log.forget_idempotent_producers(&ids));
+            partition.with_log_unchecked(|log| log.expire_idempotent_producers(&ids));
         }
     }
 

@@ -253,9 +253,9 @@ impl Log {
         self.producers.expire(now_ms, self.options.producer_id_expiration_ms)
     }
 
-    /// Removes the idempotent producers with these ids, which the caller knows will send nothing more.
-    pub fn forget_idempotent_producers(&mut self, ids: &Range<i64>) {
-        self.producers.forget_idempotent(ids);
+    /// Expires the idempotent producers with these ids, which the caller knows will send nothing more.
+    pub fn expire_idempotent_producers(&mut self, ids: &Range<i64>) {
+        self.producers.expire_idempotent(ids);
     }
 
     pub(super) fn generation(&self) -> &Generation {

@@ -354,14 +354,15 @@ fn a_file_that_cannot_be_decompressed_counts_as_sent_only_with_the_time_of_one_t
 }
 
 #[test]
-fn a_command_that_was_alone_leaves_no_producer_behind() {
+fn the_producers_of_finished_commands_do_not_pile_up() {
     let site = Site::new();
     site.append("line", "x\n");
     let snapshot_bytes = |offset: usize| {
         site.run("produce t line").succeeded();
         fs::metadata(site.path(&format!("data/t-0/{offset:020}.snapshot"))).unwrap().len()
     };
-    assert_eq!([1, 2, 3].map(snapshot_bytes), [10; 3]);
+    // The header, and one entry.
+    assert_eq!([1, 2, 3].map(snapshot_bytes), [10 + 46; 3]);
 }
 
 #[test]
