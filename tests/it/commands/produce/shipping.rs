@@ -245,6 +245,19 @@ fn the_next_writer_aborts_the_transaction_of_a_killed_shipper() {
 }
 
 #[test]
+fn a_first_run_that_is_killed_before_its_lines_are_committed_counts_as_the_first() {
+    let site = Site::new();
+    site.append("app.log", &lines(0..100));
+    let mut shipper = Process::start(&mut site.command("produce t --follow app.log --commit-every 1h"));
+    eventually_blocking("uncommitted lines", || site.run("count t --uncommitted").out == "100\n");
+    shipper.stop_with(Signal::SIGKILL);
+    site.rotate(false);
+    site.append("app.log", &lines(100..101));
+    site.resume();
+    assert_eq!(site.shipped(), lines(0..101));
+}
+
+#[test]
 fn a_follower_reads_new_files_and_the_last_lines_of_deleted_ones() {
     let site = Site::new();
     let mut shipper = Process::start(&mut site.command("produce t --follow *.log"));
