@@ -1,0 +1,172 @@
+//! Saves the producers' state in `.snapshot` files, and loads it from them.
+
+use klamm_record::NO_SEQUENCE;
+use klamm_types::Offset;
+
+use super::{BatchMetadata, Producer, ProducerStateManager};
+use crate::disk::{Access, read_small};
+use crate::error::StorageError;
+use crate::log_files::{LogLocation, Suffix};
+use crate::producer_snapshot::{self, SnapshotEntry};
+
+/// How long after a shutdown a producer may still retry a batch: five times `delivery.timeout.ms`.
+const RETRY_WINDOW_MS: u64 = 600_000;
+
+impl ProducerStateManager {
+    /// Resets the state and loads the latest snapshot after `start` and at or before `end`. Snapshots outside that
+    /// range are deleted. A corrupt one is deleted too, and the previous one is used.
+    pub(crate) fn reload(
+        &mut self,
+        location: &LogLocation,
+        start: Offset,
+        end: Offset,
+        now_ms: i64,
+        expiration_ms: i64,
+    ) -> Result<(), StorageError> {
+        self.clear();
+        // The snapshot at the log end offset is retained even if all records are deleted, because it confirms that
+        // offset.
+        let is_outside = |offset: Offset| offset > end || (offset <= start && offset != end);
+        let outside: Vec<Offset> =
+            self.snapshots.iter().copied().filter(|&offset| is_outside(offset)).collect();
+        for offset in outside {
+            self.remove_snapshot(location, offset)?;
+        }
+        while let Some(&offset) = self.snapshots.last() {
+            let path = location.file(offset, Suffix::Snapshot);
+            let bytes = read_small(&*location.disk, &path).map_err(StorageError::io("read", &path))?;
+            match producer_snapshot::parse(&bytes.unwrap_or_default()) {
+                Ok(entries) => {
+                    entries.iter().for_each(|entry| self.load_entry(entry));
+                    let stat = location.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
+                    if stat.is_some_and(|stat| stat.modified_ms.abs_diff(now_ms) < RETRY_WINDOW_MS) {
+                        self.expire_all_but_the_latest(now_ms, expiration_ms);
+                    } else {
+                        self.expire(now_ms, expiration_ms);
+                    }
+                    self.end_offset = offset;
+                    self.last_snapshot_offset = offset;
+                    self.set_end_offset(offset);
+                    return Ok(());
+                }
+                Err(why) => {
+                    tracing::warn!(path = %path.display(), why, "ignoring a corrupt producer snapshot");
+                    self.remove_snapshot(location, offset)?;
+                }
+            }
+        }
+        self.end_offset = start;
+        self.last_snapshot_offset = start;
+        Ok(())
+    }
+
+    /// Expiration uses record timestamps, so an active producer that copies old records appears expired. It may be
+    /// about to retry a batch whose response was lost in the restart, so the most recent writers are retained until the
+    /// next expiration check.
+    fn expire_all_but_the_latest(&mut self, now_ms: i64, expiration_ms: i64) {
+        const KEPT: usize = 256;
+        let last_offset = |producer: &Producer| producer.last_batch().map(|batch| batch.last_offset);
+        let mut offsets: Vec<Offset> =
+            self.producers.values().filter_map(|producer| last_offset(producer)).collect();
+        offsets.sort_unstable();
+        let kept_from = offsets.get(offsets.len().saturating_sub(KEPT)).copied().unwrap_or_default();
+        self.producers.retain(|_, producer| {
+            last_offset(producer) >= Some(kept_from) || !producer.is_expired(now_ms, expiration_ms)
+        });
+    }
+
+    fn clear(&mut self) {
+        self.producers.clear();
+        self.ongoing.clear();
+        self.unreplicated.clear();
+        // The truncation may have removed a marker.
+        self.verifications.clear();
+    }
+
+    fn load_entry(&mut self, entry: &SnapshotEntry) {
+        let mut producer = Producer::new(entry.epoch);
+        if entry.last_offset.0 >= 0 {
+            producer.push(BatchMetadata {
+                last_sequence: entry.last_sequence,
+                last_offset: entry.last_offset,
+                offset_delta: entry.offset_delta,
+                timestamp_ms: entry.timestamp_ms,
+            });
+        }
+        producer.last_timestamp_ms = entry.timestamp_ms;
+        producer.coordinator_epoch = entry.coordinator_epoch;
+        producer.transaction_first_offset = entry.transaction_first_offset;
+        producer.is_from_snapshot = true;
+        if let Some(first) = entry.transaction_first_offset {
+            self.ongoing.insert(first, entry.producer_id);
+        }
+        self.producers.insert(entry.producer_id, Box::new(producer));
+    }
+
+    /// Writes a snapshot at the end offset, unless one exists. It is not synced: the CRC detects a torn one, and the
+    /// next flush syncs it.
+    pub(crate) fn take_snapshot(&mut self, location: &LogLocation) -> Result<Option<Offset>, StorageError> {
+        if self.end_offset <= self.last_snapshot_offset {
+            return Ok(None);
+        }
+        let path = location.file(self.end_offset, Suffix::Snapshot);
+        let bytes = producer_snapshot::render(self.entries());
+        let written = location
+            .disk
+            .open(&path, Access::Replace)
+            .and_then(|file| file.write_at(&mut [std::io::IoSlice::new(&bytes)], 0));
+        written.map_err(StorageError::io("write", &path))?;
+        self.snapshots.insert(self.end_offset);
+        self.last_snapshot_offset = self.end_offset;
+        Ok(Some(self.end_offset))
+    }
+
+    /// Writes a snapshot at `end`, the log end offset, even if one exists.
+    pub(crate) fn retake_snapshot(
+        &mut self,
+        location: &LogLocation,
+        end: Offset,
+    ) -> Result<Option<Offset>, StorageError> {
+        self.set_end_offset(end);
+        self.last_snapshot_offset = Offset::ZERO;
+        self.take_snapshot(location)
+    }
+
+    fn entries(&self) -> impl ExactSizeIterator<Item = SnapshotEntry> + '_ {
+        self.producers.iter().map(|(producer_id, producer)| {
+            let last = producer.last_batch();
+            SnapshotEntry {
+                producer_id: *producer_id,
+                epoch: producer.epoch,
+                last_sequence: last.map_or(NO_SEQUENCE, |batch| batch.last_sequence),
+                last_offset: last.map_or(Offset::UNKNOWN, |batch| batch.last_offset),
+                offset_delta: last.map_or(0, |batch| batch.offset_delta),
+                timestamp_ms: producer.last_timestamp_ms,
+                coordinator_epoch: producer.coordinator_epoch,
+                transaction_first_offset: producer.transaction_first_offset,
+            }
+        })
+    }
+
+    /// Stops tracking the snapshot at `offset`. The caller deletes the file.
+    pub(crate) fn release_snapshot(&mut self, offset: Offset) -> bool {
+        self.snapshots.remove(&offset)
+    }
+
+    fn remove_snapshot(&mut self, location: &LogLocation, offset: Offset) -> Result<(), StorageError> {
+        self.snapshots.remove(&offset);
+        let path = location.file(offset, Suffix::Snapshot);
+        location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
+    }
+
+    /// Removes all state and snapshots. The next batch is expected at `offset`.
+    pub(crate) fn reset(&mut self, location: &LogLocation, offset: Offset) -> Result<(), StorageError> {
+        self.clear();
+        while let Some(&snapshot) = self.snapshots.last() {
+            self.remove_snapshot(location, snapshot)?;
+        }
+        self.end_offset = offset;
+        self.last_snapshot_offset = Offset::ZERO;
+        Ok(())
+    }
+}
