@@ -233,11 +233,13 @@ impl World {
         if writer.options.transactional_id.is_none() {
             return self.acknowledge(writer, &output);
         }
-        let offsets = self.shell.query(&format!(r"{uncommitted} -f '%s %o\n'"))?.stdout;
+        let offsets = self.shell.query(&format!(r"{uncommitted} -f '%p,%s %o\n'"))?.stdout;
+        // A killed shipper's lines are sent again, perhaps to another partition.
         let offsets: BTreeMap<&str, &str> = offsets.lines().filter_map(|line| line.split_once(' ')).collect();
         for (partition, index) in &writer.pending {
             let record = &mut self.model.partition(topic, *partition).records[*index];
-            record.offset = record.offset.or_else(|| offsets.get(&*record.value)?.parse().ok());
+            let place = format!("{partition},{}", record.value);
+            record.offset = record.offset.or_else(|| offsets.get(&*place)?.parse().ok());
         }
         Ok(())
     }
