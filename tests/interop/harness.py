@@ -275,10 +275,11 @@ def stripped_klamm(folder: Path) -> Path:
     return folder / "stripped-klamm"
 
 
-def run_klamm(*args: Any, given: str | bytes = b"", seconds: float = 60, cwd: Path = ROOT) -> tuple[int, bytes, bytes]:
+def run_klamm(*args: Any, given: str | bytes = b"", seconds: float = 60, cwd: Path = ROOT,
+              env: dict[str, str] | None = None) -> tuple[int, bytes, bytes]:
     """Exit code, stdout, stderr: as bytes."""
     given = given.encode() if isinstance(given, str) else given
-    done = subprocess.run([klamm(), *map(str, args)], input=given, capture_output=True, timeout=seconds, cwd=cwd)
+    done = subprocess.run([klamm(), *map(str, args)], input=given, capture_output=True, timeout=seconds, cwd=cwd, env=env)
     return done.returncode, done.stdout, done.stderr
 
 

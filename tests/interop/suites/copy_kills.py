@@ -25,27 +25,62 @@ PYTHON = PEERS_HOME / "python/bin/python"
 class Process:
     """A command that is started again after each kill, and must not end by itself."""
 
-    def __init__(self, log: Path, words: Sequence[object]) -> None:
+    def __init__(self, log: Path, words: Sequence[object], env: dict[str, str] | None = None) -> None:
         self.log, self.errors, self.words = log, log.with_suffix(".err"), [str(word) for word in words]
+        self.env = env
         self.start()
 
     def start(self) -> None:
         with open(self.log, "ab") as log, open(self.errors, "ab") as errors:
-            self.process = subprocess.Popen(self.words, stdin=subprocess.PIPE, stdout=log, stderr=errors)
+            self.process = subprocess.Popen(self.words, stdin=subprocess.PIPE, stdout=log, stderr=errors, env=self.env)
 
     def kill(self) -> None:
         self.process.kill()
         self.process.wait()
 
-    def kill_and_start(self) -> None:
+    def must_run(self) -> None:
         if self.process.poll() is not None:
             raise Mismatch(f"{self.log.name} ended by itself ({self.process.returncode}): {tail(self.errors)}")
+
+    def kill_and_start(self) -> None:
+        self.must_run()
         self.kill()
         self.start()
 
     def stop(self) -> int:
         self.process.send_signal(signal.SIGTERM)
         return self.process.wait(120)
+
+
+class Load:
+    """One client writes to `plain`, and another copies that to `transacted` in transactions."""
+
+    def __init__(self, folder: Path, source: Cluster) -> None:
+        self.source, drivers = source, HERE / "drivers"
+        self.producer = Process(folder / "acknowledged", [PYTHON, drivers / "steady_producer.py", source.bootstrap, "plain", PARTITIONS])
+        self.copier = Process(folder / "transactions.out", [PYTHON, drivers / "copier.py", source.bootstrap, "plain", "transacted",
+                                                            "copying", "copier", "session.timeout.ms=6000"])
+
+    def sometimes_abort(self, rng: random.Random) -> None:
+        """The copier's next life aborts the transaction that it leaves open."""
+        if self.copier.process.poll() is not None or rng.random() < 0.1:
+            self.copier.kill()
+            self.copier.start()
+
+    def finish(self) -> None:
+        self.producer.process.communicate(b"end\n", timeout=150)
+        wait_until("a transaction is committed", lambda: b" copied " in self.copier.log.read_bytes(), 120)
+        self.copier.stop()
+        wait_until("no transaction is open", lambda: all(row["state"].startswith(("Complete", "Empty"))
+                                                         for row in self.source.ask("transactions", "list") or [{"state": ""}]), 120)
+
+    def kill(self) -> None:
+        self.producer.kill()
+        self.copier.kill()
+
+
+def seed_of(world: World) -> int:
+    return world.sample.randrange(10**6) if world.sample else int(os.environ.get("SEED", time.time_ns() % 10**6))
 
 
 def kill_node(cluster: Cluster, rng: random.Random) -> None:
@@ -59,10 +94,7 @@ def kill_node(cluster: Cluster, rng: random.Random) -> None:
 
 
 def kill_under_load(folder: Path, source: Cluster, target: Cluster, kills: int, rng: random.Random) -> Counter[str]:
-    drivers = HERE / "drivers"
-    load = Process(folder / "acknowledged", [PYTHON, drivers / "steady_producer.py", source.bootstrap, "plain", PARTITIONS])
-    transactions = Process(folder / "transactions.out",
-                           [PYTHON, drivers / "copier.py", source.bootstrap, "plain", "transacted", "copying", "copier", "session.timeout.ms=6000"])
+    load = Load(folder, source)
     backup = Process(folder / "backup.out", [klamm(), "backup", "-b", source.bootstrap, folder / "backup", "--follow"])
     mirror = Process(folder / "mirror.out", [klamm(), "mirror", "run", "--from", source.bootstrap, "-b", target.bootstrap])
     victims = {"backup": backup.kill_and_start, "mirror": mirror.kill_and_start, "source node": lambda: kill_node(source, rng),
@@ -73,22 +105,15 @@ def kill_under_load(folder: Path, source: Cluster, target: Cluster, kills: int, 
             time.sleep(rng.uniform(0.1, 1.2))
             victims[victim]()
             done[victim] += 1
-            # Its next life aborts the transaction that it leaves open.
-            if transactions.process.poll() is not None or rng.random() < 0.1:
-                transactions.kill()
-                transactions.start()
+            load.sometimes_abort(rng)
         for cluster in (source, target):
             cluster.await_ready()
             cluster.await_whole()
-        load.process.communicate(b"end\n", timeout=150)
-        wait_until("a transaction is committed", lambda: b" copied " in transactions.log.read_bytes(), 120)
-        transactions.stop()
-        wait_until("no transaction is open", lambda: all(row["state"].startswith(("Complete", "Empty"))
-                                                         for row in source.ask("transactions", "list") or [{"state": ""}]), 120)
+        load.finish()
         is_equal(source, target.bootstrap, "--timeout", "60s")
         expect("exit codes of the backup and the mirror after SIGTERM", (backup.stop(), mirror.stop()), (0, 0))
     finally:
-        for process in (load, transactions, backup, mirror):
+        for process in (load, backup, mirror):
             process.kill()
     return done
 
@@ -126,7 +151,7 @@ def has_acknowledged(folder: Path, bootstrap: str) -> None:
 
 
 def copies_survive_kills(world: World) -> None:
-    seed = world.sample.randrange(10**6) if world.sample else int(os.environ.get("SEED", time.time_ns() % 10**6))
+    seed = seed_of(world)
     rng, folder = random.Random(seed), world.folder / "copy-kills"
     kills = SAMPLED_KILLS if world.sample else KILLS
     restore_kills = max(round(kills * RESTORE_SHARE), 2)
