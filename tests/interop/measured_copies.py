@@ -17,13 +17,13 @@ PARTITIONS, MANY_PARTITIONS = 6, 1000
 FILLS = {"large": [], "small": ["-X", "batch.size=16384"], "lz4": ["-z", "lz4"]}
 
 
-def shell(command: str, folder: Path) -> tuple[float, float]:
+def shell(command: str, folder: Path, env: dict[str, str] | None = None) -> tuple[float, float]:
     """The seconds that `command` takes, and the peak resident memory of its largest process in MiB."""
     os.sync()
     began = time.perf_counter()
     with open(folder / "said", "wb") as said:
         process = subprocess.Popen(["bash", "-o", "pipefail", "-c", command], cwd=folder, stdout=said, stderr=said,
-                                   env=os.environ | {"PATH": f"{folder}:{os.environ['PATH']}"})
+                                   env=(env or dict(os.environ)) | {"PATH": f"{folder}:{os.environ['PATH']}"})
         _, status, usage = os.wait4(process.pid, 0)
     if status:
         raise SystemExit(f"{command}: {(folder / 'said').read_text()}")

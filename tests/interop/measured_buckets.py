@@ -1,0 +1,145 @@
+"""What `measure --only buckets` measures on SeaweedFS, behind a proxy that delays each request: reading and backing up beside
+rclone, the requests of a look at a topic's end, and memory."""
+
+import contextlib
+import shutil
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from harness import HERE, World, klamm, klamm_out
+from measured_copies import fill, shell
+from stores import BUCKET, Proxy, SeaweedFs, installed
+
+DELAY_SECONDS = 0.03
+LINES = 1_500_000
+MANY_PARTITIONS = 1000
+KEYS = 1000
+
+
+class Bench:
+    """A source, a store, and a shell whose klamm and rclone reach the store through the proxy."""
+
+    def __init__(self, world: World, runs: int) -> None:
+        self.world, self.runs = world, runs
+        self.store = SeaweedFs(world.folder / "buckets")
+        world.running.append(self.store)
+        self.proxy = Proxy(self.store, DELAY_SECONDS)
+        self.machine, self.direct = self.store.machine(self.proxy.port), self.store.machine()
+        self.folder = self.machine.folder
+        (self.folder / "klamm").symlink_to(Path(klamm()).resolve())
+        (self.folder / "rclone").symlink_to(installed("stores") / "rclone")
+        with open(self.folder / "lines", "wb") as lines:
+            subprocess.run([sys.executable, HERE / "peers/lines", "flat", str(LINES)], stdout=lines, check=True)
+        self.megabytes = (self.folder / "lines").stat().st_size / 1e6
+        self.source = world.broker("klamm")
+        self.store.await_bucket()
+
+    def shell(self, command: str) -> tuple[float, float]:
+        return shell(command, self.folder, self.machine.env)
+
+    def create(self, topic: str, partitions: int) -> None:
+        klamm_out("topics", "create", topic, "-p", partitions, "-b", self.source.bootstrap, seconds=300)
+
+    def fill(self, topic: str, times: int, *arguments: str) -> None:
+        for _ in range(times):
+            fill(self.folder, self.source.bootstrap, topic, list(arguments))
+
+    def backup(self, topic: str) -> str:
+        """The command. Each topic has a prefix of its name."""
+        return f"klamm backup -b {self.source.bootstrap} {self.store.url(topic)} {topic} --timeout 60s"
+
+    def purge(self, prefix: str) -> None:
+        self.direct.rclone("delete", f"store:{BUCKET}/{prefix}")
+
+
+def cat(topic: str) -> str:
+    return f"rclone cat store:{BUCKET}/{topic}/copied --include '/{topic}-*/*.log' > /dev/null"
+
+
+def turn(bench: Bench, topic: str, is_rclone_first: bool) -> dict[str, float]:
+    """The seconds of each command, and the largest share of a command's time for which the proxy used a processor."""
+    bench.purge(topic)
+    bench.purge("copy")
+    writing = {"backup": bench.backup(topic),
+               "copy": f"rclone copy {bench.source.log_dir} store:{BUCKET}/copy --include '/{topic}-*/*.log' --s3-no-check-bucket"}
+    reading = {"consume": f"klamm consume {topic} -e -d {bench.store.url(topic)} > /dev/null", "cat": cat(topic)}
+    found = {"proxy": 0.0}
+    for pair in (writing, reading):
+        for name in reversed(pair) if is_rclone_first else pair:
+            before = time.process_time()
+            found[name] = bench.shell(pair[name])[0]
+            found["proxy"] = max(found["proxy"], (time.process_time() - before) / found[name])
+    return found
+
+
+def proxy_cost(bench: Bench, topic: str) -> str:
+    with contextlib.closing(Proxy(bench.store)) as proxy:
+        machines = (bench.direct, bench.store.machine(proxy.port))
+        turns = [[shell(cat(topic), bench.folder, machine.env)[0] for machine in machines] for _ in range(bench.runs)]
+    direct, proxied = map(statistics.median, zip(*turns))
+    return f"\nWithout a delay, `rclone cat` takes {direct:.2f} s directly and {proxied:.2f} s through the proxy."
+
+
+def speed(bench: Bench) -> Iterator[str]:
+    yield (f"\n| {bench.megabytes:.0f} MB, partitions | `consume` | `rclone cat` | Ratio | `backup` | `rclone copy` | Ratio | Proxy busy, at most |"
+           "\n|---|---|---|---|---|---|---|---|")
+    for partitions in (1, 6):
+        topic = f"lines{partitions}"
+        bench.create(topic, partitions)
+        bench.fill(topic, 1)
+        # The first turn fills the caches.
+        turns = [turn(bench, topic, number % 2 == 1) for number in range(bench.runs + 1)][1:]
+        bench.direct.out("verify", "-b", bench.source.bootstrap, "--against", bench.store.url(topic), topic)
+        median = {name: statistics.median(found[name] for found in turns) for name in turns[0]}
+        cells = (f"{median[ours]:.2f} s | {median[theirs]:.2f} s | {median[theirs] / median[ours]:.2f}"
+                 for ours, theirs in (("consume", "cat"), ("backup", "copy")))
+        yield f"| {partitions} | {' | '.join(cells)} | {median['proxy']:.0%} |"
+    yield proxy_cost(bench, topic)
+
+
+def requests(bench: Bench) -> Iterator[str]:
+    yield "\n| Topic | `tail -n 10` | `get` of a recent key |\n|---|---|---|"
+    for times in (0, 1, 5):
+        topic = f"keyed{times}"
+        bench.create(topic, 1)
+        bench.fill(topic, times)
+        klamm_out("produce", topic, "-K", ":", "-b", bench.source.bootstrap, given="".join(f"{key}:value\n" for key in range(KEYS)))
+        bench.shell(bench.backup(topic))
+        cells = []
+        for command in (f"tail {topic} -n 10 -e", f"get {topic} {KEYS // 2}"):
+            before = bench.proxy.requests
+            seconds, _ = bench.shell(f"klamm {command} -d {bench.store.url(topic)}")
+            cells.append(f"{bench.proxy.requests - before} requests, {seconds:.2f} s")
+        yield f"| {LINES * times + KEYS:,} records, {bench.megabytes * times:,.0f} MB | {' | '.join(cells)} |"
+        bench.purge(topic)
+
+
+def memory(bench: Bench) -> Iterator[str]:
+    yield f"\n| {MANY_PARTITIONS:,} partitions | `backup` | `consume` | `verify` | `restore -d` | `restore -b` |\n|---|---|---|---|---|---|"
+    bench.create("many", MANY_PARTITIONS)
+    url, filled = bench.store.url("many"), 0
+    for times in (1, 10):
+        bench.fill("many", times - filled, "-X", "sticky.partitioning.linger.ms=0", "-X", "linger.ms=100")
+        filled, target = times, bench.world.broker("klamm")
+        commands = [bench.backup("many"), f"klamm consume many -e -d {url} > /dev/null", f"klamm verify {url}",
+                    f"klamm restore {url} -d restored --execute", f"klamm restore {url} -b {target.bootstrap} --execute --timeout 60s"]
+        cells = (f"{mebibytes:.0f} MiB, {seconds:.1f} s" for seconds, mebibytes in map(bench.shell, commands))
+        yield f"| {bench.megabytes * times:,.0f} MB | {' | '.join(cells)} |"
+        target.kill()
+        for directory in (target.directory, bench.folder / "restored"):
+            shutil.rmtree(directory)
+        bench.purge("many")
+
+
+def rows(world: World, runs: int, only: list[str]) -> Iterator[str]:
+    """The tables that `only` names, or all, as lines."""
+    bench = Bench(world, runs)
+    yield f"Each request is delayed by {DELAY_SECONDS * 1000:.0f} ms. A ratio is rclone's time divided by klamm's."
+    with contextlib.closing(bench.proxy):
+        for table in (speed, requests, memory):
+            if not only or table.__name__ in only:
+                yield from table(bench)
