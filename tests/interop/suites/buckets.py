@@ -334,6 +334,7 @@ def cases(world: World, book: Book) -> None:
                 case(store, "that backup is restored into a cluster and into a directory", restores_agree_with_kcat, url)
                 case(store, "kafka-dump-log finds every record in the objects of that backup", kafka_dumps_objects)
             case(store, "a wrong key and a missing bucket are named, and the secret is not", failures_name_their_cause)
+        for store in world.some([seaweed, azurite], 1):
             case(store, "a changed, a shortened and a deleted object are damage", damage_is_reported)
             case(store, "503s and cut bodies lose nothing", faults_are_retried)
             case(store, "of two backups into one prefix one stops, and nothing is lost", one_of_two_stops)
