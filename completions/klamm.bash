@@ -4048,7 +4048,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__restore)
-            opts="-r -c -b -F -X -h --exclude --until --run --as --replication-factor --config --produce --partial --no-groups --acls --no-acls --execute --throttle --json --bootstrap --timeout --command-config --help"
+            opts="-r -c -b -d -F -X -h --exclude --until --run --as --replication-factor --config --produce --partial --no-groups --acls --no-acls --execute --throttle --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4095,6 +4095,14 @@ _klamm() {
                     return 0
                     ;;
                 -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

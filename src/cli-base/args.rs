@@ -37,7 +37,7 @@ pub struct Connection {
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = CONNECTION_HEADING)]
     pub bootstrap: Option<String>,
 
-    /// Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]
+    /// Use a klamm or Apache Kafka log directory; no running broker is needed. Commands that read also take s3://BUCKET/PREFIX [env: KLAMM_DIR]
     #[arg(short, long, value_name = "DIR", help_heading = CONNECTION_HEADING)]
     pub dir: Option<PathBuf>,
 
@@ -296,6 +296,7 @@ impl Connection {
         F: AsyncFnOnce(Cluster, &mut Output) -> anyhow::Result<Exit>,
     {
         if let Target::Dir(dir) = self.target()? {
+            crate::buckets::require_local(&dir)?;
             require_log_directory(&dir)?;
         }
         self.for_writing(output, work)

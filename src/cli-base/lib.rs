@@ -2,6 +2,7 @@
 //! log directory.
 
 pub mod args;
+pub mod buckets;
 mod client_settings;
 pub mod configs;
 pub mod csv;

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use klamm_bucket::ReadDisk;
 use klamm_config::{BrokerConfig, RecordedDefaults, TOPIC_DEFAULTS_FILE};
 use klamm_metadata::Image;
-use klamm_storage::RealDisk;
 use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties};
 use klamm_storage::disk::read_small;
 
@@ -27,7 +27,7 @@ pub fn are_known(dir: &Path, image: &Image) -> bool {
 /// `broker` or else the directory's node, and the defaults if they are its.
 fn recorded(dir: &Path, image: &Image, broker: Option<i32>) -> (Option<i32>, Option<RecordedDefaults>) {
     // Whoever needs these files to write, or checks them, reports their damage.
-    let read = |name: &str| read_small(&*RealDisk::new(), &dir.join(name)).ok().flatten();
+    let read = |name: &str| read_small(&*ReadDisk::new(), &dir.join(name)).ok().flatten();
     let node = read(META_PROPERTIES_FILE).and_then(|bytes| MetaProperties::parse(&bytes).ok()?.node_id);
     let broker = broker.or(node);
     // Another program leaves the file as it was, whatever its own settings are.

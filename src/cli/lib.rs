@@ -17,13 +17,17 @@ pub mod serve;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use klamm_cli_admin::{
     acls, check, cluster, configs, groups, log_dirs, offsets, quotas, reassign, schemas, topics,
     transactions, users,
 };
+use klamm_cli_base::args::Timeout;
+use klamm_cli_base::buckets;
 use klamm_cli_base::directory;
 use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
 use klamm_cli_base::output::Output;
@@ -168,7 +172,6 @@ const NEED_A_CLUSTER: &[&[&str]] = &[
     &["metrics"],
     &["mirror"],
     &["reassign"],
-    &["restore"],
     &["top"],
 ];
 
@@ -200,6 +203,9 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     };
     klamm_cli_base::embedded::install(embedded::start);
     let mut output = Output::new();
+    if !matches!(matches.subcommand_name(), Some("backup")) {
+        buckets::set_patience(timeout_of(&matches).unwrap_or(buckets::PATIENCE));
+    }
     let mut outcome = cli.command.run(&mut output);
     // Buffered output is delivered whatever the outcome is.
     if let Err(error) = output.flush_all() {
@@ -207,9 +213,27 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
     klamm_observe::report_suppressed_lines();
     match outcome {
-        Ok(exit) => directory::with_findings(exit).into(),
-        Err(error) => report_error(&error, &matches, &mut output),
+        Ok(exit @ (Exit::Usage | Exit::Interrupted)) => directory::with_findings(exit).into(),
+        Err(error) if StdoutClosed::is_in(&error) => Exit::Done.into(),
+        // Whatever the command has concluded from files that it could not read, the bucket's failure is the cause.
+        outcome => match (outcome, buckets::report_failure(&mut output)) {
+            (_, Some(exit)) => exit.into(),
+            (Ok(exit), None) => directory::with_findings(exit).into(),
+            (Err(error), None) => report_error(&error, &matches, &mut output),
+        },
     }
+}
+
+/// The `--timeout` of a command that connects, if it is given.
+fn timeout_of(matches: &ArgMatches) -> Option<Duration> {
+    if let Some((_, below)) = matches.subcommand() {
+        return timeout_of(below);
+    }
+    if let Ok(timeout) = matches.try_get_one::<Timeout>("timeout") {
+        return timeout.filter(|it| it.is_given).map(|it| it.time);
+    }
+    let plain = matches.try_get_one::<Duration>("timeout").ok()?.copied();
+    plain.filter(|_| matches.value_source("timeout") == Some(ValueSource::CommandLine))
 }
 
 /// Parses a command line; if that fails, tries again with the flag aliases of other tools translated.
@@ -249,9 +273,6 @@ fn help_for(line: &[OsString]) -> Option<clap::Error> {
 
 /// Prints an error if it needs a message, and returns its exit code.
 fn report_error(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output) -> ExitCode {
-    if StdoutClosed::is_in(error) {
-        return Exit::Done.into();
-    }
     if let Some(Usage(message)) = error.downcast_ref::<Usage>() {
         return print_clap(as_clap_error(matches, message));
     }

@@ -32,7 +32,9 @@ pub fn is_preallocated(
 ) -> bool {
     let Ok(length) = file.len() else { return false };
     let mut scanner = Scanner::reading(file, position, length.min(position + TAIL_SEARCH_BYTES), SCAN_WINDOW);
-    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    // The address of a bucket looks like a relative path.
+    let absolute = std::path::absolute(path).ok().filter(|it| matches!(disk.stat(it), Ok(Some(_))));
+    let path = absolute.unwrap_or_else(|| path.to_owned());
     scanner.has_only_zeros_from(position).unwrap_or(false)
         && is_continued(&**disk, &path, next) != Some(true)
         // Outside a log directory, only the size suggests preallocation.

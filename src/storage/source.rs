@@ -36,6 +36,10 @@ pub trait SegmentSource: fmt::Debug + Send + Sync {
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, StorageError>;
     /// The log whose transaction indexes and producer snapshots describe a segment; `None` if that is unknown.
     fn origin_of(&self, base: Offset) -> Option<&dyn SegmentSource>;
+    /// See [`Disk::has_checksums`].
+    fn has_checksums(&self) -> bool {
+        false
+    }
 }
 
 /// A partition directory, of any name.
@@ -116,6 +120,10 @@ impl SegmentSource for PartitionFiles {
 
     fn origin_of(&self, _: Offset) -> Option<&dyn SegmentSource> {
         Some(self)
+    }
+
+    fn has_checksums(&self) -> bool {
+        self.disk.has_checksums(&self.dir)
     }
 }
 

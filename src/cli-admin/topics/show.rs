@@ -152,7 +152,7 @@ struct Listed<'a> {
 
 /// Reports what is missing from the result.
 fn report<E: std::fmt::Display>(selected: &Selected, errors: &[E], output: &mut Output) -> Exit {
-    errors.iter().for_each(|error| output.error(error));
+    errors.iter().for_each(|error| output.error(format_args!("{error:#}")));
     let exit = selected.report_missing(output);
     if errors.is_empty() { exit } else { Exit::Failed }
 }

@@ -4,10 +4,11 @@
 use std::path::Path;
 
 use anyhow::bail;
+use klamm_bucket::{ReadDisk, canonicalize, exists};
 use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
-use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk};
+use klamm_storage::{Damage, DamageKind, PartitionDir};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid, plural};
 
 use super::findings::{Finding, Severity};
@@ -16,14 +17,14 @@ use crate::exit::in_one_line;
 
 /// Fails if `dir` is a partition directory, and suggests its log directory instead.
 pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
-    let Ok(path) = dir.canonicalize() else { return Ok(()) };
+    let Ok(path) = canonicalize(dir) else { return Ok(()) };
     let (Some(partition_dir), Some(parent)) = (PartitionDir::parse(&path), path.parent()) else {
         return Ok(());
     };
-    if !has_segments(dir) || dir.join(META_PROPERTIES_FILE).exists() {
+    if !has_segments(dir) || exists(&dir.join(META_PROPERTIES_FILE)) {
         return Ok(());
     }
-    let as_typed = dir.parent().filter(|typed| typed.canonicalize().is_ok_and(|typed| typed == parent));
+    let as_typed = dir.parent().filter(|typed| canonicalize(typed).is_ok_and(|typed| typed == parent));
     let dir = dir.display();
     let parent = as_typed.unwrap_or(parent).display();
     bail!(
@@ -33,12 +34,12 @@ pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
 }
 
 pub fn has_segments(partition_dir: &Path) -> bool {
-    LogReader::in_dir(RealDisk::new(), partition_dir).segments().is_ok_and(|all| !all.is_empty())
+    LogReader::in_dir(ReadDisk::new(), partition_dir).segments().is_ok_and(|all| !all.is_empty())
 }
 
 /// Fails unless `dir` has `meta.properties` or partitions.
 pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
-    let reader = DirectoryReader::open(RealDisk::new(), dir)?;
+    let reader = DirectoryReader::open(ReadDisk::new(), dir)?;
     if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() {
         reject_partition_directory(dir)?;
         bail!("{} is not a log directory: it has neither meta.properties nor partitions", dir.display());
@@ -234,7 +235,7 @@ impl Directory {
     }
 
     fn has_partition_dir(&self, partition: &TopicPartition) -> bool {
-        self.path().join(partition.to_string()).exists()
+        exists(&self.path().join(partition.to_string()))
     }
 
     fn absence_reason(&self, partition: &TopicPartition) -> AbsenceReason {
@@ -312,7 +313,7 @@ impl Directory {
             self.current_partition_dirs().filter(|it| image.topic(it.partition.topic.as_str()).is_none());
         let Some(first) = unlisted.next() else { return Ok(()) };
         // A deleted topic's directories are removed shortly afterwards, or at the next start.
-        if self.is_metadata_damaged || (!self.reader.is_in_use()? && first.path.exists()) {
+        if self.is_metadata_damaged || (!self.reader.is_in_use()? && exists(&first.path)) {
             let severity = if self.is_metadata_damaged { Severity::Damage } else { Severity::Warning };
             let text = format!(
                 "{}: the metadata log has no topic {}: the topic was deleted, or the metadata log is incomplete. 'klamm \
@@ -329,6 +330,6 @@ impl Directory {
     fn has_served(&self) -> anyhow::Result<bool> {
         Ok(self.reader.is_clean()?
             || self.reader.is_in_use()?
-            || self.path().join(HIGH_WATERMARK_FILE).exists())
+            || exists(&self.path().join(HIGH_WATERMARK_FILE)))
     }
 }

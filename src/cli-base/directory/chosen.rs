@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_bucket::ReadDisk;
 use klamm_log_reader::{
     LogReader, LoneSegment, LoneSegments, PartitionFiles, SegmentSource, has_original_name,
 };
 use klamm_storage::log_files::Suffix;
-use klamm_storage::{Damage, RealDisk, StorageError};
+use klamm_storage::{Damage, StorageError};
 use klamm_types::{Offset, TopicPartition};
 
 /// Some of the segments of a directory.
@@ -26,7 +27,7 @@ impl ChosenSegments {
         partition: &TopicPartition,
         named: &BTreeMap<Offset, LoneSegment>,
     ) -> Result<Self, StorageError> {
-        let files = PartitionFiles::new(RealDisk::new(), partition_dir);
+        let files = PartitionFiles::new(ReadDisk::new(), partition_dir);
         let mut all = named.clone();
         if named.values().all(|segment| has_original_name(&segment.path)) {
             for file in files.segments()?.iter().filter(|file| named.range(..file.base).next().is_some()) {
@@ -54,6 +55,6 @@ pub(super) fn log_of_segments(
     partition: &TopicPartition,
     segments: BTreeMap<Offset, LoneSegment>,
 ) -> LogReader {
-    let source = LoneSegments::new(PartitionFiles::new(RealDisk::new(), partition_dir), segments);
-    LogReader::detached(RealDisk::new(), Arc::new(source), partition.clone())
+    let source = LoneSegments::new(PartitionFiles::new(ReadDisk::new(), partition_dir), segments);
+    LogReader::detached(ReadDisk::new(), Arc::new(source), partition.clone())
 }

@@ -25,6 +25,7 @@ use std::sync::{Arc, OnceLock};
 use anyhow::{Context, bail};
 pub use checks::{has_segments, reject_partition_directory, require_log_directory};
 pub use findings::{Finding, Severity, with_findings};
+use klamm_bucket::{ReadDisk, exists};
 use klamm_client::admin::{
     EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, QuotaEntity, Quotas, ReplicaSize,
 };
@@ -33,9 +34,7 @@ use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
 use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
-use klamm_storage::{
-    Damage, DamageKind, DirKind, Disk, METADATA_TOPIC, PartitionDir, RealDisk, StorageError,
-};
+use klamm_storage::{Damage, DamageKind, DirKind, Disk, METADATA_TOPIC, PartitionDir, StorageError};
 use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 pub use lag::unread;
 pub use metadata::read_image;
@@ -77,7 +76,7 @@ impl Directory {
     /// A directory of which nothing is known yet.
     fn blank(dir: &Path) -> anyhow::Result<Self> {
         Ok(Self {
-            reader: DirectoryReader::open(RealDisk::new(), dir)?,
+            reader: DirectoryReader::open(ReadDisk::new(), dir)?,
             meta: None,
             partition_dirs: Vec::new(),
             image: None,
@@ -90,7 +89,7 @@ impl Directory {
 
     /// Also returns the damage to the metadata log.
     fn load(dir: &Path) -> anyhow::Result<(Self, Option<Damage>)> {
-        let disk: Arc<dyn Disk> = RealDisk::new();
+        let disk: Arc<dyn Disk> = ReadDisk::new();
         require_log_directory(dir)?;
         let mut directory = Self::blank(dir)?;
         directory.meta = directory.reader.meta_properties()?;
@@ -215,7 +214,7 @@ impl Directory {
         let never_had_transactions = !self.is_metadata_damaged
             && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_LOG).is_none())
             // A backup has the transactions of its source, without their coordinator.
-            && !self.path().join(MARKER_FILE).exists();
+            && !exists(&self.path().join(MARKER_FILE));
         // A salvage continues after an open transaction.
         if never_had_transactions || self.salvage.is_some() {
             return Ok(end);
@@ -413,7 +412,7 @@ impl Directory {
             if is_metadata || !(is_future || partition_dir.kind == DirKind::Current) {
                 continue;
             }
-            let log = LogReader::in_dir(RealDisk::new(), &partition_dir.path);
+            let log = LogReader::in_dir(ReadDisk::new(), &partition_dir.path);
             replicas.push(ReplicaSize {
                 partition: partition_dir.partition.clone(),
                 size_bytes: i64::try_from(log.size_bytes()?)?,

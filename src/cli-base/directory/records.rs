@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use bytes::Bytes;
+use klamm_bucket::{ReadDisk, exists};
 use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, TransactionWait, up_convert};
 use klamm_log_reader::{LogCursor, LogReader, LogTransactions, TransactionOutcome};
 use klamm_record::{BatchHeader, batches};
-use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
+use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::skipped::SkippedOffsets;
@@ -360,7 +361,7 @@ impl PartitionReader {
     fn is_replaced(&mut self) -> bool {
         let current = self.log.topic_id().ok().flatten();
         self.topic_id = self.topic_id.or(current);
-        self.topic_id != current || (current.is_none() && !self.log.dir().exists())
+        self.topic_id != current || (current.is_none() && !exists(self.log.dir()))
     }
 
     fn note_deletion(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
@@ -391,7 +392,7 @@ impl PartitionReader {
     /// A reader for another partition of this topic, whose directory may not exist yet.
     fn waiting_for(&self, number: i32) -> Self {
         let partition = TopicPartition::new(self.assignment.partition.topic.clone(), number);
-        let log = LogReader::in_dir(RealDisk::new(), &self.directory.path().join(partition.to_string()));
+        let log = LogReader::in_dir(ReadDisk::new(), &self.directory.path().join(partition.to_string()));
         let assignment = Assignment { partition, ..self.assignment.clone() };
         Self {
             stage: Stage::Deleted,

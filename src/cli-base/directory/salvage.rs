@@ -10,12 +10,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, bail};
+use klamm_bucket::{ReadDisk, canonicalize, exists, is_dir};
 use klamm_log_reader::inspect::{Content, first_intact};
 use klamm_log_reader::{LogReader, LoneSegment, PartitionFiles, TransactionOutcome, TransactionOutcomes};
 use klamm_record::{BatchFrame, BatchHeader, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::Access;
-use klamm_storage::{Damage, DamageKind, DirKind, Disk as _, PartitionDir, RealDisk, StorageError};
+use klamm_storage::{Damage, DamageKind, DirKind, Disk as _, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition};
 
 use super::checks::has_segments;
@@ -142,11 +143,11 @@ impl Directory {
     ) -> anyhow::Result<(Self, Vec<TopicName>)> {
         let unnamed =
             TopicPartition::new(topic.cloned().map_or_else(|| TopicName::new(UNKNOWN_TOPIC), Ok)?, 0);
-        let named = |partition_dir: &Path| PartitionDir::parse(&partition_dir.canonicalize().ok()?);
+        let named = |partition_dir: &Path| PartitionDir::parse(&canonicalize(partition_dir).ok()?);
         let mut salvage = Salvage { skips_damage, ..Salvage::default() };
         let mut parents: BTreeMap<PathBuf, Option<Self>> = BTreeMap::new();
         let (partition_dirs, files): (Vec<&PathBuf>, Vec<&PathBuf>) =
-            paths.iter().partition(|path| path.is_dir());
+            paths.iter().partition(|path| is_dir(path));
         for path in &partition_dirs {
             require_segments(path)?;
             let partition_dir = named(path);
@@ -155,7 +156,7 @@ impl Directory {
                 .filter(|it| it.kind == DirKind::Current)
                 .and_then(|it| it.path.parent());
             let whole =
-                parent.filter(|parent| parent.join(META_PROPERTIES_FILE).exists()).and_then(|parent| {
+                parent.filter(|parent| exists(&parent.join(META_PROPERTIES_FILE))).and_then(|parent| {
                     let load = || Self::load_if_possible(parent, Severity::Warning);
                     parents.entry(parent.to_owned()).or_insert_with(load).as_ref()
                 });
@@ -245,14 +246,14 @@ fn log_of_partition_dir(
         None
     });
     log.flatten().unwrap_or_else(|| {
-        let source = Arc::new(PartitionFiles::new(RealDisk::new(), partition_dir));
-        LogReader::detached(RealDisk::new(), source, partition.clone())
+        let source = Arc::new(PartitionFiles::new(ReadDisk::new(), partition_dir));
+        LogReader::detached(ReadDisk::new(), source, partition.clone())
     })
 }
 
 fn require_segments(partition_dir: &Path) -> anyhow::Result<()> {
     let shown = partition_dir.display();
-    if LogReader::in_dir(RealDisk::new(), partition_dir).segments()?.is_empty() {
+    if LogReader::in_dir(ReadDisk::new(), partition_dir).segments()?.is_empty() {
         if require_log_directory(partition_dir).is_ok() {
             return Err(usage(format!("{shown} is a log directory: name a topic, and add '-d {shown}'")));
         }
@@ -263,12 +264,12 @@ fn require_segments(partition_dir: &Path) -> anyhow::Result<()> {
 
 /// Whether `path` is a directory with segments in it, or a file that has the name or the first bytes of a segment.
 pub fn is_log_path(path: &Path) -> bool {
-    if !path.is_file() {
-        return has_segments(path) && !path.join(META_PROPERTIES_FILE).exists();
+    if !path.is_file() && (!klamm_bucket::is_bucket(path) || is_dir(path) || !exists(path)) {
+        return has_segments(path) && !exists(&path.join(META_PROPERTIES_FILE));
     }
     let starts_with_batch = || {
         let mut head = [0; FRAME_SIZE];
-        RealDisk::new().open(path, Access::Read).and_then(|file| file.read_at(&mut head, 0)).ok()?;
+        ReadDisk::new().open(path, Access::Read).and_then(|file| file.read_at(&mut head, 0)).ok()?;
         BatchFrame::parse(&head).ok().filter(|frame| frame.magic == MAGIC)
     };
     content_of(path).is_some_and(Content::holds_batches) || starts_with_batch().is_some()
@@ -304,7 +305,7 @@ fn lone_segments(files: &[&PathBuf]) -> anyhow::Result<BTreeMap<PathBuf, BTreeMa
 
 /// Opens a file or pipe, and finds its base offset in its name or else in its first batch.
 fn lone_segment(path: &Path, shown: &Path) -> anyhow::Result<(Offset, LoneSegment)> {
-    let disk = RealDisk::new();
+    let disk = ReadDisk::new();
     let is_stream = path.as_os_str() == "-" || disk.is_special(path)?;
     let file = if is_stream { copy_of_stream(&*disk, path)? } else { disk.open(path, Access::Read)? };
     let copy = is_stream.then(|| file.clone());

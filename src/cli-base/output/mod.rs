@@ -58,6 +58,7 @@ pub struct Output {
     is_socket: bool,
     /// Data bytes written so far, including buffered ones.
     accepted_bytes: u64,
+    last_error: String,
 }
 
 /// How much of stdout its reader has consumed.
@@ -82,11 +83,18 @@ impl Output {
             _ => None,
         };
         let (is_pipe, is_socket) = kind.map_or((false, false), |kind| (kind.is_fifo(), kind.is_socket()));
-        Self { sink, is_terminal, is_pipe, is_socket, accepted_bytes: 0 }
+        Self { sink, is_terminal, is_pipe, is_socket, accepted_bytes: 0, last_error: String::new() }
     }
 
     pub fn discard() -> Self {
-        Self { sink: Sink::Discard, is_terminal: false, is_pipe: false, is_socket: false, accepted_bytes: 0 }
+        Self {
+            sink: Sink::Discard,
+            is_terminal: false,
+            is_pipe: false,
+            is_socket: false,
+            accepted_bytes: 0,
+            last_error: String::new(),
+        }
     }
 
     /// Data bytes written so far. They reach stdout with [`Output::flush_all`].
@@ -195,7 +203,13 @@ impl Output {
 
     /// The caller is responsible for the exit code.
     pub fn error(&mut self, message: impl fmt::Display) {
-        self.emit("error: ", AnsiColor::Red.on_default().bold(), &printable(&message.to_string()));
+        let message = message.to_string();
+        self.emit("error: ", AnsiColor::Red.on_default().bold(), &printable(&message));
+        self.last_error = message;
+    }
+
+    pub fn last_error(&self) -> &str {
+        &self.last_error
     }
 
     /// A progress bar of `total` steps on stderr; hidden if stderr is not a terminal.
@@ -253,6 +267,7 @@ impl Output {
             is_pipe: false,
             is_socket: false,
             accepted_bytes: 0,
+            last_error: String::new(),
         }
     }
 

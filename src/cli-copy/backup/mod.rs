@@ -1,6 +1,6 @@
-//! `klamm backup`: copies a cluster into a log directory.
+//! `klamm backup`: copies a cluster into a log directory, which may be in a bucket.
 
-mod privacy;
+pub(crate) mod privacy;
 mod release;
 mod status;
 
@@ -8,7 +8,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_bucket::{ReadDisk, is_bucket};
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::buckets;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::{Output, warn_directly};
@@ -24,6 +26,12 @@ use crate::copying::{self, CopyArgs, Metrics, SelectionArgs, exit_of, print_repo
 
 /// How long a partition may fail without '--timeout': long enough for a failover or a restart.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+const INTERVAL: Duration = Duration::from_secs(10);
+/// A bucket charges for the writes of each run.
+const BUCKET_INTERVAL: Duration = Duration::from_secs(300);
+
+const CLAIMS_MAX: u32 = 3;
 
 /// An open log has three files, and its indexes cache up to 20 KiB.
 const OPEN_FILES_MAX: u64 = 600;
@@ -42,10 +50,11 @@ Examples:
   klamm backup -b kafka1:9092 /backups/kafka
   klamm backup -b kafka1:9092 /backups/orders orders 'payments.*'
   klamm backup -b kafka1:9092 /backups/kafka --follow --keep 90d --throttle 20MiB
+  klamm backup -b kafka1:9092 s3://backups/kafka
   klamm backup --status /backups/kafka --fail-above 26h
   cp -a /backups/kafka data && klamm backup --release data && klamm serve -d data")]
 pub struct Args {
-    /// The backup; a new or empty directory begins one
+    /// The backup; a new or empty directory begins one. It can be s3://BUCKET/PREFIX, gs://… or az://…
     #[arg(value_name = "DIR")]
     backup: PathBuf,
 
@@ -56,9 +65,9 @@ pub struct Args {
     #[arg(short, long)]
     follow: bool,
 
-    /// When following, sync and copy groups, settings and new topics this often
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration, requires = "follow")]
-    interval: Duration,
+    /// When following, sync and copy groups, settings and new topics this often [default: 10s; 5m for a bucket]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "follow")]
+    interval: Option<Duration>,
 
     /// Delete records that are older than this and that the source has deleted, and topics that it has not had for this
     /// long, as in 90d [default: keep everything]
@@ -103,33 +112,54 @@ fn parse_with_unit(text: &str) -> Result<Duration, String> {
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let timeout = args.connection.timeout;
+    let patience = if args.follow { Duration::MAX } else { buckets::PATIENCE };
+    buckets::set_patience(if timeout.is_given { timeout.time } else { patience });
     if args.release {
         return release::run(&args.backup, output);
     }
     if args.status {
         return status::run(&args.backup, args.fail_above, args.copy.json, output);
     }
-    if args.interval.is_zero() {
+    if args.interval == Some(Duration::ZERO) {
         return Err(usage("'--interval' must be above 0"));
     }
-    // The other files are sockets, and those that a sync opens.
-    let files_max = raise_open_files_limit().map_or(OPEN_FILES_MAX, |limit| OPEN_FILES_MAX.min(limit / 4));
     let settings = Settings {
         selection: args.selection.selection(),
         keep: args.keep,
         cuts_at_losses: args.cut,
         ..Settings::default()
     };
+    if is_bucket(&args.backup) {
+        return into_bucket(args, &settings, output);
+    }
+    // The other files are sockets, and those that a sync opens.
+    let files_max = raise_open_files_limit().map_or(OPEN_FILES_MAX, |limit| OPEN_FILES_MAX.min(limit / 4));
     let disk = RealDisk::with_files_max(usize::try_from(files_max)?);
     let target = DirectoryTarget::new(disk, &args.backup, settings, warn_directly)?;
     copying::block_on(back_up(args, target, output))
 }
 
+/// Begins again if the bucket changes while it is being opened, as when the last request of a killed backup arrives late.
+fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> anyhow::Result<Exit> {
+    let mut attempts = 0;
+    loop {
+        let bucket = klamm_bucket::open_for_writing(&args.backup)?;
+        let target = DirectoryTarget::in_bucket(Arc::clone(&bucket), settings.clone(), warn_directly)?;
+        let outcome = copying::block_on(back_up(args, target, output));
+        attempts += 1;
+        if !bucket.has_lost_claim() || attempts == CLAIMS_MAX {
+            return outcome;
+        }
+    }
+}
+
 async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) -> anyhow::Result<Exit> {
     let timeout = args.connection.timeout;
+    let interval = if is_bucket(&args.backup) { BUCKET_INTERVAL } else { INTERVAL };
     let options = Options {
         bytes_per_second_max: args.copy.bytes_per_second_max(),
-        follow: args.follow.then_some(args.interval),
+        follow: args.follow.then_some(args.interval.unwrap_or(interval)),
         follows_start: false,
         cuts_diverged: args.cut,
         divergence_remedy: "run again with '--cut' to continue, which keeps those records in a topic of their own",
@@ -137,13 +167,15 @@ async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) 
         patience: if timeout.is_given { timeout.time } else { PATIENCE },
     };
     let selection = args.selection.selection();
-    let backup = Backup::open(RealDisk::new(), &args.backup)?;
+    let backup = Backup::open(ReadDisk::new(), &args.backup)?;
     let last_run =
         backup.as_ref().filter(|_| args.metrics.is_some()).map(Backup::last_run).transpose()?.flatten();
     let success_ms = last_run.and_then(|run| run.last_success()).map_or(0, |(_, time_ms)| time_ms);
     let metrics = Metrics::serve(args.metrics.as_deref(), success_ms, output).await?;
     let cluster = args.connection.cluster(output).await?;
-    privacy::protect(&args.backup);
+    if !is_bucket(&args.backup) {
+        privacy::protect(&args.backup);
+    }
     let source =
         Arc::new(BackupSource::new(cluster, &selection, &backup.map(|it| it.catalog).unwrap_or_default()));
     let copied = copying::copy(source, &mut target, &options, args.copy.json, metrics, output).await;

@@ -11,7 +11,7 @@ const GROUP_AND_OTHERS: Mode = Mode::S_IRWXG.union(Mode::S_IRWXO);
 
 /// Makes a new backup readable by its owner only. In an existing one, new files are readable by whoever may read its marker,
 /// so that a `chmod -R` lasts.
-pub(super) fn protect(dir: &Path) {
+pub(crate) fn protect(dir: &Path) {
     let marker = fs::metadata(dir.join(MARKER_FILE)).ok();
     let mode = Mode::from_bits_truncate(marker.as_ref().map_or(0, |marker| marker.permissions().mode()));
     let mut denied = umask(GROUP_AND_OTHERS);

@@ -10,6 +10,7 @@ use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::{Disk as _, RealDisk};
 
 pub(super) fn run(dir: &Path, output: &mut Output) -> anyhow::Result<Exit> {
+    klamm_cli_base::buckets::require_local(dir)?;
     let disk = RealDisk::new();
     let read = || -> anyhow::Result<Marker> {
         Marker::read(&*disk, dir)?

@@ -6,12 +6,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use klamm_bucket::ReadDisk;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_copier::losses;
 use klamm_log_reader::backup::{Backup, Run, StoppedPartition};
 use klamm_log_reader::{CleanupPolicy, LogReader};
-use klamm_storage::RealDisk;
 use klamm_storage::backup::{MARKER_FILE, Stage};
 use klamm_types::{
     Clock as _, Offset, SystemClock, TopicName, TopicPartition, duration_of_ms, print_duration,
@@ -63,7 +63,7 @@ pub(super) fn run(
     json: bool,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let backup = Backup::open(RealDisk::new(), dir)?;
+    let backup = Backup::open(ReadDisk::new(), dir)?;
     let backup =
         backup.with_context(|| format!("{} is not a backup: it has no {MARKER_FILE}", dir.display()))?;
     let status = Status::of(&backup, dir)?;
@@ -191,7 +191,7 @@ fn unfinished_recopies(backup: &Backup, last: &Run) -> Vec<String> {
 
 /// The records that a repair has dropped.
 fn repaired(backup: &Backup, dir: &Path, last: &Run) -> anyhow::Result<Vec<Finding>> {
-    let disk = RealDisk::new();
+    let disk = ReadDisk::new();
     let mut found = Vec::new();
     for (name, topic) in backup.catalog.topics.iter().filter(|(_, topic)| topic.superseded.is_none()) {
         for (number, offsets) in (0..).zip(last.offsets.get(name).into_iter().flatten()) {

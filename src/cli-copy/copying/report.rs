@@ -2,6 +2,7 @@
 
 use std::io;
 
+use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_copier::{Report, Selection};
@@ -24,7 +25,7 @@ pub fn exit_of(report: &Report, is_following: bool) -> Exit {
 /// Prints one row for each topic. Errors, gaps and skipped items were printed when they were found.
 pub fn print_report(report: &Report, json: bool, output: &mut Output) -> io::Result<()> {
     if json {
-        return output.json(report);
+        return output.json(&WithTraffic::of(report));
     }
     let mut table = Table::new(["TOPIC", ">PARTITIONS", ">COPIED", ">LAG", ">BEHIND", "STATE"]);
     for topic in report.partitions.chunk_by(|one, other| one.topic == other.topic) {

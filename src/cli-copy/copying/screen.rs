@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar};
+use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::format_partitions;
 use klamm_copier::{Event, Notice, Observer, PartitionEvent, Report, SkippedItem, Status};
@@ -158,7 +159,8 @@ impl Observer for Screen<'_> {
         if !self.json {
             return Ok(());
         }
-        self.lines.suspend(|| self.output.json(report).and_then(|()| self.output.flush_all()))
+        self.lines
+            .suspend(|| self.output.json(&WithTraffic::of(report)).and_then(|()| self.output.flush_all()))
     }
 
     fn status(&mut self, status: &Status<'_>) -> Option<Duration> {

@@ -76,7 +76,8 @@ impl Clusters {
         let Some(from) = &self.from else { return Ok(None) };
         // A host may have the name of some directory.
         let path = Path::new(from);
-        if path.is_dir() && (from.contains('/') || path.join("meta.properties").exists()) {
+        let is_dir = path.is_dir() && (from.contains('/') || path.join("meta.properties").exists());
+        if is_dir || klamm_bucket::is_bucket(path) {
             return Err(usage(format!(
                 "'--from' takes a running cluster, but {from} is a directory; 'klamm restore' copies a backup or a \
                  log directory into a cluster"

@@ -1,6 +1,7 @@
 //! `klamm restore`: writes the topics of a backup into a cluster.
 
 pub mod contents;
+mod download;
 mod execution;
 mod plan;
 mod readiness;
@@ -27,6 +28,8 @@ const WORKER_THREADS: usize = 2;
 /// Into klamm, every record keeps its offset. Into other Kafka clusters, the committed records are produced again and
 /// the offsets of groups are translated. A restore that was interrupted continues when it is run again, and a later one
 /// tops up topics that nobody has written to. Without --execute, only the plan is shown.
+///
+/// With -d, a backup in a bucket is copied into a new local directory, which 'klamm serve' can serve.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the backup is damaged.
@@ -34,9 +37,10 @@ Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 
 Examples:
   klamm restore /backup/prod -b new1:9092
   klamm restore /backup/prod -b new1:9092 --execute
-  klamm restore /backup/prod -b prod1:9092 orders --until 2026-03-01T09:30Z --as orders-before --execute")]
+  klamm restore /backup/prod -b prod1:9092 orders --until 2026-03-01T09:30Z --as orders-before --execute
+  klamm restore s3://backups/prod -d data --execute")]
 pub struct Args {
-    /// A backup, or any other log directory; it is only read
+    /// A backup, or any other log directory, also in a bucket; it is only read
     #[arg(value_name = "DIR")]
     directory: PathBuf,
 
@@ -121,6 +125,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let is_one_topic = matches!(args.selection.topics.as_slice(), [only] if !only.contains('*'));
     if args.name.is_some() && !is_one_topic {
         return Err(usage("'--as' renames one topic: give exactly one TOPIC, without '*'"));
+    }
+    if let Some(dir) = args.connection.dir.as_ref().filter(|_| klamm_bucket::is_bucket(&args.directory)) {
+        return download::run(args, dir, output);
     }
     match block_on(WORKER_THREADS, restore(args, output)) {
         Err(error) if contents::is_damage(&error) => {

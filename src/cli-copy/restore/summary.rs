@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::output::{Output, Table};
 use klamm_types::{ByteSize, plural};
 use serde_json::{Value, json};
@@ -45,7 +46,7 @@ pub(super) fn print(
     output: &mut Output,
 ) -> std::io::Result<()> {
     if json {
-        output.json(&json_of(plan, outcome))?;
+        output.json(&WithTraffic::of(&json_of(plan, outcome)))?;
     } else {
         output.table(&table_of(plan, outcome))?;
     }

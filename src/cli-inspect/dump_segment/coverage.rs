@@ -139,7 +139,7 @@ impl Coverage {
     fn log_in(&self, path: &Path) -> LogReader {
         let path = path.join(".");
         let in_log_directory = || {
-            let named = PartitionDir::parse(&std::path::absolute(&path).ok()?)
+            let named = PartitionDir::parse(&klamm_bucket::absolute(&path).ok()?)
                 .filter(|it| it.kind == DirKind::Current)?;
             let parent = named.path.parent()?;
             let open = || DirectoryReader::open(Arc::clone(&self.disk), parent).ok();
@@ -193,7 +193,8 @@ impl Coverage {
         let mut findings = Vec::new();
         for (path, dir) in &self.dirs {
             findings.extend(Directory::read(&self.disk, path).iter().flat_map(Directory::missing_partitions));
-            let named = std::path::absolute(path.join(".")).ok().and_then(|path| PartitionDir::parse(&path));
+            let named =
+                klamm_bucket::absolute(&path.join(".")).ok().and_then(|path| PartitionDir::parse(&path));
             let directory = named.as_ref().and_then(|named| named.path.parent()).and_then(|parent| {
                 directories
                     .entry(parent.to_owned())

@@ -26,6 +26,7 @@ mod transactions;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_bucket::ReadDisk;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::internal_topics::{GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS};
 use klamm_cli_base::output::Output;
@@ -33,7 +34,7 @@ use klamm_cli_base::render::Conditions;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
 use klamm_client::ClientConfig;
-use klamm_storage::{Disk, RealDisk};
+use klamm_storage::Disk;
 use klamm_types::{Clock, SystemClock};
 
 use crate::dump_segment::decode::{DecoderClass, RecordDecoder};
@@ -278,7 +279,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let url = args.registry.named().filter(|_| !args.decoding.no_schemas);
     let registry = url.map(|_| args.registry.registry(&ClientConfig::default())).transpose()?;
     let mut dump = Dump::new(
-        RealDisk::new(),
+        ReadDisk::new(),
         &args.kafka,
         OutputOptions { json: args.json, raw: args.raw },
         range,

@@ -6,13 +6,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use klamm_bucket::ReadDisk;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_log_reader::inspect::{LogWalk, RawBatch, Step};
 use klamm_log_reader::verify::RegularFiles;
 use klamm_record::{BatchError, BatchRef, Codec, LegacyMessage, MAGIC, NO_TIMESTAMP};
 use klamm_storage::DamageKind;
-use klamm_storage::disk::{Disk, RealDisk};
+use klamm_storage::disk::Disk;
 use klamm_types::{ByteSize, Offset};
 use serde_json::json;
 
@@ -109,7 +110,7 @@ impl Segment {
 
 /// Prints a row for each log in `paths`.
 pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow::Result<Exit> {
-    let disk: Arc<dyn Disk> = RegularFiles::on(RealDisk::new());
+    let disk: Arc<dyn Disk> = RegularFiles::on(ReadDisk::new());
     let Discovered { targets: mut logs, dirs, mut has_failed, .. } =
         Discovered::at(&*disk, paths, true, output);
     logs.retain(|target| target.content.holds_batches());

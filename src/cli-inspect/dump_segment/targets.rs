@@ -112,7 +112,7 @@ impl Discovered {
 }
 
 fn partition_of(dir: &Path) -> Option<TopicPartition> {
-    TopicPartition::from_dir_name(std::path::absolute(dir).ok()?.file_name()?.to_str()?)
+    TopicPartition::from_dir_name(klamm_bucket::absolute(dir).ok()?.file_name()?.to_str()?)
 }
 
 /// Identifies a file or pipe that was given explicitly.
@@ -122,7 +122,7 @@ fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
     let failed = |error: io::Error| format!("{shown}: {error}");
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let by_name = Content::of(&name);
-    let partition = std::path::absolute(path).ok().and_then(|path| partition_of(path.parent()?));
+    let partition = klamm_bucket::absolute(path).ok().and_then(|path| partition_of(path.parent()?));
     let partition = partition.filter(|_| !is_stdin);
     let is_stream = is_stdin || disk.is_special(path).map_err(failed)?;
     if !is_stream && let Some(content) = by_name.filter(|content| content.holds_batches()) {

@@ -169,6 +169,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let threads = args.threads.unwrap_or(cores);
     let shown = report::ReportOptions { json: args.json, quiet: args.quiet };
     if args.repair {
+        paths.iter().try_for_each(|path| klamm_cli_base::buckets::require_local(path))?;
         let real: Arc<dyn Disk> = RealDisk::new();
         return repair::run(&real, &paths, threads, shown, output);
     }
@@ -210,7 +211,8 @@ fn compare_with(args: &Args, other: &Path, output: &mut Output) -> anyhow::Resul
         ..to_cluster("", &args.properties)
     };
     let properties = ClientProperties::of_second_cluster("--against-config", args.against_config.as_deref())?;
-    let names_cluster = |text: &&str| text.starts_with('@') || text.contains(':');
+    let names_cluster =
+        |text: &&str| text.starts_with('@') || (text.contains(':') && !klamm_bucket::is_bucket(other));
     let other = match other.to_str().filter(names_cluster).filter(|_| !other.is_dir()) {
         Some(servers) => to_cluster(servers, &properties),
         None => Connection { bootstrap: None, dir: Some(other.to_owned()), ..to_cluster("", &properties) },

@@ -6,14 +6,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_bucket::{ReadDisk, is_bucket};
 use klamm_cli_base::output::Output;
 use klamm_log_reader::inspect::Content;
 use klamm_log_reader::verify::{
     Counts, DirectoryListing, Finding, Findings, KnownMetadata, LogCheck, LogOutcome, Node, Plan,
-    RegularFiles, Remedy, Severity, is_log_directory, partition_dir_of,
+    RegularFiles, Remedy, Severity, is_log_directory,
 };
 use klamm_log_reader::{State, state_of};
-use klamm_storage::{Disk, PartitionDir, RealDisk};
+use klamm_storage::disk::read_small;
+use klamm_storage::{Disk, PartitionDir};
 
 use crate::verify::{metadata, workers};
 
@@ -35,11 +37,10 @@ pub(super) enum Target {
 
 impl Target {
     pub(super) fn of(disk: &dyn Disk, path: &Path) -> io::Result<Self> {
-        let path = std::path::absolute(path)?;
+        let path = klamm_bucket::absolute(path)?;
         if disk.list(&path).is_err() {
             disk.stat(&path)?.ok_or(io::ErrorKind::NotFound)?;
-            let dir =
-                partition_dir_of(&path).or_else(|| path.parent().map(Path::to_owned)).unwrap_or_default();
+            let dir = path.parent().map(Path::to_owned).unwrap_or_default();
             return Ok(Self::File { dir, file: path });
         }
         let holds_batches = || -> io::Result<bool> {
@@ -187,7 +188,7 @@ pub struct Pass {
 
 impl Pass {
     pub fn new(threads: usize) -> Self {
-        Self::on(RegularFiles::on(RealDisk::new()), threads)
+        Self::on(RegularFiles::on(ReadDisk::new()), threads)
     }
 
     /// A pass on `disk`. Locks held through that disk count as the caller's own.
@@ -282,6 +283,20 @@ impl Pass {
         Ok(state == State::Running || state_of(&*self.disk, directory)? != state)
     }
 
+    /// A bucket has checksums of all files, also of those that nothing here interprets.
+    fn read_other_files(&mut self, dir: &Path) {
+        for entry in self.disk.list(dir).unwrap_or_default() {
+            let path = dir.join(&entry.name);
+            if entry.is_dir {
+                self.read_other_files(&path);
+            } else if !entry.name.ends_with(".log")
+                && let Err(error) = read_small(&*self.disk, &path)
+            {
+                self.failed.push(format!("{}: {error}", path.display()));
+            }
+        }
+    }
+
     /// Checks a target, or only its logs in `dirs`.
     fn read(
         &mut self,
@@ -306,6 +321,9 @@ impl Pass {
             outcome.mark_skipped_repairs(&mut findings);
             checked.add_findings(findings);
             checked.outcomes.push(outcome);
+        }
+        if matches!(target, Target::Directory(path) | Target::Partition(path) if is_bucket(path)) {
+            self.read_other_files(target.path());
         }
         checked.files += plan.own_files();
         checked.is_whole = plan.is_whole && dirs.is_none();

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use klamm_bucket::{ReadDisk, exists, is_bucket};
 use klamm_log_reader::verify::is_log_directory;
-use klamm_storage::{DirKind, Disk, PartitionDir, RealDisk};
+use klamm_storage::{DirKind, Disk, PartitionDir};
 
 fn directory_of_environment() -> Option<PathBuf> {
     std::env::var_os("KLAMM_DIR").filter(|dir| !dir.is_empty()).map(PathBuf::from)
@@ -13,14 +14,17 @@ fn directory_of_environment() -> Option<PathBuf> {
 /// partition directory, a file, or a topic, which expands to all its partitions. A path that exists as given takes
 /// precedence over `KLAMM_DIR`, but not over `-d`.
 pub(crate) fn resolve(flagged: &[PathBuf], names: &[PathBuf]) -> Vec<PathBuf> {
-    let disk = RealDisk::new();
+    let disk = ReadDisk::new();
     let directories = match flagged {
         [] => Vec::from_iter(directory_of_environment()),
         _ => flagged.to_vec(),
     };
     let mut paths = Vec::new();
     for name in names {
-        let is_own = name.is_absolute() || name.as_os_str() == "-" || (flagged.is_empty() && name.exists());
+        let is_own = name.is_absolute()
+            || is_bucket(name)
+            || name.as_os_str() == "-"
+            || (flagged.is_empty() && name.exists());
         let inside = directories.iter().filter(|_| !is_own).flat_map(|dir| in_directory(&*disk, dir, name));
         let inside: Vec<PathBuf> = inside.collect();
         match flagged.first() {
@@ -41,7 +45,7 @@ pub(crate) fn resolve(flagged: &[PathBuf], names: &[PathBuf]) -> Vec<PathBuf> {
 
 fn in_directory(disk: &dyn Disk, directory: &Path, name: &Path) -> Vec<PathBuf> {
     let path = directory.join(name);
-    if path.exists() {
+    if exists(&path) {
         return vec![path];
     }
     let entries = disk.list(directory).unwrap_or_default();

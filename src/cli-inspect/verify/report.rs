@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use klamm_bucket::is_bucket;
+use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_log_reader::verify::{Finding, RepairAction, Severity};
@@ -47,13 +49,15 @@ pub(super) fn conclude(
     ]);
     for one in checked {
         if shown.json {
-            output.json(&summary(one))?;
+            output.json(&WithTraffic::of(&summary(one)))?;
         } else {
             table.row(row(one));
         }
     }
     output.table(&table)?;
-    for what in &pass.failed {
+    // A store that is away is one cause, however many logs it has, and is reported at the end.
+    let is_away = klamm_bucket::failure().is_some_and(|(_, error)| !error.is_damage());
+    for what in pass.failed.iter().filter(|what| !(is_away && is_bucket(Path::new(what)))) {
         output.error(what);
     }
     for one in checked.iter().filter(|one| one.lacks_metadata()) {

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use klamm_bucket::{exists, is_bucket};
 use klamm_cli_base::args::Target;
 use klamm_cli_base::directory::{Directory, is_log_path};
 use klamm_cli_base::exit::usage;
@@ -25,6 +26,7 @@ pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Optio
         Some(dir) if dir.is_file() || is_log_path(dir) => (vec![dir.clone()], only_topic(&args.topics)?),
         _ => (paths(args, dir.as_deref())?, None),
     };
+    paths.iter().chain(&dir).filter(|_| args.skip_damaged).for_each(|path| klamm_bucket::skip_damage(path));
     let Some(first) = paths.first() else {
         if dir.is_none() && may_name_paths(args) {
             for name in args.topics.iter().filter(|name| is_log_path(Path::new(name))) {
@@ -103,10 +105,13 @@ fn may_name_paths(args: &Args) -> bool {
 /// A valid topic name stays a topic if the target may have it: in a cluster, unless it is `-` or the name that Kafka
 /// gives a segment, and in the directory `dir` if that has the topic.
 fn path(name: &str, args: &Args, dir: Option<&Path>) -> Option<PathBuf> {
+    if is_bucket(Path::new(name)) {
+        return Some(name.into());
+    }
     let inside = dir.map(|dir| dir.join(name));
     let candidates = || inside.clone().into_iter().chain([PathBuf::from(name)]);
     if TopicName::new(name).is_err() {
-        return candidates().find(|path| !name.is_empty() && path.exists());
+        return candidates().find(|path| !name.is_empty() && exists(path));
     }
     let may_be_in_cluster = dir.is_none() && name != "-" && parse_file_name(name).is_none();
     if may_be_in_cluster || !may_name_paths(args) {

@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_bucket::ReadDisk;
 use klamm_cli_base::directory::has_segments;
 use klamm_client::{Cluster, Topics};
 use klamm_log_reader::DirectoryReader;
 use klamm_protocol::ErrorCode;
-use klamm_storage::{DirKind, METADATA_TOPIC, RealDisk};
+use klamm_storage::{DirKind, METADATA_TOPIC};
 use klamm_types::{Clock, TopicName, TopicPartition, Uuid, task};
 use regex::Regex;
 use tokio::sync::{Notify, watch};
@@ -147,7 +148,7 @@ async fn in_directory(
     let mut watch = Watch::new(Arc::clone(&clock));
     watch.add_log_dir(&path);
     while !sender.is_closed() {
-        let dirs = DirectoryReader::open(RealDisk::new(), &path).and_then(|reader| reader.dirs());
+        let dirs = DirectoryReader::open(ReadDisk::new(), &path).and_then(|reader| reader.dirs());
         let mut listing = Listing::new();
         for dir in dirs.unwrap_or_default() {
             if dir.kind == DirKind::Current

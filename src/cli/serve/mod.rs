@@ -27,6 +27,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use environment::EnvironmentArgs;
 use klamm_cli_base::args::parse_property;
+use klamm_cli_base::buckets::require_local;
 use klamm_cli_base::exit::{Exit, Signals, bad_file, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
@@ -176,6 +177,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         environment::add_to(&mut layers, &mut topics)?;
     }
     references::resolve(&mut layers)?.iter().for_each(|warning| tracing::warn!("{warning}"));
+    layers.dirs.iter().try_for_each(|dir| require_local(dir))?;
     metadata_dir::reconcile(&mut layers);
     let tls = tls.map(|directory| bootstrap_certificates(directory.as_deref(), &layers)).transpose()?;
     layers.tls = tls.as_ref().map(|own| own.certificates().clone());

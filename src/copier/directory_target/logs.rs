@@ -210,6 +210,17 @@ impl Logs {
         Ok(())
     }
 
+    /// Leaves the files as [`Logs::close`] does, and the logs open.
+    pub(super) fn close_and_reopen(&mut self, now_ms: i64) -> Result<(), CopyError> {
+        self.sync(now_ms)?;
+        let modified = self.slots.iter().filter(|(_, slot)| slot.log.is_modified());
+        for partition in Vec::from_iter(modified.map(|(partition, _)| partition.clone())) {
+            let (point, complete_ms) = self.take(&partition)?;
+            self.reopen(&point, complete_ms, now_ms)?;
+        }
+        Ok(self.write_checkpoints(Vec::new())?)
+    }
+
     pub(super) fn close(&mut self, now_ms: i64) -> Result<(), CopyError> {
         self.sync(now_ms)?;
         in_parallel(self.slots.values_mut().collect(), self.sync_threads, |slot| slot.log.close_clean())?;

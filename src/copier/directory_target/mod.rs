@@ -7,6 +7,8 @@
 //! 2. Records are synced before the checkpoints, and before the group offsets that point to them.
 //! 3. The list of a run comes last.
 //! 4. Renames that belong together are listed in the marker first, and whoever opens the directory completes them.
+//!
+//! A bucket gets the directory only as a clean shutdown would leave it, so that no later run has to download a log to recover it.
 
 mod append;
 mod coordinator_logs;
@@ -28,14 +30,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_bucket::BucketDirectory;
 use klamm_storage::{Disk, disk_full_hint};
 use klamm_types::{Boxed, TopicName, TopicPartition};
 use store::Store;
 
 use crate::{
-    Checkpoint, CopyError, Cut, Description, Gap, Notice, PartitionError, Position, Prepared, Run, Selection,
-    SkippedItem, Target,
+    Checkpoint, Context as _, CopyError, Cut, Description, Gap, Notice, PartitionError, Position, Prepared,
+    Run, Selection, SkippedItem, Target,
 };
+
+/// What a backup into a bucket collects on the local disk before it uploads.
+const STAGED_BYTES_MAX: u64 = 128 << 20;
 
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -68,6 +74,8 @@ impl Default for Settings {
 
 pub struct DirectoryTarget {
     disk: Arc<dyn Disk>,
+    /// The same as `disk`, if that is a bucket.
+    bucket: Option<Arc<BucketDirectory>>,
     path: PathBuf,
     settings: Settings,
     /// Opened by the first description, so that nothing is created for a source that cannot be reached.
@@ -87,16 +95,51 @@ impl DirectoryTarget {
     ) -> Result<Self, CopyError> {
         opening::check(&disk, path)?;
         let on_notice = Box::new(on_notice);
-        Ok(Self { disk, path: path.to_owned(), settings, store: None, failure: None, on_notice })
+        Ok(Self {
+            disk,
+            bucket: None,
+            path: path.to_owned(),
+            settings,
+            store: None,
+            failure: None,
+            on_notice,
+        })
+    }
+
+    /// Like [`Self::new`].
+    pub fn in_bucket(
+        bucket: Arc<BucketDirectory>,
+        settings: Settings,
+        on_notice: impl Fn(Notice) + Send + 'static,
+    ) -> Result<Self, CopyError> {
+        let settings = Settings { sync_threads: 1, ..settings };
+        let target = Self::new(bucket.clone(), bucket.path(), settings, on_notice)?;
+        Ok(Self { bucket: Some(bucket), ..target })
     }
 
     /// Closes the logs and marks the directory clean. Returns the gaps that an earlier process stored but did not live to
     /// report.
     pub fn close(mut self) -> Result<Vec<Gap>, CopyError> {
-        match self.store {
-            Some(_) => self.with_store(Store::close),
-            None => Ok(Vec::new()),
+        if self.store.is_none() {
+            return Ok(Vec::new());
         }
+        let gaps = self.with_store(Store::close)?;
+        if let Some(bucket) = &self.bucket {
+            bucket.publish(true).cannot("write to", &self.path)?;
+        }
+        Ok(gaps)
+    }
+
+    /// Uploads to the bucket, if there is one and at least `bytes_min` are waiting.
+    fn publish(&mut self, bytes_min: u64) -> Result<(), CopyError> {
+        let Some(bucket) = self.bucket.clone().filter(|bucket| bucket.staged_bytes() >= bytes_min) else {
+            return Ok(());
+        };
+        self.with_store(|store| {
+            store.logs.close_and_reopen(store.now_ms)?;
+            store.directory.mark_clean(-1)?;
+            bucket.publish(false).cannot("write to", bucket.path())
+        })
     }
 
     fn with_store<T>(
@@ -119,8 +162,12 @@ impl DirectoryTarget {
             Some(store) => opening::check_source(&store.marker, &self.path, cluster_id)?,
             None => {
                 let settings = self.settings.clone();
-                self.store =
-                    Some(Store::open(&self.disk, &self.path, settings, cluster_id, description.time_ms)?);
+                let store = Store::open(&self.disk, &self.path, settings, cluster_id, description.time_ms)?;
+                // Only now, so that the backup of another cluster does not stop the right one.
+                if let Some(bucket) = &self.bucket {
+                    bucket.claim().map_err(std::io::Error::from).cannot("write to", &self.path)?;
+                }
+                self.store = Some(store);
             }
         }
         self.with_store(|store| store.prepare(description))?;
@@ -164,7 +211,8 @@ impl Target for DirectoryTarget {
         &'a mut self,
         runs: &'a [Run],
     ) -> Boxed<'a, Result<Vec<Result<(), PartitionError>>, CopyError>> {
-        Box::pin(ready(self.with_store(|store| store.write(runs))))
+        let written = self.with_store(|store| store.write(runs));
+        Box::pin(ready(written.and_then(|results| self.publish(STAGED_BYTES_MAX).map(|()| results))))
     }
 
     fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>> {
@@ -180,6 +228,7 @@ impl Target for DirectoryTarget {
         &'a mut self,
         checkpoint: &'a Checkpoint,
     ) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>> {
-        Box::pin(ready(self.with_store(|store| store.commit(checkpoint))))
+        let committed = self.with_store(|store| store.commit(checkpoint));
+        Box::pin(ready(committed.and_then(|skipped| self.publish(0).map(|()| skipped))))
     }
 }

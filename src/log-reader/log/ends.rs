@@ -55,6 +55,10 @@ impl SegmentEnd {
 impl LogReader {
     /// The damage visible at segment boundaries, starting at `from`.
     pub fn damage_from(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
+        // In a bucket, each look would be a request.
+        if self.source.has_checksums() {
+            return Ok(Vec::new());
+        }
         let start = self.log_start_offset()?;
         let mut found = Vec::from_iter(if from <= start { self.damage_at_start()? } else { None });
         let from = from.max(start);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use klamm_storage::backup::is_backup_file;
@@ -417,12 +417,4 @@ impl CheckpointCheck<'_> {
         let what = format!("{} is at {what}", self.partition);
         self.findings.push(Finding::damage(self.info.path().join(name), what, Remedy::WriteCheckpoint));
     }
-}
-
-/// The partition directory that contains a file.
-pub fn partition_dir_of(file: &Path) -> Option<PathBuf> {
-    let absolute = std::path::absolute(file).ok()?;
-    let parent = absolute.parent()?;
-    PartitionDir::parse(parent)?;
-    Some(parent.to_owned())
 }

@@ -33,7 +33,7 @@ mod transactions;
 mod unit;
 
 pub use cross_check::{DirectoryListing, Node};
-pub use directory::{Plan, is_log_directory, partition_dir_of};
+pub use directory::{Plan, is_log_directory};
 pub use finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
 pub use info::{
     DirectoryInfo, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, compaction_state,

@@ -12,7 +12,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1;
 use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, LOCATION, TRANSFER_ENCODING, USER_AGENT};
-use hyper::{Request, Response};
+use hyper::{HeaderMap, Request, Response};
 use hyper_util::rt::TokioIo;
 use klamm_types::{Clock, print_duration};
 use thiserror::Error;
@@ -24,6 +24,8 @@ use crate::tls::TlsClient;
 
 /// Covers everything from connecting to the end of the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How much memory a `Content-Length` may reserve before its bytes arrive.
+const RESERVED_BYTES_MAX: usize = 8 << 20;
 
 #[derive(Debug, Clone, Copy)]
 pub struct HttpRequest<'a> {
@@ -63,8 +65,8 @@ pub enum HttpError {
     TooLong(usize),
     #[error("the response ended too early")]
     Truncated,
-    #[error("the request timed out after {}", print_duration(TIMEOUT))]
-    TimedOut,
+    #[error("the request timed out after {}", print_duration(*.0))]
+    TimedOut(Duration),
 }
 
 impl From<hyper::Error> for HttpError {
@@ -109,7 +111,7 @@ impl Url {
         let request = self.build(request)?;
         tokio::select! {
             response = async { exchange(self.connect(tls).await?, request, bytes_max).await } => response,
-            () = clock.wait(TIMEOUT) => Err(HttpError::TimedOut),
+            () = clock.wait(TIMEOUT) => Err(HttpError::TimedOut(TIMEOUT)),
         }
     }
 
@@ -154,18 +156,24 @@ async fn exchange(
 }
 
 async fn read(response: Response<Incoming>, bytes_max: usize) -> Result<HttpResponse, HttpError> {
-    let (head, mut incoming) = response.into_parts();
+    let (head, incoming) = response.into_parts();
     let location = head.headers.get(LOCATION).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let mut response =
-        HttpResponse { status: head.status.as_u16(), location: location.to_owned(), body: Vec::new() };
-    if head.status.is_redirection() {
-        return Ok(response);
-    }
-    if incoming.size_hint().lower() > bytes_max as u64 {
+    let is_redirect = head.status.is_redirection();
+    let body = if is_redirect { Vec::new() } else { read_body(&head.headers, incoming, bytes_max).await? };
+    Ok(HttpResponse { status: head.status.as_u16(), location: location.to_owned(), body })
+}
+
+pub(super) async fn read_body(
+    headers: &HeaderMap,
+    mut incoming: Incoming,
+    bytes_max: usize,
+) -> Result<Vec<u8>, HttpError> {
+    let announced = incoming.size_hint().lower();
+    if announced > bytes_max as u64 {
         return Err(HttpError::TooLong(bytes_max));
     }
-    let ends_at_close =
-        !head.headers.contains_key(CONTENT_LENGTH) && !head.headers.contains_key(TRANSFER_ENCODING);
+    let ends_at_close = !headers.contains_key(CONTENT_LENGTH) && !headers.contains_key(TRANSFER_ENCODING);
+    let mut body = Vec::with_capacity(RESERVED_BYTES_MAX.min(announced as usize));
     while let Some(frame) = incoming.frame().await {
         let data = match frame.map_err(HttpError::from) {
             Ok(frame) => frame.into_data().unwrap_or_default(),
@@ -173,12 +181,12 @@ async fn read(response: Response<Incoming>, bytes_max: usize) -> Result<HttpResp
             Err(HttpError::Truncated) if ends_at_close => break,
             Err(error) => return Err(error),
         };
-        if response.body.len() + data.len() > bytes_max {
+        if body.len() + data.len() > bytes_max {
             return Err(HttpError::TooLong(bytes_max));
         }
-        response.body.extend_from_slice(&data);
+        body.extend_from_slice(&data);
     }
-    Ok(response)
+    Ok(body)
 }
 
 #[cfg(test)]

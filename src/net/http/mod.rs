@@ -1,11 +1,13 @@
-//! HTTP/1.1 on hyper: a client for identity providers and schema registries, and the server behind the metrics pages and the
-//! schema registry.
+//! HTTP/1.1 on hyper: clients for identity providers, schema registries and buckets, and the server behind the metrics pages
+//! and the schema registry.
 
 mod body;
 mod client;
 pub mod pages;
+mod pool;
 pub mod server;
 mod url;
 
 pub use client::{HttpError, HttpRequest, HttpResponse};
+pub use pool::HttpPool;
 pub use url::Url;

@@ -126,6 +126,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn is_special(&self, _path: &Path) -> io::Result<bool> {
         Ok(false)
     }
+    /// Whether the files in `dir` are listed with checksums that every read checks. No segment can then be missing,
+    /// truncated or replaced unnoticed.
+    fn has_checksums(&self, _dir: &Path) -> bool {
+        false
+    }
     fn space(&self, dir: &Path) -> io::Result<DiskSpace>;
     /// Whether `bytes` of records may be written. Some space is reserved for the node's own files.
     fn has_space(&self, _bytes: u64) -> bool {

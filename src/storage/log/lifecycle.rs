@@ -232,6 +232,11 @@ impl Log {
         Ok(())
     }
 
+    /// Whether it has been created or written since it was opened.
+    pub fn is_modified(&self) -> bool {
+        self.is_modified
+    }
+
     /// Prepares a clean shutdown, so that the next startup checks only the last batch: adds the final index entries,
     /// trims the files, writes a producer snapshot, and syncs. The log must not be written afterward. After an error,
     /// the log directory must not be marked clean.

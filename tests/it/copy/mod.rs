@@ -1,6 +1,7 @@
 //! Backups, restores and mirrors.
 
 mod backup;
+mod buckets;
 mod mirror;
 mod mirror_topics;
 mod restore;

@@ -154,11 +154,22 @@ fn no_record_is_lost_or_hidden_in_a_long_run() {
 
 #[test]
 fn copies_have_what_the_source_had_in_a_sample_of_histories() {
-    run_sample::<copies::Plan>(copies::run);
+    run_sample::<copies::Plan<false>>(copies::run);
 }
 
 #[test]
 #[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
 fn copies_have_what_the_source_had_in_a_long_run() {
-    run_long::<copies::Plan>(copies::run);
+    run_long::<copies::Plan<false>>(copies::run);
+}
+
+#[test]
+fn copies_in_a_bucket_have_what_the_source_had_in_a_sample_of_histories() {
+    run_sample::<copies::Plan<true>>(copies::run);
+}
+
+#[test]
+#[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
+fn copies_in_a_bucket_have_what_the_source_had_in_a_long_run() {
+    run_long::<copies::Plan<true>>(copies::run);
 }

@@ -1,6 +1,7 @@
 //! What the tests of several areas share: running commands and brokers, and waiting.
 
 pub mod allocation;
+pub mod bucket;
 pub mod every_message;
 pub mod in_process;
 pub mod nodes;

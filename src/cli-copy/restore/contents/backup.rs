@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
+use klamm_bucket::ReadDisk;
 use klamm_cli_base::directory::Directory;
 use klamm_copier::directory_source::{Piece, StoredLog, StoredTopic};
 use klamm_copier::losses;
@@ -10,7 +11,7 @@ use klamm_copier::{Gap, Group, GroupKind, GroupOffset, Topic};
 use klamm_log_reader::backup::{self as lists, Backup, Catalog, Run};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
-use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk, StorageError};
+use klamm_storage::{Damage, DamageKind, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::{Choice, Contents, groups_by_topic};
@@ -34,7 +35,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     let chosen = choice.run.map(|number| kept_run(backup, number)).transpose()?;
     let run = chosen.as_ref().unwrap_or(&last_run);
     let catalog = chosen.as_ref().map_or(&backup.catalog, |run| &run.catalog);
-    let files = DirectoryReader::open(RealDisk::new(), directory.path())?;
+    let files = DirectoryReader::open(ReadDisk::new(), directory.path())?;
     let starts = files.checkpoint(LOG_START_OFFSET_FILE)?;
     let reader = Reader { directory, backup, choice, catalog, run, starts, groups: groups_of(run) };
     let is_note = |item: &String| ["user ", "users "].iter().any(|noun| item.starts_with(noun));
@@ -272,7 +273,7 @@ impl Reader<'_> {
     }
 
     fn losses(&self, stored: &StoredTopic) -> anyhow::Result<Vec<String>> {
-        let disk = RealDisk::new();
+        let disk = ReadDisk::new();
         let mut found = Vec::new();
         for (partition, log) in stored.partitions() {
             for (reader, offsets) in log.parts() {

@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::bail;
+use klamm_bucket::ReadDisk;
 use klamm_cli_base::directory::Directory;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Selection};
 use klamm_log_reader::backup::Backup;
+use klamm_storage::StorageError;
 use klamm_storage::backup::Stage;
-use klamm_storage::{RealDisk, StorageError};
 use klamm_types::{TopicName, Uuid, plural};
 
 /// Which part of the directory is restored.
@@ -59,7 +60,7 @@ pub struct Contents {
 
 pub fn open(dir: &Path, choice: Choice<'_>) -> anyhow::Result<Contents> {
     let directory = Directory::open(dir)?;
-    let mut contents = match (Backup::open(RealDisk::new(), dir)?, choice.run) {
+    let mut contents = match (Backup::open(ReadDisk::new(), dir)?, choice.run) {
         // The lists of a backup do not cover what a broker has written to it since.
         (Some(backup), run) if run.is_some() || backup.marker.stage == Stage::Backup => {
             backup::read(&directory, &backup, choice)?

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, anyhow};
+use klamm_bucket::ReadDisk;
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::groups::stored::{StoredGroup, StoredGroups};
 use klamm_cli_base::topic_defaults::broker_config;
@@ -13,7 +14,6 @@ use klamm_copier::{Group, GroupKind, GroupOffset, Quota, Topic, acl_of, kafka_de
 use klamm_log_reader::DirectoryReader;
 use klamm_log_reader::backup::Backup;
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image};
-use klamm_storage::RealDisk;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use super::{Choice, Contents, groups_by_topic};
@@ -30,7 +30,7 @@ pub(super) fn read(
     let (groups, idle_groups) =
         groups_of(&stored).into_iter().partition::<Vec<_>, _>(|group| !group.offsets.is_empty());
     let mut groups = groups_by_topic(groups);
-    let meta = DirectoryReader::open(RealDisk::new(), directory.path())?.meta_properties()?;
+    let meta = DirectoryReader::open(ReadDisk::new(), directory.path())?.meta_properties()?;
     let mut contents =
         Contents { cluster_id: meta.and_then(|meta| meta.cluster_id), idle_groups, ..Contents::default() };
     match directory.image() {
@@ -39,7 +39,7 @@ pub(super) fn read(
             "the directory has no metadata log, so it has no settings, ACLs or quotas, and may lack partitions".to_owned(),
         ),
     }
-    if backup.is_some() && !klamm_storage::backup::is_complete(&*RealDisk::new(), directory.path()) {
+    if backup.is_some() && !klamm_storage::backup::is_complete(&*ReadDisk::new(), directory.path()) {
         let defect =
             "the directory was a backup whose last run did not finish, so it may lack records and groups";
         contents.defects.push(defect.to_owned());

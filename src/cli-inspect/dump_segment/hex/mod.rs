@@ -9,10 +9,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
+use klamm_bucket::ReadDisk;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_log_reader::verify::RegularFiles;
-use klamm_storage::{Disk, RealDisk};
+use klamm_storage::Disk;
 pub(super) use select::Requested;
 
 use crate::dump_segment::range::Bound;
@@ -24,7 +25,7 @@ pub(super) fn run(
     json: bool,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let disk: Arc<dyn Disk> = RegularFiles::on(RealDisk::new());
+    let disk: Arc<dyn Disk> = RegularFiles::on(ReadDisk::new());
     let mut found = Discovered::at(&*disk, paths, true, output);
     found.keep_logs(output);
     if found.has_failed {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use klamm_bucket::ReadDisk;
 use klamm_client::mirror::{MirrorState, Mirrors};
-use klamm_storage::RealDisk;
 use klamm_storage::backup::Marker;
 use klamm_types::TopicName;
 
@@ -87,7 +87,7 @@ fn cluster_id(side: &Side) -> anyhow::Result<Option<String>> {
     Ok(match &side.store {
         Store::Cluster(cluster) => cluster.latest().cluster_id.as_ref().map(ToString::to_string),
         Store::Directory(directory) => {
-            Marker::read(&*RealDisk::new(), directory.path())?.map(|marker| marker.source_cluster_id)
+            Marker::read(&*ReadDisk::new(), directory.path())?.map(|marker| marker.source_cluster_id)
         }
     })
 }

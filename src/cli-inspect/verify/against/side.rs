@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use klamm_bucket::{ReadDisk, canonicalize};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::in_one_line;
@@ -16,7 +17,6 @@ use klamm_copier::cluster_source::hidden_topics;
 use klamm_log_reader::CleanupPolicy;
 use klamm_log_reader::backup::Backup;
 use klamm_protocol::ErrorCode;
-use klamm_storage::RealDisk;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use crate::verify::compacted::compacted;
@@ -74,10 +74,9 @@ impl Side {
                 };
                 one.cluster_id == other.cluster_id && addresses(&one) == addresses(&other)
             }
-            (Store::Directory(one), Store::Directory(other)) => one
-                .path()
-                .canonicalize()
-                .is_ok_and(|one| other.path().canonicalize().is_ok_and(|it| it == one)),
+            (Store::Directory(one), Store::Directory(other)) => {
+                canonicalize(one.path()).is_ok_and(|one| canonicalize(other.path()).is_ok_and(|it| it == one))
+            }
             _ => false,
         }
     }
@@ -154,7 +153,7 @@ async fn topics_of_cluster(
 
 fn topics_of_directory(directory: &Directory) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
     let mut topics = BTreeMap::new();
-    let backup = Backup::open(RealDisk::new(), directory.path())?;
+    let backup = Backup::open(ReadDisk::new(), directory.path())?;
     for view in directory.topics()? {
         let listed = backup.as_ref().and_then(|backup| backup.catalog.topics.get(&view.topic));
         let is_superseded = listed.is_some_and(|topic| !topic.is_current());

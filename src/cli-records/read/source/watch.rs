@@ -1,7 +1,7 @@
 //! Waits for changes in a log directory, through inotify.
 //!
 //! Everything is polled as well: a network file system does not report what other machines write, and a user can have
-//! only so many watches.
+//! only so many watches. A bucket is only polled.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ffi::OsStr;
@@ -107,6 +107,7 @@ impl Watch {
 
     /// Renews the watches too, since a directory may have been replaced unnoticed.
     fn poll(&mut self) -> Changes {
+        klamm_bucket::refresh();
         self.polled_at = self.clock.elapsed();
         self.is_complete = self.inotify.is_some();
         let all: Vec<PathBuf> = self.log_dirs.union(&self.partitions).cloned().collect();
@@ -115,7 +116,7 @@ impl Watch {
     }
 
     fn install(&mut self, path: &Path) {
-        let Some(inotify) = &self.inotify else { return };
+        let Some(inotify) = self.inotify.as_ref().filter(|_| !klamm_bucket::is_bucket(path)) else { return };
         let is_partition = self.partitions.contains(path);
         match inotify::add_watch(inotify, path, if is_partition { NAMES | WatchFlags::MODIFY } else { NAMES })
         {

@@ -48,7 +48,14 @@ pub enum Step {
         count: usize,
     },
     DeleteGroup,
-    Backup,
+    /// Later backups go into a bucket whose store fails at random. Only before the first backup.
+    UseBucket {
+        seed: u64,
+    },
+    /// Into a bucket, a first attempt is cut off after this many writes.
+    Backup {
+        cut_after: Option<usize>,
+    },
     Restore {
         produces: bool,
     },
@@ -61,7 +68,7 @@ pub enum Step {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Plan {
+pub struct Plan<const HAS_BUCKET: bool> {
     /// Histories with one kind of copy reach deeper into it.
     mirrors: bool,
     steps: usize,
@@ -95,27 +102,32 @@ fn defaults() -> BoxedStrategy<Step> {
         .boxed()
 }
 
-impl ReferenceStateMachine for Plan {
+impl<const HAS_BUCKET: bool> ReferenceStateMachine for Plan<HAS_BUCKET> {
     type State = Self;
     type Transition = Step;
 
     fn init_state() -> BoxedStrategy<Self> {
-        prop::bool::weighted(0.4).prop_map(|mirrors| Self { mirrors, ..Self::default() }).no_shrink().boxed()
+        let mirrors = prop::bool::weighted(if HAS_BUCKET { 0.0 } else { 0.4 });
+        mirrors.prop_map(|mirrors| Self { mirrors, ..Self::default() }).no_shrink().boxed()
     }
 
     fn transitions(plan: &Self) -> BoxedStrategy<Step> {
         if plan.steps == 0 {
             return defaults();
         }
+        if plan.steps == 1 && HAS_BUCKET {
+            return any::<u64>().prop_map(|seed| Step::UseBucket { seed }).no_shrink().boxed();
+        }
         let key = || select(&KEYS[..]);
         let produce = (topic(), key(), any::<bool>(), any::<bool>()).prop_map(
             |(topic, key, is_old, is_transactional)| Step::Produce { topic, key, is_old, is_transactional },
         );
         let (copy, look) = if plan.mirrors {
-            (Step::Mirror, any::<bool>().prop_map(|writes| Step::FailOver { writes }).boxed())
+            (Just(Step::Mirror).boxed(), any::<bool>().prop_map(|writes| Step::FailOver { writes }).boxed())
         } else {
+            let backup = option::of(0..16_usize).prop_map(|cut_after| Step::Backup { cut_after });
             let restore = any::<bool>().prop_map(|produces| Step::Restore { produces });
-            (Step::Backup, prop_oneof![2 => restore, 1 => Just(Step::ServeCopy)].boxed())
+            (backup.boxed(), prop_oneof![2 => restore, 1 => Just(Step::ServeCopy)].boxed())
         };
         let may_look = plan.is_fresh || (plan.mirrors && plan.is_copied && !plan.is_open);
         let kinds = [
@@ -139,11 +151,7 @@ impl ReferenceStateMachine for Plan {
                 if plan.is_copied && plan.mirrors { 8 } else { 1 },
                 Just(Step::DeleteGroup).boxed(),
             ),
-            (
-                plan.steps > 1 && !plan.is_fresh,
-                if plan.is_open || plan.is_compacted { 16 } else { 4 },
-                Just(copy).boxed(),
-            ),
+            (plan.steps > 1 && !plan.is_fresh, if plan.is_open || plan.is_compacted { 16 } else { 4 }, copy),
             (may_look, if plan.is_outdated || plan.is_open { 2 } else { 8 }, look),
         ];
         let applicable = kinds.into_iter().filter(|(applies, ..)| *applies);
@@ -161,13 +169,13 @@ impl ReferenceStateMachine for Plan {
             Step::Compact => plan.is_compacted = std::mem::take(&mut plan.is_outdated),
             Step::Consume { .. } => plan.has_group = true,
             Step::DeleteGroup => plan.has_group = false,
-            Step::Backup | Step::Mirror => {
+            Step::Backup { .. } | Step::Mirror => {
                 plan.is_copied = true;
                 plan.is_compacted = false;
             }
             _ => {}
         }
-        plan.is_fresh = matches!(step, Step::Backup | Step::Mirror);
+        plan.is_fresh = matches!(step, Step::Backup { .. } | Step::Mirror);
         plan
     }
 }

@@ -12,8 +12,10 @@ use crate::model::shell::{BACKGROUND, Output, Shell};
 use crate::model::state::{Outcome, Settings};
 use crate::model::steps::KEYS;
 use crate::model::world::{SHORT_PERIODS, TIMEOUT, broker_settings};
+use crate::support::bucket::Bucket;
 
 const TABLE_SETTINGS: &str = "--config cleanup.policy=compact --config delete.retention.ms=1 --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+const LINES: &str = r"-e -f '%o,%k,%s\n'";
 const SOURCE: &str = "-b $source_address";
 const TO_STANDBY: &str = "--from $source_address -b $standby_address";
 const FROM_STANDBY: &str = "--from $standby_address -b $source_address";
@@ -32,6 +34,8 @@ pub struct World {
     /// The source at the last backup, and whether any run has reported a gap.
     backed_up: Option<Source>,
     has_gap: bool,
+    /// The store that has the backup, with the seed of its faults.
+    bucket: Option<(Bucket, u64)>,
     has_standby: bool,
     next_number: usize,
 }
@@ -50,6 +54,7 @@ impl World {
             has_open_transaction: false,
             backed_up: None,
             has_gap: false,
+            bucket: None,
             has_standby: false,
             next_number: 0,
         }
@@ -75,7 +80,8 @@ impl World {
             Step::Trim => self.trim(),
             Step::Consume { count } => self.consume(count),
             Step::DeleteGroup => self.delete_group(),
-            Step::Backup => self.back_up(),
+            Step::UseBucket { seed } => self.use_bucket(seed),
+            Step::Backup { cut_after } => self.back_up(cut_after),
             Step::Restore { produces } => self.restore(produces),
             Step::ServeCopy => self.serve_copy(),
             Step::Mirror => self.mirror(),
@@ -106,6 +112,7 @@ impl World {
     }
 
     fn start(&mut self) -> Checked {
+        self.shell.must("safe=safe")?;
         let defaults = self.source.defaults.clone();
         if let Some(address) = &self.shared_source {
             self.shell.must(&format!("source_address={address}"))?;
@@ -252,10 +259,43 @@ impl World {
         }
     }
 
-    fn back_up(&mut self) -> Checked {
-        self.has_gap |= self.copy(&format!("backup safe {} {SOURCE}", self.topics()))?;
-        self.backed_up = Some(self.source.clone());
-        self.shell.must("klamm verify safe").map(drop)
+    fn use_bucket(&mut self, seed: u64) -> Checked {
+        if self.backed_up.is_some() {
+            return Ok(());
+        }
+        let bucket = Bucket::start();
+        let variables = bucket.variables().map(|(name, value)| format!("{name}={value}")).join(" ");
+        self.shell.note("# Put the address and the keys of a store with a bucket b here:");
+        self.shell.must(&format!("export {variables}; safe=s3://b/safe"))?;
+        self.bucket = Some((bucket, seed));
+        Ok(())
+    }
+
+    fn back_up(&mut self, cut_after: Option<usize>) -> Checked {
+        let line = format!("backup $safe {} {SOURCE}", self.topics());
+        if let Some((bucket, seed)) = &mut self.bucket {
+            if let Some(writes) = cut_after {
+                bucket.fail_after_writes(writes);
+                self.shell.run(&format!("klamm {line} {TIMEOUT}"))?;
+                // It may have stored a gap, which no later run reports again.
+                self.has_gap |= self.source.may_have_deleted();
+            }
+            *seed = seed.wrapping_add(1);
+            bucket.fail_at_random(*seed);
+        }
+        self.has_gap |= self.copy(&line)?;
+        let source = self.backed_up.insert(self.source.clone()).clone();
+        self.shell.must("klamm verify $safe")?;
+        // A reader of the files stops at the open transaction.
+        if self.has_open_transaction {
+            return Ok(());
+        }
+        for topic in [Topic::Table, Topic::Events] {
+            let name = self.name(topic);
+            let output = self.shell.must(&format!("klamm consume {name} {LINES} -d $safe"))?;
+            source.check_records(topic, &lines_of(&output)).map_err(|kind| Violation::new(kind, &output))?;
+        }
+        Ok(())
     }
 
     /// Into a broker that may have an earlier restore of the same kind.
@@ -269,7 +309,7 @@ impl World {
         } else {
             self.start_target(name)?;
         }
-        let mut line = format!("klamm restore safe{flag} --execute {target} {TIMEOUT}");
+        let mut line = format!("klamm restore $safe{flag} --execute {target} {TIMEOUT}");
         let mut output = self.shell.run(&line)?;
         if output.code == 1 && self.has_gap && output.stderr.contains("--partial") {
             line += " --partial";
@@ -287,7 +327,11 @@ impl World {
 
     fn serve_copy(&mut self) -> Checked {
         let Some(backed_up) = self.backed_up.clone() else { return Ok(()) };
-        self.shell.must("rm -rf served.data; cp -a safe served.data")?;
+        let copy = match self.bucket {
+            Some(_) => "klamm restore $safe -d served.data --execute",
+            None => "cp -a safe served.data",
+        };
+        self.shell.must(&format!("rm -rf served.data; {copy}"))?;
         self.start_target("served")?;
         self.check_contents("served", &backed_up, backed_up.consumed.is_some())?;
         self.shell.must("klamm backup --release served.data")?;
@@ -375,16 +419,8 @@ impl World {
             Ok(kcat) => format!("{kcat} -C -t {name} -q -X isolation.level=read_committed"),
             Err(_) => format!("klamm consume {name} {TIMEOUT}"),
         };
-        let output = self.shell.must(&format!(r"{command} -e -f '%o,%k,%s\n' {at}"))?;
-        let line = |line: &str| {
-            let fields: Vec<&str> = line.split(',').collect();
-            Line {
-                offset: fields[0].parse().unwrap(),
-                key: fields[1].to_owned(),
-                value: fields[2].to_owned(),
-            }
-        };
-        Ok((output.stdout.lines().map(line).collect(), output))
+        let output = self.shell.must(&format!("{command} {LINES} {at}"))?;
+        Ok((lines_of(&output), output))
     }
 
     /// The group's committed offset.
@@ -392,4 +428,12 @@ impl World {
         let exported = self.shell.query(&format!("klamm groups export {}g {at} {TIMEOUT}", self.prefix))?;
         Ok(serde_json::from_str::<Value>(&exported.stdout).ok().and_then(|line| line["offset"].as_i64()))
     }
+}
+
+fn lines_of(output: &Output) -> Vec<Line> {
+    let line = |line: &str| {
+        let fields: Vec<&str> = line.split(',').collect();
+        Line { offset: fields[0].parse().unwrap(), key: fields[1].to_owned(), value: fields[2].to_owned() }
+    };
+    output.stdout.lines().map(line).collect()
 }

@@ -1,0 +1,155 @@
+//! Makes a writer's changes durable and visible, all at once.
+//!
+//! 1. An object never changes, and no key is used twice. The exception is the manifest, which is replaced only on the
+//!    condition that it is the one that this writer knows.
+//! 2. Objects are uploaded before the manifest that names them.
+//! 3. A new writer replaces the manifest before it uploads anything, so the former one fails at its next replacement.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_types::random;
+use object_store::{PutMode, UpdateVersion};
+
+use super::content::Content;
+use super::upload::Uploads;
+use super::{BucketDirectory, Folder, Head};
+use crate::error::BucketError;
+use crate::manifest::{self, FOLDER, Files, MANIFEST_KEY, Manifest, Subdirectory};
+use crate::store::Store;
+
+impl BucketDirectory {
+    /// The size of the local file that has the changes.
+    pub fn staged_bytes(&self) -> u64 {
+        self.staging.as_ref().map_or(0, |staging| staging.lock().bytes)
+    }
+
+    /// Becomes the only writer. Fails if the store ignores conditions, or another writer has published since this was opened.
+    pub fn claim(&self) -> Result<(), BucketError> {
+        let mut head = self.head.lock();
+        if head.is_claimed {
+            return Ok(());
+        }
+        self.store.run(|store| async move { probe(&store).await })?;
+        let was_open = head.manifest.is_open;
+        let mut manifest =
+            Manifest { writer: random::id().to_string(), is_open: true, ..head.manifest.clone() };
+        if head.version.is_none() {
+            manifest.garbage.time_ms = self.store.clock.now_ms();
+        }
+        self.replace_manifest(&mut head, manifest)?;
+        if was_open { self.delete_abandoned(head.manifest.number) } else { Ok(()) }
+    }
+
+    /// Whether [`Self::claim`] has failed because another manifest arrived first. A writer that was killed may have sent it.
+    pub fn has_lost_claim(&self) -> bool {
+        self.head.lock().has_lost_claim
+    }
+
+    /// Nothing may write to the files meanwhile. After an error, the bucket has either all changes or none.
+    pub fn publish(&self, is_last: bool) -> io::Result<()> {
+        // A read that has failed may have been taken for an absent file.
+        self.failure().cloned().map_or(Ok(()), Err)?;
+        self.claim()?;
+        let mut head = self.head.lock();
+        let mut uploads = Uploads::new(self, head.manifest.number + 1);
+        let mut uploaded = Vec::new();
+        let mut directories = BTreeMap::new();
+        let subdirectories = self.subdirectories.lock().clone();
+        for (name, folder) in subdirectories {
+            let files = uploads.folder(&folder)?;
+            let list = folder.list.lock().clone().filter(|_| files == *folder.published.lock());
+            let list = match list {
+                Some(list) => list,
+                None => uploads.object(&folder.key, "files.json", serde_json::to_vec(&files)?.into(), 0)?,
+            };
+            directories
+                .insert(name.whole, Subdirectory { folder: folder.key.clone(), list: Arc::clone(&list) });
+            uploaded.push((folder, list, files));
+        }
+        let files = uploads.folder(&self.root)?;
+        uploads.finish()?;
+        let manifest =
+            Manifest { is_open: !is_last, files: files.clone(), directories, ..head.manifest.clone() };
+        self.replace_manifest(&mut head, manifest)?;
+        for (folder, list, files) in uploaded {
+            *folder.list.lock() = Some(list);
+            adopt(&folder, files);
+        }
+        adopt(&self.root, files);
+        *self.staging()?.lock() = Default::default();
+        self.collect_garbage(&mut head)
+    }
+
+    /// Gives `manifest` the next number, and stores it in place of `head`.
+    pub(super) fn replace_manifest(
+        &self,
+        head: &mut Head,
+        mut manifest: Manifest,
+    ) -> Result<(), BucketError> {
+        manifest.number = head.manifest.number + 1;
+        let bytes = manifest.render().map_err(|error| BucketError::Rejected(error.to_string()))?;
+        let known = head.version.clone();
+        let version =
+            self.store.run(|store| async move { replace(&store, MANIFEST_KEY, bytes, known).await })?;
+        head.has_lost_claim = version.is_none() && !head.is_claimed;
+        let version = version.ok_or(BucketError::Superseded)?;
+        *head = Head {
+            manifest,
+            version: Some(version),
+            read_ms: self.store.clock.now_ms(),
+            is_claimed: true,
+            has_lost_claim: false,
+        };
+        Ok(())
+    }
+}
+
+/// From now on the files are read from their objects, which frees the local file.
+fn adopt(folder: &Folder, files: Files) {
+    for (name, node) in folder.files.lock().iter().flatten() {
+        let mut content = node.lock();
+        if let Some(file) = files.get(name).filter(|_| content.is_changed) {
+            *content = Content::of(file);
+        }
+    }
+    *folder.published.lock() = files;
+}
+
+/// Replaces the `known` version of an object, or creates it. Returns `None` if it has other content than that or `bytes`.
+async fn replace(
+    store: &Store,
+    key: &str,
+    bytes: Bytes,
+    known: Option<UpdateVersion>,
+) -> Result<Option<UpdateVersion>, BucketError> {
+    if let Some(version) =
+        store.put(key, bytes.clone(), known.map_or(PutMode::Create, PutMode::Update)).await?
+    {
+        return Ok(Some(version));
+    }
+    // An attempt whose response was lost may have succeeded.
+    Ok(store.get(key, None).await?.filter(|found| found.bytes == bytes).map(|found| found.version))
+}
+
+/// Proves that a second creation and the replacement of an old version fail.
+async fn probe(store: &Store) -> Result<(), BucketError> {
+    let key = manifest::new_key(FOLDER, "probe", 0);
+    let outcome = async {
+        let Some(first) = replace(store, &key, "first".into(), None).await? else { return Ok(false) };
+        Ok(store.put(&key, "created again".into(), PutMode::Create).await?.is_none()
+            && replace(store, &key, "second".into(), Some(first.clone())).await?.is_some()
+            && store.put(&key, "stale".into(), PutMode::Update(first)).await?.is_none())
+    };
+    let is_sound = outcome.await?;
+    store.delete(vec![key]).await?;
+    is_sound.then_some(()).ok_or_else(|| {
+        BucketError::Rejected(
+            "the store ignores conditional writes (If-Match and If-None-Match), so two backups could overwrite each \
+             other; back up into a local directory, and copy that"
+                .to_owned(),
+        )
+    })
+}

@@ -1,0 +1,38 @@
+//! Why a bucket cannot be read or written. No text has a URL of a request or the body of a response, where secrets may be.
+
+use std::io;
+
+use thiserror::Error;
+
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum BucketError {
+    /// An address or a setting is wrong.
+    #[error("{0}")]
+    Invalid(String),
+    /// Another attempt may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    Rejected(String),
+    #[error("the object {object} {what}; restore it from a copy, or from the bucket's earlier versions")]
+    Damaged { object: String, what: String },
+    #[error("another backup has begun to write there, so this one stops; run only one for a prefix")]
+    Superseded,
+    #[error(
+        "{0} is in a bucket, which only 'klamm backup' writes to; 'klamm restore {0} -d DIR --execute' makes a local copy"
+    )]
+    ReadOnly(String),
+}
+
+impl BucketError {
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Self::Damaged { .. })
+    }
+}
+
+/// Never of the kind `NotFound`, which readers take for a file that the log does not have.
+impl From<BucketError> for io::Error {
+    fn from(error: BucketError) -> Self {
+        Self::other(error)
+    }
+}

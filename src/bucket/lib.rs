@@ -1,0 +1,23 @@
+//! Log directories in S3, Google Cloud Storage and Azure Blob Storage.
+//!
+//! ```text
+//! directory: files, as a Disk --> cache: blocks of objects --> store: requests, with retries
+//! ```
+//! A [`BucketDirectory`] has the files that a manifest names, or else the objects below its prefix. A backup changes them
+//! locally, and publishes all changes at once by replacing the manifest. Readers use [`ReadDisk`].
+
+mod address;
+mod cache;
+mod directory;
+mod error;
+mod manifest;
+mod reading;
+mod store;
+
+pub use address::is_bucket;
+pub use directory::BucketDirectory;
+pub use error::BucketError;
+pub use reading::{
+    ReadDisk, absolute, canonicalize, exists, failure, is_dir, open_for_writing, refresh, skip_damage,
+};
+pub use store::{Patience, Traffic, set_patience, traffic};

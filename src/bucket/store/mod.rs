@@ -1,0 +1,249 @@
+//! The objects below one prefix. Every call is repeated while the store is unavailable, as long as [`Patience`] allows.
+
+mod aws;
+mod connector;
+mod settings;
+mod status;
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::{Arc, OnceLock, mpsc};
+use std::time::Duration;
+
+use bytes::Bytes;
+use connector::Connector;
+pub use connector::{Traffic, traffic};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use klamm_types::{Clock, SystemClock, random};
+use object_store::path::Path as ObjectPath;
+use object_store::{Error, GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::address::Address;
+use crate::error::BucketError;
+
+/// A store that has never responded probably has another address.
+const FIRST_CONTACT: Duration = Duration::from_secs(3);
+const BACKOFF_FIRST: Duration = Duration::from_millis(50);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+const WARN_AFTER: Duration = Duration::from_secs(5);
+const CONCURRENT_DELETES: usize = 16;
+/// Requests, and the checksums of what they carry.
+const THREADS: usize = 2;
+
+static PATIENCE: OnceLock<Patience> = OnceLock::new();
+
+/// How this process waits for a store that is unavailable.
+#[derive(Debug, Clone, Copy)]
+pub struct Patience {
+    /// For one request, with its retries.
+    pub limit: Duration,
+    /// Called when the wait becomes noticeable.
+    pub warn: fn(String),
+}
+
+/// Only the first call has an effect.
+pub fn set_patience(patience: Patience) {
+    PATIENCE.get_or_init(|| patience);
+}
+
+fn patience() -> Patience {
+    PATIENCE.get().copied().unwrap_or(Patience { limit: Duration::from_secs(30), warn: drop })
+}
+
+/// An object, by its key below the prefix.
+#[derive(Debug, Clone)]
+pub(crate) struct Listed {
+    pub(crate) key: String,
+    pub(crate) bytes: u64,
+    pub(crate) modified_ms: i64,
+}
+
+/// Bytes of an object.
+pub(crate) struct Fetched {
+    pub(crate) bytes: Bytes,
+    pub(crate) object_bytes: u64,
+    pub(crate) version: UpdateVersion,
+}
+
+pub(crate) struct Store {
+    pub(crate) address: Address,
+    pub(crate) clock: Arc<dyn Clock>,
+    objects: Arc<dyn ObjectStore>,
+    connector: Connector,
+    runtime: &'static Runtime,
+}
+
+impl fmt::Debug for Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Store({})", self.address)
+    }
+}
+
+/// Its callers block, some of them inside another runtime. It is never dropped, which is not allowed there.
+fn runtime() -> Result<&'static Runtime, BucketError> {
+    static RUNTIME: OnceLock<std::io::Result<Runtime>> = OnceLock::new();
+    let build =
+        || Builder::new_multi_thread().worker_threads(THREADS).thread_name("bucket").enable_all().build();
+    let runtime = RUNTIME.get_or_init(build).as_ref();
+    runtime.map_err(|error| BucketError::Rejected(format!("cannot start a thread: {error}")))
+}
+
+/// The result of a task.
+pub(crate) struct Pending<T>(mpsc::Receiver<Result<T, BucketError>>);
+
+impl<T> Pending<T> {
+    pub(crate) fn wait(self) -> Result<T, BucketError> {
+        self.0.recv().unwrap_or_else(|_| Err(BucketError::Rejected("a request has panicked".to_owned())))
+    }
+}
+
+impl Store {
+    /// Sends no request.
+    pub(crate) fn open(address: Address) -> Result<Arc<Self>, BucketError> {
+        let clock: Arc<dyn Clock> = SystemClock::new();
+        let (objects, connector) = settings::connect(&address, &settings::Variables::of_process(), &clock)?;
+        Ok(Arc::new(Self { address, clock, objects, connector, runtime: runtime()? }))
+    }
+
+    /// Runs `work` in the background.
+    pub(crate) fn start<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(Arc<Self>) -> klamm_types::Boxed<'static, Result<T, BucketError>>,
+    ) -> Pending<T> {
+        let (sender, receiver) = mpsc::channel();
+        let work = work(Arc::clone(self));
+        self.runtime.spawn(async move { drop(sender.send(work.await)) });
+        Pending(receiver)
+    }
+
+    /// Runs `work`, and blocks until it is done.
+    pub(crate) fn run<T, F>(self: &Arc<Self>, work: impl FnOnce(Arc<Self>) -> F) -> Result<T, BucketError>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, BucketError>> + Send + 'static,
+    {
+        self.start(|store| Box::pin(work(store))).wait()
+    }
+
+    pub(crate) fn damage(&self, key: &str, what: impl Into<String>) -> BucketError {
+        BucketError::Damaged { object: format!("{}/{key}", self.address), what: what.into() }
+    }
+
+    /// `None` if there is no such object.
+    pub(crate) async fn get(
+        &self,
+        key: &str,
+        range: Option<Range<u64>>,
+    ) -> Result<Option<Fetched>, BucketError> {
+        let path = self.path(key)?;
+        let fetch = || async {
+            let options = GetOptions { range: range.clone().map(Into::into), ..GetOptions::default() };
+            let result = match self.objects.get_opts(&path, options).await {
+                Err(Error::NotFound { .. }) => return Ok(None),
+                result => result?,
+            };
+            let ObjectMeta { size, e_tag, version, .. } = result.meta.clone();
+            let version = UpdateVersion { e_tag, version };
+            Ok(Some(Fetched { bytes: result.bytes().await?, object_bytes: size, version }))
+        };
+        match self.retry(fetch).await {
+            Err(BucketError::Damaged { what, .. }) => Err(self.damage(key, what)),
+            fetched => fetched,
+        }
+    }
+
+    /// Returns `None` if the condition of `mode` does not hold. That may be due to an earlier attempt of this call.
+    pub(crate) async fn put(
+        &self,
+        key: &str,
+        bytes: Bytes,
+        mode: PutMode,
+    ) -> Result<Option<UpdateVersion>, BucketError> {
+        let path = self.path(key)?;
+        self.retry(|| async {
+            match self.objects.put_opts(&path, bytes.clone().into(), mode.clone().into()).await {
+                Err(Error::AlreadyExists { .. } | Error::Precondition { .. })
+                    if mode != PutMode::Overwrite =>
+                {
+                    Ok(None)
+                }
+                result => Ok(Some(result?.into())),
+            }
+        })
+        .await
+    }
+
+    /// The objects directly in `folder`, and the names of its folders.
+    pub(crate) async fn list(&self, folder: &str) -> Result<(Vec<Listed>, Vec<String>), BucketError> {
+        let path = self.path(folder)?;
+        let found = self.retry(|| self.objects.list_with_delimiter(Some(&path))).await?;
+        // Some programs create an empty object for each folder.
+        let objects = found.objects.iter().filter(|object| object.location != path);
+        let folders = found.common_prefixes.iter().filter_map(|folder| Some(folder.filename()?.to_owned()));
+        Ok((objects.map(|object| self.listed(object)).collect(), folders.collect()))
+    }
+
+    /// The keys below `folder` that are `wanted`.
+    pub(crate) async fn find(
+        &self,
+        folder: &str,
+        wanted: impl Fn(&str) -> bool + Sync,
+    ) -> Result<Vec<String>, BucketError> {
+        let path = self.path(folder)?;
+        let select =
+            |object| std::future::ready(Ok(Some(self.listed(&object).key).filter(|key| wanted(key))));
+        self.retry(|| self.objects.list(Some(&path)).try_filter_map(select).try_collect()).await
+    }
+
+    pub(crate) async fn delete(&self, keys: Vec<String>) -> Result<(), BucketError> {
+        let delete = |key: String| async move {
+            let path = self.path(&key)?;
+            self.retry(|| async {
+                match self.objects.delete(&path).await {
+                    Err(Error::NotFound { .. }) => Ok(()),
+                    result => result,
+                }
+            })
+            .await
+        };
+        stream::iter(keys).map(delete).buffer_unordered(CONCURRENT_DELETES).try_collect().await
+    }
+
+    fn path(&self, key: &str) -> Result<ObjectPath, BucketError> {
+        let path = ObjectPath::parse(format!("{}/{key}", self.address.prefix));
+        path.map_err(|error| BucketError::Invalid(error.to_string()))
+    }
+
+    fn listed(&self, object: &ObjectMeta) -> Listed {
+        let key = object.location.as_ref().strip_prefix(&self.address.prefix).unwrap_or_default();
+        let key = key.trim_start_matches('/').to_owned();
+        Listed { key, bytes: object.size, modified_ms: object.last_modified.timestamp_millis() }
+    }
+
+    async fn retry<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, BucketError>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let began = self.clock.elapsed();
+        let mut backoff = BACKOFF_FIRST;
+        loop {
+            let error = match attempt().await {
+                Ok(done) => return Ok(done),
+                Err(error) => status::cause_of(&error),
+            };
+            let Patience { limit, warn } = patience();
+            let limit = if self.connector.has_responded() { limit } else { limit.min(FIRST_CONTACT) };
+            let waited = self.clock.elapsed().saturating_sub(began);
+            if !matches!(error, BucketError::Unavailable(_)) || waited >= limit {
+                return Err(error);
+            }
+            if waited >= WARN_AFTER && self.connector.begins_outage() {
+                warn(format!("{}: {error}; trying again", self.address));
+            }
+            let jittered = backoff.mul_f64(0.5 + (random::seed() % 512) as f64 / 1024.0);
+            self.clock.wait(jittered.min(limit - waited)).await;
+            backoff = BACKOFF_MAX.min(backoff * 2);
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! `klamm restore BUCKET -d DIR`: copies a log directory out of a bucket, file by file.
+
+use std::io::IoSlice;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use indicatif::ProgressBar;
+use klamm_bucket::ReadDisk;
+use klamm_cli_base::buckets::{WithTraffic, require_local};
+use klamm_cli_base::directory::require_log_directory;
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::output::Output;
+use klamm_storage::backup::MARKER_FILE;
+use klamm_storage::checkpoint::LOCK_FILE;
+use klamm_storage::disk::{Access, create_dir_durably};
+use klamm_storage::{Disk, RealDisk};
+use klamm_types::{ByteSize, Clock as _, SystemClock, plural};
+use serde_json::json;
+
+use super::Args;
+use crate::backup::privacy;
+
+/// Has the files until all are synced. It is inside DIR, which may be a mount point.
+const UNFINISHED: &str = "unfinished-restore";
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// A file or a partition directory, by its path in the log directory.
+struct Entry {
+    path: PathBuf,
+    /// `None` for a directory.
+    bytes: Option<u64>,
+    modified_ms: i64,
+}
+
+pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Result<Exit> {
+    require_local(dir)?;
+    if let Some(flag) = cluster_flag(args) {
+        return Err(usage(format!(
+            "{flag} is for a restore into a cluster; '-d' restores the whole directory"
+        )));
+    }
+    let (source, target) = (ReadDisk::new(), RealDisk::new());
+    require_log_directory(&args.directory)?;
+    require_new(&*target, dir)?;
+    let entries = entries_of(&*source, &args.directory, Path::new(""))?;
+    let files = entries.iter().filter(|entry| entry.bytes.is_some()).count();
+    let bytes: u64 = entries.iter().filter_map(|entry| entry.bytes).sum();
+    if args.execute {
+        privacy::protect(dir);
+        let bar = output.progress_bytes(bytes, "restoring");
+        let copied = copy_all(args, &entries, dir, &bar);
+        bar.finish_and_clear();
+        copied?;
+    }
+    let what = format!("{} ({}) into {}", plural(files, "file"), ByteSize(bytes), dir.display());
+    if args.copy.json {
+        let report = json!({"dir": dir.display().to_string(), "files": files, "bytes": bytes, "executed": args.execute});
+        output.json(&WithTraffic::of(&report))?;
+    } else if !args.execute {
+        output.line(format_args!("would restore {what}"))?;
+    }
+    output.info(if args.execute {
+        format!("restored {what}")
+    } else {
+        "nothing was restored: add --execute to restore".to_owned()
+    });
+    Ok(Exit::Done)
+}
+
+fn cluster_flag(args: &Args) -> Option<&'static str> {
+    let selection = args.selection.selection();
+    let flags = [
+        ("TOPIC", !selection.topics.is_empty()),
+        ("'--exclude'", !selection.exclude.is_empty()),
+        ("'--until'", args.until.is_some()),
+        ("'--run'", args.run.is_some()),
+        ("'--replication-factor'", args.replication_factor.is_some()),
+        ("'--config'", !args.config.is_empty()),
+        ("'--produce'", args.produce),
+        ("'--no-groups'", args.no_groups),
+        ("'--no-acls'", args.access.no_acls),
+    ];
+    flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
+}
+
+fn require_new(disk: &dyn Disk, dir: &Path) -> anyhow::Result<()> {
+    let entries = match disk.list(dir) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+        entries => entries.with_context(|| format!("cannot read {}", dir.display()))?,
+    };
+    if entries.iter().any(|entry| ![UNFINISHED, LOCK_FILE, "lost+found"].contains(&entry.name.as_str())) {
+        bail!("{} is not empty; a restore with '-d' needs a new or empty directory", dir.display());
+    }
+    Ok(())
+}
+
+/// A directory comes before its files.
+fn entries_of(disk: &dyn Disk, root: &Path, dir: &Path) -> anyhow::Result<Vec<Entry>> {
+    let cannot_read = |path: &Path| format!("cannot read {}", root.join(path).display());
+    let mut entries = Vec::new();
+    for found in disk.list(&root.join(dir)).with_context(|| cannot_read(dir))? {
+        let path = dir.join(&found.name);
+        if found.is_dir {
+            let inside = entries_of(disk, root, &path)?;
+            entries.push(Entry { path, bytes: None, modified_ms: 0 });
+            entries.extend(inside);
+        } else if found.name != LOCK_FILE {
+            let stat = disk.stat(&root.join(&path))?.with_context(|| cannot_read(&path))?;
+            entries.push(Entry { path, bytes: Some(stat.len), modified_ms: stat.modified_ms });
+        }
+    }
+    Ok(entries)
+}
+
+fn copy_all(args: &Args, entries: &[Entry], dir: &Path, bar: &ProgressBar) -> anyhow::Result<()> {
+    let disk = RealDisk::new();
+    let cannot_write = || format!("cannot write to {}", dir.display());
+    create_dir_durably(&*disk, dir).with_context(cannot_write)?;
+    let _lock = disk.lock(&dir.join(LOCK_FILE))?;
+    require_new(&*disk, dir)?;
+    let unfinished = dir.join(UNFINISHED);
+    disk.remove_dir(&unfinished).and_then(|()| disk.create_dir(&unfinished)).with_context(cannot_write)?;
+    let clock = SystemClock::new();
+    let began = clock.elapsed();
+    let pace = |bytes: u64| {
+        bar.inc(bytes);
+        let rate = args.copy.bytes_per_second_max();
+        let due = rate.map(|rate| std::time::Duration::from_secs_f64(bar.position() as f64 / rate as f64));
+        std::thread::park_timeout((began + due.unwrap_or_default()).saturating_sub(clock.elapsed()));
+    };
+    for entry in entries {
+        let (from, to) = (args.directory.join(&entry.path), unfinished.join(&entry.path));
+        match entry.bytes {
+            Some(_) => copy_file(&from, &to, entry.modified_ms, &pace),
+            None => disk.create_dir(&to),
+        }
+        .with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))?;
+    }
+    move_up(&*disk, entries, &unfinished, dir).with_context(cannot_write)
+}
+
+fn copy_file(from: &Path, to: &Path, modified_ms: i64, pace: &dyn Fn(u64)) -> std::io::Result<()> {
+    let source = ReadDisk::new().open(from, Access::Read)?;
+    let target = RealDisk::new().open(to, Access::Replace)?;
+    let mut chunk = vec![0; CHUNK_BYTES.min(source.len()? as usize)];
+    let mut position = 0;
+    while let count @ 1.. = source.read_at(&mut chunk, position)? {
+        target.write_at(&mut [IoSlice::new(&chunk[..count])], position)?;
+        position += count as u64;
+        pace(count as u64);
+    }
+    target.set_modified_ms(modified_ms)?;
+    target.sync()
+}
+
+/// The marker comes first, so that no broker applies retention. With the checkpoints before the partitions, a kill in
+/// between leaves a directory whose missing partitions are reported.
+fn move_up(disk: &dyn Disk, entries: &[Entry], unfinished: &Path, dir: &Path) -> std::io::Result<()> {
+    let mut top: Vec<&Entry> = entries.iter().filter(|entry| entry.path.iter().count() == 1).collect();
+    top.sort_by_key(|entry| (entry.path != Path::new(MARKER_FILE), entry.bytes.is_none()));
+    top.iter()
+        .filter(|entry| entry.bytes.is_none())
+        .try_for_each(|entry| disk.sync_dir(&unfinished.join(&entry.path)))?;
+    top.iter().try_for_each(|entry| disk.rename(&unfinished.join(&entry.path), &dir.join(&entry.path)))?;
+    disk.remove_dir(unfinished)?;
+    disk.sync_dir(dir)
+}

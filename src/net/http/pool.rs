@@ -1,0 +1,231 @@
+//! An HTTP client that keeps its connections, for many requests to a few hosts. It uses the proxies of `https_proxy`,
+//! `http_proxy` and `no_proxy`, and follows no redirects.
+
+use std::collections::HashMap;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION, USER_AGENT};
+use hyper::{Request, Response, Uri};
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use hyper_util::rt::TokioIo;
+use klamm_types::Clock;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::net::TcpStream;
+
+use super::client::{HttpError, read_body};
+use super::server::Stream;
+use crate::tls::TlsClient;
+
+/// S3 closes a connection after 20 idle seconds.
+const IDLE_MAX: Duration = Duration::from_secs(15);
+const BODY_BYTES_MAX: usize = 1 << 30;
+const TUNNEL_HEAD_BYTES_MAX: usize = 16 << 10;
+
+/// Called for each connection with TLS, so that a process without any reads no certificates.
+pub type TlsSource = Box<dyn Fn() -> io::Result<Arc<TlsClient>> + Send + Sync>;
+
+pub struct HttpPool {
+    tls: TlsSource,
+    proxies: Matcher,
+    /// By scheme and authority, each with the time of its last use.
+    idle: Mutex<HashMap<String, Vec<(Connection, Duration)>>>,
+    clock: Arc<dyn Clock>,
+}
+
+struct Connection {
+    sender: SendRequest<Full<Bytes>>,
+    has_moved: Arc<AtomicBool>,
+}
+
+impl HttpPool {
+    pub fn new(tls: TlsSource, clock: Arc<dyn Clock>) -> Self {
+        Self { tls, proxies: Matcher::from_env(), idle: Mutex::default(), clock }
+    }
+
+    /// Sends a request with an absolute URI, and returns the response, whatever its status. Fails if no byte moves for
+    /// `stall`. A request that `is_direct` uses no proxy.
+    pub async fn send(
+        &self,
+        mut request: Request<Full<Bytes>>,
+        is_direct: bool,
+        stall: Duration,
+    ) -> Result<Response<Bytes>, HttpError> {
+        let uri = request.uri().clone();
+        let proxy = self.proxies.intercept(&uri).filter(|_| !is_direct);
+        prepare(&mut request, proxy.as_ref().filter(|_| !has_tls(&uri)))?;
+        let origin = format!("{}://{}", uri.scheme_str().unwrap_or_default(), authority(&uri));
+        let mut connection = match self.take(&origin) {
+            Some(connection) => connection,
+            None => tokio::select! {
+                connection = self.connect(&uri, proxy.as_ref()) => connection?,
+                () = self.clock.wait(stall) => return Err(HttpError::TimedOut(stall)),
+            },
+        };
+        let has_moved = Arc::clone(&connection.has_moved);
+        let exchange = async {
+            connection.sender.ready().await?;
+            let (head, body) = connection.sender.send_request(request).await?.into_parts();
+            let body = read_body(&head.headers, body, BODY_BYTES_MAX).await?;
+            Ok::<_, HttpError>(Response::from_parts(head, Bytes::from(body)))
+        };
+        let response = tokio::select! {
+            response = exchange => response?,
+            () = self.stalled(&has_moved, stall) => return Err(HttpError::TimedOut(stall)),
+        };
+        self.idle.lock().entry(origin).or_default().push((connection, self.clock.elapsed()));
+        Ok(response)
+    }
+
+    fn take(&self, origin: &str) -> Option<Connection> {
+        let now = self.clock.elapsed();
+        let mut idle = self.idle.lock();
+        let kept = idle.get_mut(origin)?;
+        kept.retain(|(connection, since)| {
+            !connection.sender.is_closed() && now.saturating_sub(*since) < IDLE_MAX
+        });
+        kept.pop().map(|(connection, _)| connection)
+    }
+
+    async fn stalled(&self, has_moved: &AtomicBool, stall: Duration) {
+        const LOOKS: u32 = 10;
+        let mut quiet = 0;
+        while quiet < LOOKS {
+            self.clock.wait(stall / LOOKS).await;
+            quiet = if has_moved.swap(false, Ordering::Relaxed) { 0 } else { quiet + 1 };
+        }
+    }
+
+    async fn connect(&self, uri: &Uri, proxy: Option<&Intercept>) -> Result<Connection, HttpError> {
+        let mut tcp = match proxy {
+            Some(proxy) => connect_to_proxy(proxy.uri()).await?,
+            None => TcpStream::connect((host(uri), port(uri))).await?,
+        };
+        tcp.set_nodelay(true)?;
+        let stream: Box<dyn Stream> = if has_tls(uri) {
+            if let Some(proxy) = proxy {
+                tunnel(&mut tcp, uri, proxy).await?;
+            }
+            Box::new((self.tls)()?.connect(host(uri), tcp).await?)
+        } else {
+            Box::new(tcp)
+        };
+        let has_moved = Arc::default();
+        let stream = Watched { stream, has_moved: Arc::clone(&has_moved) };
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        // Its errors reach the request too.
+        tokio::spawn(connection);
+        Ok(Connection { sender, has_moved })
+    }
+}
+
+fn has_tls(uri: &Uri) -> bool {
+    uri.scheme_str() == Some("https")
+}
+
+fn authority(uri: &Uri) -> &str {
+    let authority = uri.authority().map_or("", |authority| authority.as_str());
+    authority.rsplit('@').next().unwrap_or_default()
+}
+
+fn host(uri: &Uri) -> &str {
+    uri.host().unwrap_or_default().trim_matches(['[', ']'])
+}
+
+fn port(uri: &Uri) -> u16 {
+    uri.port_u16().unwrap_or(if has_tls(uri) { 443 } else { 80 })
+}
+
+/// Only a proxy that forwards the request gets the whole URI.
+fn prepare(request: &mut Request<Full<Bytes>>, proxy: Option<&Intercept>) -> Result<(), hyper::http::Error> {
+    let host = HeaderValue::from_str(authority(request.uri()))?;
+    request.headers_mut().entry(HOST).or_insert(host);
+    request.headers_mut().insert(USER_AGENT, HeaderValue::from_static("klamm"));
+    match proxy {
+        Some(proxy) => {
+            request.headers_mut().extend(proxy.basic_auth().map(|it| (PROXY_AUTHORIZATION, it.clone())));
+        }
+        None => *request.uri_mut() = request.uri().path_and_query().map_or("/", |it| it.as_str()).parse()?,
+    }
+    Ok(())
+}
+
+async fn connect_to_proxy(proxy: &Uri) -> io::Result<TcpStream> {
+    let name = authority(proxy);
+    if proxy.scheme_str() != Some("http") {
+        return Err(io::Error::other(format!("the proxy {name} must have an http:// address")));
+    }
+    let tcp = TcpStream::connect((host(proxy), port(proxy))).await;
+    tcp.map_err(|error| io::Error::new(error.kind(), format!("the proxy {name}: {error}")))
+}
+
+/// Asks the proxy for a connection to the host of `uri`.
+async fn tunnel(tcp: &mut TcpStream, uri: &Uri, proxy: &Intercept) -> io::Result<()> {
+    let target = format!("{}:{}", uri.host().unwrap_or_default(), port(uri));
+    let login = proxy.basic_auth().and_then(|value| value.to_str().ok());
+    let login = login.map(|login| format!("Proxy-Authorization: {login}\r\n")).unwrap_or_default();
+    tcp.write_all(format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{login}\r\n").as_bytes()).await?;
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") && head.len() < TUNNEL_HEAD_BYTES_MAX {
+        head.push(tcp.read_u8().await?);
+    }
+    let status = String::from_utf8_lossy(&head).split(' ').nth(1).and_then(|it| it.trim().parse().ok());
+    match status.unwrap_or(0u16) {
+        200..=299 => Ok(()),
+        status => Err(io::Error::other(format!(
+            "the proxy {} responded with status {status}",
+            authority(proxy.uri())
+        ))),
+    }
+}
+
+/// Notes that bytes move, so that a slow transfer can be told from one that has stopped.
+struct Watched {
+    stream: Box<dyn Stream>,
+    has_moved: Arc<AtomicBool>,
+}
+
+impl Watched {
+    fn note<T>(&self, poll: Poll<T>) -> Poll<T> {
+        self.has_moved.fetch_or(poll.is_ready(), Ordering::Relaxed);
+        poll
+    }
+}
+
+impl AsyncRead for Watched {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let poll = Pin::new(&mut self.stream).poll_read(context, buffer);
+        self.note(poll)
+    }
+}
+
+impl AsyncWrite for Watched {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let poll = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.note(poll)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}

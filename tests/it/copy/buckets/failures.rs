@@ -1,0 +1,133 @@
+//! Objects that are missing or changed, and stores that fail. None of that may look like the end of a log.
+
+use super::{CONSUME, MANIFEST, Scene, sorted};
+use crate::support::bucket::{Fault, SECRET};
+use crate::support::{Server, run};
+
+const READERS: [&str; 9] = [
+    "consume t -e -d DIR",
+    "consume DIR/t-0 DIR/t-1",
+    "tail t -e -n 100 -d DIR",
+    "get t --table -d DIR",
+    "count t --grep 1 -d DIR",
+    "verify DIR",
+    "dump-segment DIR/t-0 DIR/t-1",
+    "topics list -l -d DIR",
+    "groups describe g -d DIR",
+];
+
+#[test]
+fn verify_finds_every_missing_or_changed_object_and_readers_show_nothing_else() {
+    let scene = Scene::backed_up();
+    let expected = sorted(&scene.in_bucket(CONSUME));
+    let is_idle = |key: &str| {
+        key.contains("__consumer_offsets") && !key.contains("offsets-0.") && key.ends_with(".json")
+    };
+    for key in scene.bucket.keys().into_iter().filter(|key| !is_idle(key)) {
+        let bytes = scene.bucket.store.lock().objects.remove(&key).unwrap();
+        let mut flipped = bytes.clone();
+        flipped[bytes.len() / 2] ^= 1;
+        for harmed in [None, Some(flipped), Some(bytes[1..].to_vec()), Some(Vec::new())] {
+            scene.bucket.store.lock().objects.extend(harmed.map(|bytes| (key.clone(), bytes)));
+            assert!(scene.run("verify s3://b/p").failed(3).contains(&key), "{key}");
+            let read = scene.in_bucket(CONSUME);
+            assert!(read.code == Some(3) || sorted(&read) == expected, "{key}: {read:?}");
+        }
+        scene.bucket.store.lock().objects.insert(key, bytes);
+    }
+}
+
+#[test]
+fn a_missing_object_is_damage_for_every_reader_and_for_restores() {
+    let scene = Scene::backed_up();
+    let (target, dir) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let restores = [format!("-b {}", target.address()), format!("-d {}", dir.path().display())]
+        .map(|target| format!("restore DIR --execute {target}"));
+    for key in [&scene.keys_with("/t-1.", ".log")[0], &scene.keys_with("/t-1.", ".json")[0], MANIFEST] {
+        let bytes = scene.bucket.store.lock().objects.remove(key).unwrap();
+        for line in READERS.into_iter().chain(restores.iter().map(String::as_str)) {
+            let output = scene.run(&line.replace("DIR", "s3://b/p"));
+            assert!(
+                output.code == Some(3) && output.err.contains(&format!("s3://b/{key} is missing")),
+                "{line}: {output:?}"
+            );
+        }
+        assert!(scene.back_up().failed(3).contains(key));
+        assert!(key != MANIFEST || scene.run("backup --status s3://b/p").failed(3).contains(key));
+        scene.bucket.store.lock().objects.insert(key.to_owned(), bytes);
+    }
+    scene.run(&restores[1].replace("DIR", "s3://b/p")).succeeded();
+}
+
+#[test]
+fn a_store_that_fails_from_any_request_on_fails_the_reader() {
+    let scene = Scene::backed_up();
+    for line in
+        READERS.map(|line| line.replace("DIR", "s3://b/p")).iter().filter(|line| !line.contains("verify"))
+    {
+        scene.bucket.recover();
+        let expected = sorted(&scene.run(line));
+        for count in 0..12 {
+            let mut left: usize = count;
+            scene.bucket.fail(move |_| match left.checked_sub(1) {
+                Some(less) => {
+                    left = less;
+                    None
+                }
+                None => Some(Fault::Status(403, "AccessDenied")),
+            });
+            let output = scene.run(line);
+            if output.code == Some(0) {
+                assert_eq!(sorted(&output), expected, "{line}");
+                break;
+            }
+            assert!(output.failed(1).contains("access is denied"), "{line}: {output:?}");
+        }
+    }
+}
+
+#[test]
+fn each_refusal_of_the_store_has_its_cause_and_no_secret() {
+    let scene = Scene::backed_up();
+    for (status, code, cause) in [
+        (403, "SignatureDoesNotMatch", "the credentials are wrong"),
+        (404, "NoSuchBucket", "has no bucket b"),
+        (403, "RequestTimeTooSkewed", "the clock of this machine"),
+        (400, "ExpiredToken", "has expired"),
+        (301, "PermanentRedirect", "AWS_REGION"),
+        (503, "SlowDown", "503 SlowDown"),
+    ] {
+        scene.bucket.fail(move |_| Some(Fault::Status(status, code)));
+        let backup = format!("backup s3://b/p -b {}", scene.source.address());
+        for line in ["count t -d s3://b/p", "verify s3://b/p", &backup] {
+            let mut command = scene.bucket.command(&format!("{line} --timeout 100ms"));
+            let message = run(command.env("KLAMM_LOG", "trace")).failed(1);
+            assert!(message.contains(cause) && !message.contains(SECRET), "{line}: {message}");
+            assert_eq!(message.matches("error: ").count(), 1, "{line}: {message}");
+        }
+    }
+}
+
+#[test]
+fn a_prefix_without_objects_is_no_empty_log() {
+    let scene = Scene::backed_up();
+    for line in READERS.into_iter().chain(["backup --status DIR", "restore DIR -d unused"]) {
+        let output = scene.run(&line.replace("DIR", "s3://b/q"));
+        assert!(matches!(output.code, Some(1 | 2)) && output.err.contains("s3://b/q"), "{line}: {output:?}");
+    }
+}
+
+#[test]
+fn a_salvage_reads_the_objects_around_a_missing_one() {
+    let scene = Scene::new();
+    for number in 0..3 {
+        scene.produce("u", number..number + 1);
+        scene.back_up().succeeded();
+    }
+    for (key, rest) in scene.keys_with("/u-0.", ".log").iter().zip(["1\n2\n", "0\n2\n", "0\n1\n"]) {
+        let bytes = scene.bucket.store.lock().objects.remove(key).unwrap();
+        let output = scene.in_bucket("consume u --skip-damaged");
+        assert!(output.failed(3).contains(key) && output.out == rest, "{output:?}");
+        scene.bucket.store.lock().objects.insert(key.clone(), bytes);
+    }
+}
