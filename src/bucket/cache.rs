@@ -12,8 +12,10 @@ use crate::error::BucketError;
 use crate::manifest::{BLOCK_BYTES, Object};
 use crate::store::Store;
 
-const READ_BYTES_MAX: u64 = 24 << 20;
-const AHEAD_BYTES_MAX: u64 = 40 << 20;
+/// For large blocks, and again for small ones, so that records do not displace the ends of logs and the lists of files.
+const READ_BYTES_MAX: u64 = 20 << 20;
+const SMALL_BYTES_MAX: u64 = 128 << 10;
+pub(crate) const AHEAD_BYTES_MAX: u64 = 40 << 20;
 /// Adjacent blocks are fetched together, up to about this size.
 const REQUEST_BYTES: u64 = 4 * BLOCK_BYTES;
 /// What a block counts at least. That limits the number of entries, and of requests at a time.
@@ -42,6 +44,10 @@ impl Block {
         self.range().end.saturating_sub(self.range().start)
     }
 
+    fn is_small(&self) -> bool {
+        self.len() <= SMALL_BYTES_MAX
+    }
+
     fn weight(&self, is_ahead: bool) -> u64 {
         self.len().max(if is_ahead { AHEAD_WEIGHT_MIN } else { WEIGHT_MIN })
     }
@@ -67,7 +73,8 @@ pub(crate) struct Cache {
 struct State {
     /// Each block with its place in one of the queues.
     slots: HashMap<Block, (Slot, u64)>,
-    read: Queue,
+    large: Queue,
+    small: Queue,
     ahead: Queue,
     next_place: u64,
 }
@@ -80,24 +87,33 @@ struct Queue {
 }
 
 impl State {
+    fn queue(&mut self, block: &Block, is_ahead: bool) -> &mut Queue {
+        match block.is_small() {
+            _ if is_ahead => &mut self.ahead,
+            true => &mut self.small,
+            false => &mut self.large,
+        }
+    }
+
     fn insert(&mut self, block: Block, slot: Slot, is_ahead: bool, now: Duration) {
-        let queue = if is_ahead { &mut self.ahead } else { &mut self.read };
-        queue.weight += block.weight(is_ahead);
-        queue.blocks.insert(self.next_place, (block.clone(), now));
-        self.slots.insert(block, (slot, self.next_place));
+        let place = self.next_place;
         self.next_place += 1;
-        while self.read.weight > READ_BYTES_MAX
-            && let Some((oldest, _)) = self.read.blocks.values().next().cloned()
+        let queue = self.queue(&block, is_ahead);
+        queue.weight += block.weight(is_ahead);
+        queue.blocks.insert(place, (block.clone(), now));
+        while self.queue(&block, false).weight > READ_BYTES_MAX
+            && let Some((oldest, _)) = self.queue(&block, false).blocks.values().next().cloned()
         {
             self.remove(&oldest);
         }
+        self.slots.insert(block, (slot, place));
     }
 
     /// Also returns whether it was fetched ahead.
     fn remove(&mut self, block: &Block) -> Option<(Slot, bool)> {
         let (slot, place) = self.slots.remove(block)?;
         let is_ahead = self.ahead.blocks.contains_key(&place);
-        let queue = if is_ahead { &mut self.ahead } else { &mut self.read };
+        let queue = self.queue(block, is_ahead);
         queue.blocks.remove(&place);
         queue.weight -= block.weight(is_ahead);
         Some((slot, is_ahead))
@@ -130,15 +146,13 @@ impl Cache {
         if found == Found::Nothing {
             self.fetch(vec![(block.clone(), Arc::clone(&slot))]);
         }
-        meanwhile(found);
-        match slot.wait().clone() {
-            // The store may have been away while nobody needed the block.
-            Err(_) if found == Found::FetchedAhead => {
-                self.state.lock().remove(block);
-                self.read(block, drop_found)
-            }
-            bytes => bytes,
+        // The store may have been away while nobody needed the block.
+        if found == Found::FetchedAhead && matches!(slot.get(), Some(Err(_))) {
+            self.state.lock().remove(block);
+            return self.read(block, drop_found);
         }
+        meanwhile(found);
+        slot.wait().clone()
     }
 
     pub(crate) fn read_whole(&self, object: &Arc<Object>) -> Result<Vec<u8>, BucketError> {
@@ -236,8 +250,9 @@ async fn fetch_range(store: &Store, object: &Object, range: Range<u64>) -> Resul
 fn checked(store: &Store, block: &Block, bytes: &Bytes, start: u64) -> Result<Bytes, BucketError> {
     let Range { start: from, end: to } = block.range();
     let part = bytes.get(from.wrapping_sub(start) as usize..to.wrapping_sub(start) as usize);
-    let part =
-        part.filter(|part| block.object.has_block(block.index, part)).map(|part| bytes.slice_ref(part));
+    // A small block is kept longer than those that were fetched with it.
+    let own = |part| if block.is_small() { Bytes::copy_from_slice(part) } else { bytes.slice_ref(part) };
+    let part = part.filter(|part| block.object.has_block(block.index, part)).map(own);
     part.ok_or_else(|| {
         store.damage(&block.object.key, format!("has changed: bytes {from} to {to} have another checksum"))
     })

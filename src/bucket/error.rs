@@ -14,10 +14,14 @@ pub enum BucketError {
     Unavailable(String),
     #[error("{0}")]
     Rejected(String),
-    #[error("the object {object} {what}; restore it from a copy, or from the bucket's earlier versions")]
+    #[error(
+        "the object {object} {what}; put it back from the bucket's earlier versions, or download the rest with 'klamm restore BUCKET -d DIR --partial'"
+    )]
     Damaged { object: String, what: String },
     #[error("another backup has begun to write there, so this one stops; run only one for a prefix")]
     Superseded,
+    #[error("interrupted while waiting for the store")]
+    Interrupted,
     #[error(
         "{0} is in a bucket, which only 'klamm backup' writes to; 'klamm restore {0} -d DIR --execute' makes a local copy"
     )]

@@ -57,6 +57,8 @@ pub(crate) struct Subdirectory {
     pub(crate) folder: String,
     /// Its [`Files`].
     pub(crate) list: Arc<Object>,
+    /// How often records have been removed from its end. Others may then have their offsets.
+    pub(crate) cuts: u64,
 }
 
 pub(crate) type Files = BTreeMap<String, File>;

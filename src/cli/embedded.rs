@@ -34,6 +34,7 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
 /// Checks the directory that `-d` names before anything is written there.
 pub(crate) fn check_dir_argument(dir: &Path) -> anyhow::Result<()> {
     klamm_cli_base::buckets::require_local(dir)?;
+    klamm_cli_base::buckets::reject_download(dir)?;
     reject_partition_directory(dir)?;
     warn_of_other_files(dir);
     Ok(())

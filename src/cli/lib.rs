@@ -204,7 +204,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     klamm_cli_base::embedded::install(embedded::start);
     let mut output = Output::new();
     if !matches!(matches.subcommand_name(), Some("backup")) {
-        buckets::set_patience(timeout_of(&matches).unwrap_or(buckets::PATIENCE));
+        buckets::set_patience(timeout_of(&matches).unwrap_or(buckets::PATIENCE), buckets::READER_GRACE);
     }
     let mut outcome = cli.command.run(&mut output);
     // Buffered output is delivered whatever the outcome is.

@@ -67,6 +67,7 @@ impl OpenFile {
             Source::Inline(bytes) => bytes.slice(from as usize..),
             Source::Stored(object) => {
                 let Self { directory, folder, name, .. } = self;
+                directory.check_current()?;
                 let block = Block { object: Arc::clone(object), index: object.block_at(from) };
                 let bytes = directory
                     .cache

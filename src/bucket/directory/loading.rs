@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use super::content::Content;
 use super::{BucketDirectory, Folder, Head, Name, Node};
 use crate::error::BucketError;
-use crate::manifest::{self, FOLDER, Files, MANIFEST_KEY, Manifest, Object, Unusable};
+use crate::manifest::{self, FOLDER, Files, MANIFEST_KEY, Manifest, Object, Subdirectory, Unusable};
 use crate::store::{Listed, Store};
 
 /// A follower looks for a new manifest this often. For a plain copy it lists every partition that it reads.
@@ -159,6 +159,16 @@ impl BucketDirectory {
         let new = if self.is_plain { Head { read_ms, ..Head::default() } } else { read_head(&self.store)? };
         if new.version.is_none() && !self.is_plain {
             return Err(self.store.damage(MANIFEST_KEY, "is missing"));
+        }
+        let was_cut = |(name, now): &(&String, &Subdirectory)| {
+            let is_read =
+                self.subdirectories.lock().get(&Name::of(name)).is_some_and(|it| it.files.lock().is_some());
+            is_read && head.manifest.directories.get(*name).is_some_and(|before| before.cuts != now.cuts)
+        };
+        if let Some((name, _)) = new.manifest.directories.iter().find(was_cut) {
+            return Err(BucketError::Rejected(format!(
+                "a backup has cut {name}, so that other records may have the offsets that were read; read it again"
+            )));
         }
         let is_same = !self.is_plain && new.version == head.version;
         *head = new;

@@ -56,11 +56,19 @@ struct Folder {
     files: Mutex<Option<BTreeMap<String, Node>>>,
     /// The files as they were last published, if that is known. Only a writer keeps them.
     published: Mutex<manifest::Files>,
+    /// Whether a segment of several blocks has been read from its start.
+    is_read_whole: AtomicBool,
 }
 
 impl Folder {
     fn new(key: String, list: Option<Arc<Object>>, files: Option<BTreeMap<String, Node>>) -> Arc<Self> {
-        Arc::new(Self { key, list: Mutex::new(list), files: Mutex::new(files), published: Mutex::default() })
+        Arc::new(Self {
+            key,
+            list: Mutex::new(list),
+            files: Mutex::new(files),
+            published: Mutex::default(),
+            is_read_whole: AtomicBool::new(false),
+        })
     }
 }
 

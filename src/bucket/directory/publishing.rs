@@ -59,14 +59,18 @@ impl BucketDirectory {
         let mut directories = BTreeMap::new();
         let subdirectories = self.subdirectories.lock().clone();
         for (name, folder) in subdirectories {
+            let before = head.manifest.directories.get(&name.whole);
+            let cuts = before.map_or(0, |it| it.cuts + u64::from(is_cut(&folder)));
             let files = uploads.folder(&folder)?;
             let list = folder.list.lock().clone().filter(|_| files == *folder.published.lock());
             let list = match list {
                 Some(list) => list,
                 None => uploads.object(&folder.key, "files.json", serde_json::to_vec(&files)?.into(), 0)?,
             };
-            directories
-                .insert(name.whole, Subdirectory { folder: folder.key.clone(), list: Arc::clone(&list) });
+            directories.insert(
+                name.whole,
+                Subdirectory { folder: folder.key.clone(), list: Arc::clone(&list), cuts },
+            );
             uploaded.push((folder, list, files));
         }
         let files = uploads.folder(&self.root)?;
@@ -105,6 +109,18 @@ impl BucketDirectory {
         };
         Ok(())
     }
+}
+
+/// Whether the log lacks records that it has published, other than whole segments at its start.
+fn is_cut(folder: &Folder) -> bool {
+    let nodes = folder.files.lock();
+    let Some(nodes) = nodes.as_ref() else { return false };
+    let published = folder.published.lock();
+    let segments = published.iter().filter(|(name, file)| name.ends_with(".log") && !file.objects.is_empty());
+    let mut kept = segments.skip_while(|(name, _)| !nodes.contains_key(*name));
+    kept.any(|(name, file)| {
+        nodes.get(name).is_none_or(|node| !node.lock().whole_objects().starts_with(&file.objects))
+    })
 }
 
 /// From now on the files are read from their objects, which frees the local file.

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::content::Content;
 use super::{BucketDirectory, Folder, Node};
-use crate::cache::{Block, Found};
+use crate::cache::{AHEAD_BYTES_MAX, Block, Found};
 use crate::manifest::BLOCK_BYTES;
 
 const NEIGHBORS: usize = 16;
@@ -34,8 +35,18 @@ impl BucketDirectory {
         if found == Found::ReadBefore {
             return;
         }
-        let (before, after) = self.blocks_around(folder, name, position, block);
-        let is_in_order = before.is_some_and(|before| self.cache.is_ready(&before));
+        let (before, mut after) = self.blocks_around(folder, name, position, block);
+        let is_start = before.is_none() && name.ends_with(".log") && !after.is_empty();
+        let is_in_order = is_start || before.is_some_and(|before| self.cache.is_ready(&before));
+        folder.is_read_whole.fetch_or(is_start, Ordering::Relaxed);
+        if folder.is_read_whole.load(Ordering::Relaxed) && name.ends_with(".log") && after.len() < BLOCKS_MAX
+        {
+            let count = after.len();
+            self.add_next_logs(folder, &mut after);
+            if after.len() > count {
+                return self.cache.fetch_ahead(after.into_iter(), AHEAD_BYTES_MAX * 3 / 4);
+            }
+        }
         match found {
             _ if after.is_empty() && found == Found::Nothing => self.look_at_neighbors(folder),
             Found::FetchedAhead => self.cache.fetch_ahead(after.into_iter(), self.cache.share()),
@@ -43,6 +54,16 @@ impl BucketDirectory {
                 self.cache.fetch_ahead(after.into_iter(), self.cache.share().min(FIRST_BYTES));
             }
             _ => {}
+        }
+    }
+
+    /// Adds the blocks of the next partitions, if the one before `folder` was read from its start too.
+    fn add_next_logs(&self, folder: &Folder, blocks: &mut Vec<Block>) {
+        for neighbor in self.neighbors(folder, |before| before.is_read_whole.load(Ordering::Relaxed)) {
+            for (_, node) in neighbor.files.lock().iter().flatten().filter(|(name, _)| name.ends_with(".log"))
+            {
+                blocks.extend(blocks_of(&node.lock(), 0).take(BLOCKS_MAX.saturating_sub(blocks.len())));
+            }
         }
     }
 
@@ -82,7 +103,7 @@ impl BucketDirectory {
     /// If the subdirectory before `folder` has been used, fetches the lists of those after it, or else the ends of their logs.
     pub(super) fn look_at_neighbors(&self, folder: &Folder) {
         let mut blocks = Vec::new();
-        for neighbor in self.neighbors(folder) {
+        for neighbor in self.neighbors(folder, |before| before.files.lock().is_some()) {
             let list = neighbor.list.lock().clone();
             let list: Vec<Block> = list.iter().flat_map(Block::all_of).collect();
             let is_loaded = neighbor.files.lock().is_some();
@@ -100,15 +121,16 @@ impl BucketDirectory {
         self.cache.fetch_ahead(blocks.into_iter(), u64::MAX);
     }
 
-    /// A writer opens all logs, and a reader may stop at the end of its topic.
-    fn neighbors(&self, folder: &Folder) -> Vec<Arc<Folder>> {
+    /// The subdirectories after `folder`, if its use `follows` that of the one before it. A writer opens all logs, and a reader
+    /// may stop at the end of its topic.
+    fn neighbors(&self, folder: &Folder, follows: impl Fn(&Folder) -> bool) -> Vec<Arc<Folder>> {
         let all = self.subdirectories.lock();
         let Some((name, _)) = all.iter().find(|(_, it)| std::ptr::eq(Arc::as_ptr(it), folder)) else {
             return Vec::new();
         };
         let is_wanted = |other: &super::Name| self.staging.is_some() || other.topic == name.topic;
         let before = all.range(..name).next_back();
-        if !before.is_some_and(|(other, it)| is_wanted(other) && it.files.lock().is_some()) {
+        if !before.is_some_and(|(other, it)| is_wanted(other) && follows(it)) {
             return Vec::new();
         }
         let after = all.range(name..).skip(1).take_while(|(other, _)| is_wanted(other));

@@ -27,6 +27,7 @@ const FIRST_CONTACT: Duration = Duration::from_secs(3);
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 const WARN_AFTER: Duration = Duration::from_secs(5);
+const SIGNAL_POLL: Duration = Duration::from_millis(200);
 const CONCURRENT_DELETES: usize = 16;
 /// Requests, and the checksums of what they carry.
 const THREADS: usize = 2;
@@ -40,6 +41,9 @@ pub struct Patience {
     pub limit: Duration,
     /// Called when the wait becomes noticeable.
     pub warn: fn(String),
+    pub is_signalled: fn() -> bool,
+    /// How much longer a request may take once the process has been told to end.
+    pub after_signal: Duration,
 }
 
 /// Only the first call has an effect.
@@ -48,7 +52,13 @@ pub fn set_patience(patience: Patience) {
 }
 
 fn patience() -> Patience {
-    PATIENCE.get().copied().unwrap_or(Patience { limit: Duration::from_secs(30), warn: drop })
+    let limit = Duration::from_secs(30);
+    PATIENCE.get().copied().unwrap_or(Patience {
+        limit,
+        warn: drop,
+        is_signalled: || false,
+        after_signal: limit,
+    })
 }
 
 /// An object, by its key below the prefix.
@@ -221,7 +231,24 @@ impl Store {
         Listed { key, bytes: object.size, modified_ms: object.last_modified.timestamp_millis() }
     }
 
+    /// Callers block their threads, so they cannot watch for signals themselves.
     async fn retry<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, BucketError>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let signalled = async {
+            while !(patience().is_signalled)() {
+                self.clock.wait(SIGNAL_POLL).await;
+            }
+            self.clock.wait(patience().after_signal).await;
+        };
+        tokio::select! {
+            outcome = self.repeat(attempt) => outcome,
+            () = signalled => Err(BucketError::Interrupted),
+        }
+    }
+
+    async fn repeat<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, BucketError>
     where
         F: Future<Output = Result<T, Error>>,
     {
@@ -232,7 +259,7 @@ impl Store {
                 Ok(done) => return Ok(done),
                 Err(error) => status::cause_of(&error),
             };
-            let Patience { limit, warn } = patience();
+            let Patience { limit, warn, .. } = patience();
             let limit = if self.connector.has_responded() { limit } else { limit.min(FIRST_CONTACT) };
             let waited = self.clock.elapsed().saturating_sub(began);
             if !matches!(error, BucketError::Unavailable(_)) || waited >= limit {

@@ -27,8 +27,22 @@ pub(super) struct Variables(BTreeMap<String, String>);
 
 impl Variables {
     pub(super) fn of_process() -> Self {
-        let all = std::env::vars_os().filter(|(_, value)| !value.is_empty());
-        Self(all.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok())).collect())
+        let all = std::env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        // A file of variables or a mounted secret often leaves a line break at the end.
+        let trimmed = all.map(|(name, value)| (name, value.trim().to_owned()));
+        Self(trimmed.filter(|(_, value)| !value.is_empty()).collect())
+    }
+
+    /// `object_store` panics at a value that a header cannot have. A key in JSON is no header.
+    fn check_characters(&self, prefix: &str) -> Result<(), BucketError> {
+        let is_invalid = |value: &str| value.contains(char::is_control) && !value.starts_with('{');
+        match self.0.iter().find(|(name, value)| name.starts_with(prefix) && is_invalid(value)) {
+            Some((name, _)) => {
+                Err(BucketError::Invalid(format!("{name} has a line break or another control character")))
+            }
+            None => Ok(()),
+        }
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
@@ -80,6 +94,7 @@ impl Variables {
 type Connected = Result<(Arc<dyn ObjectStore>, Connector), BucketError>;
 
 pub(super) fn connect(address: &Address, variables: &Variables, clock: &Arc<dyn Clock>) -> Connected {
+    variables.check_characters(["AWS_", "GOOGLE_", "AZURE_"][address.cloud as usize])?;
     match address.cloud {
         Cloud::S3 => s3(address, variables.clone(), clock),
         Cloud::Google => google(address, variables.clone(), clock),
@@ -123,7 +138,8 @@ fn s3(address: &Address, mut variables: Variables, clock: &Arc<dyn Clock>) -> Co
         variables.or(name, profile.setting(name));
     }
     variables.check_endpoints(&["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"])?;
-    let has_keys = variables.has("AWS_ACCESS_KEY_ID") || variables.has("AWS_SECRET_ACCESS_KEY");
+    check_pairs(&variables)?;
+    let has_keys = variables.has("AWS_ACCESS_KEY_ID");
     let is_anonymous = variables.is_true("AWS_SKIP_SIGNATURE");
     if !has_keys && !variables.has("AWS_WEB_IDENTITY_TOKEN_FILE") {
         for name in ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN", "AWS_ROLE_SESSION_NAME"] {
@@ -154,6 +170,26 @@ fn s3(address: &Address, mut variables: Variables, clock: &Arc<dyn Clock>) -> Co
     let builder =
         builder.with_bucket_name(&address.bucket).with_config(AmazonS3ConfigKey::DisableBulkDelete, "true");
     built(builder.with_retry(no_retries()).with_http_connector(connector.clone()).build(), connector)
+}
+
+/// The library's messages for these name no variable, and it ignores a key without its kind of encryption.
+fn check_pairs(variables: &Variables) -> Result<(), BucketError> {
+    const ENCRYPTIONS: [&str; 4] = ["AES256", "aws:kms", "aws:kms:dsse", "sse-c"];
+    if variables.get("AWS_SERVER_SIDE_ENCRYPTION").is_some_and(|kind| !ENCRYPTIONS.contains(&kind)) {
+        return Err(BucketError::Invalid(format!(
+            "AWS_SERVER_SIDE_ENCRYPTION must be one of {}",
+            ENCRYPTIONS.join(", ")
+        )));
+    }
+    let pairs = [
+        ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
+        ("AWS_SECRET_ACCESS_KEY", "AWS_ACCESS_KEY_ID"),
+        ("AWS_SSE_KMS_KEY_ID", "AWS_SERVER_SIDE_ENCRYPTION"),
+    ];
+    match pairs.into_iter().find(|(set, needed)| variables.has(set) && !variables.has(needed)) {
+        Some((set, needed)) => Err(BucketError::Invalid(format!("{set} is set, but {needed} is not"))),
+        None => Ok(()),
+    }
 }
 
 fn google(address: &Address, mut variables: Variables, clock: &Arc<dyn Clock>) -> Connected {

@@ -21,10 +21,15 @@ pub(super) fn check(
     response: &Response<Bytes>,
     now_ms: i64,
 ) -> Result<(), BucketError> {
-    if response.status().is_success() {
-        return Ok(());
-    }
     let header = |name: &str| response.headers().get(name)?.to_str().ok();
+    if response.status().is_success() {
+        let is_page =
+            header("content-type").is_some_and(|it| it.starts_with("text/html")) && header("etag").is_none();
+        let why = || {
+            format!("{server} responded with a web page, so it is no store; check the endpoint and its port")
+        };
+        return if is_page && method == Method::GET { Err(BucketError::Rejected(why())) } else { Ok(()) };
+    }
     let status = response.status().as_u16();
     let body = String::from_utf8_lossy(response.body());
     let code = code_in(&body).unwrap_or_default();

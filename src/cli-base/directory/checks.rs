@@ -39,6 +39,8 @@ pub fn has_segments(partition_dir: &Path) -> bool {
 
 /// Fails unless `dir` has `meta.properties` or partitions.
 pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
+    crate::buckets::reject_misspelled(dir)?;
+    crate::buckets::reject_download(dir)?;
     let reader = DirectoryReader::open(ReadDisk::new(), dir)?;
     if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() {
         reject_partition_directory(dir)?;

@@ -114,7 +114,8 @@ fn parse_with_unit(text: &str) -> Result<Duration, String> {
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let timeout = args.connection.timeout;
     let patience = if args.follow { Duration::MAX } else { buckets::PATIENCE };
-    buckets::set_patience(if timeout.is_given { timeout.time } else { patience });
+    buckets::set_patience(if timeout.is_given { timeout.time } else { patience }, buckets::PATIENCE);
+    buckets::reject_misspelled(&args.backup)?;
     if args.release {
         return release::run(&args.backup, output);
     }

@@ -6,22 +6,21 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use indicatif::ProgressBar;
 use klamm_bucket::ReadDisk;
-use klamm_cli_base::buckets::{WithTraffic, require_local};
+use klamm_cli_base::buckets::{UNFINISHED_RESTORE, WithTraffic, require_local};
 use klamm_cli_base::directory::require_log_directory;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_storage::backup::MARKER_FILE;
-use klamm_storage::checkpoint::LOCK_FILE;
+use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::disk::{Access, create_dir_durably};
 use klamm_storage::{Disk, RealDisk};
 use klamm_types::{ByteSize, Clock as _, SystemClock, plural};
 use serde_json::json;
 
 use super::Args;
+use super::contents::{self, Choice};
 use crate::backup::privacy;
 
-/// Has the files until all are synced. It is inside DIR, which may be a mount point.
-const UNFINISHED: &str = "unfinished-restore";
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// A file or a partition directory, by its path in the log directory.
@@ -42,6 +41,11 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
     let (source, target) = (ReadDisk::new(), RealDisk::new());
     require_log_directory(&args.directory)?;
     require_new(&*target, dir)?;
+    if args.partial {
+        klamm_bucket::skip_damage(&args.directory);
+    } else {
+        require_whole(args, output)?;
+    }
     let entries = entries_of(&*source, &args.directory, Path::new(""))?;
     let files = entries.iter().filter(|entry| entry.bytes.is_some()).count();
     let bytes: u64 = entries.iter().filter_map(|entry| entry.bytes).sum();
@@ -67,6 +71,17 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
     Ok(Exit::Done)
 }
 
+/// Makes the checks of a restore into a cluster.
+fn require_whole(args: &Args, output: &mut Output) -> anyhow::Result<()> {
+    let choice = Choice { selection: &args.selection.selection(), run: None, until_ms: None };
+    let contents = contents::open(&args.directory, choice)?;
+    contents.warnings.iter().for_each(|warning| output.warn(warning));
+    match contents.defects.first() {
+        Some(defect) => bail!("{defect}; add '--partial' to restore what there is"),
+        None => Ok(()),
+    }
+}
+
 fn cluster_flag(args: &Args) -> Option<&'static str> {
     let selection = args.selection.selection();
     let flags = [
@@ -88,7 +103,10 @@ fn require_new(disk: &dyn Disk, dir: &Path) -> anyhow::Result<()> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
         entries => entries.with_context(|| format!("cannot read {}", dir.display()))?,
     };
-    if entries.iter().any(|entry| ![UNFINISHED, LOCK_FILE, "lost+found"].contains(&entry.name.as_str())) {
+    if entries
+        .iter()
+        .any(|entry| ![UNFINISHED_RESTORE, LOCK_FILE, "lost+found"].contains(&entry.name.as_str()))
+    {
         bail!("{} is not empty; a restore with '-d' needs a new or empty directory", dir.display());
     }
     Ok(())
@@ -101,7 +119,11 @@ fn entries_of(disk: &dyn Disk, root: &Path, dir: &Path) -> anyhow::Result<Vec<En
     for found in disk.list(&root.join(dir)).with_context(|| cannot_read(dir))? {
         let path = dir.join(&found.name);
         if found.is_dir {
-            let inside = entries_of(disk, root, &path)?;
+            let inside = match entries_of(disk, root, &path) {
+                // Only '--partial' gets this far, and the damage is reported at the end.
+                Err(_) if klamm_bucket::failure().is_some_and(|(_, error)| error.is_damage()) => continue,
+                inside => inside?,
+            };
             entries.push(Entry { path, bytes: None, modified_ms: 0 });
             entries.extend(inside);
         } else if found.name != LOCK_FILE {
@@ -118,7 +140,7 @@ fn copy_all(args: &Args, entries: &[Entry], dir: &Path, bar: &ProgressBar) -> an
     create_dir_durably(&*disk, dir).with_context(cannot_write)?;
     let _lock = disk.lock(&dir.join(LOCK_FILE))?;
     require_new(&*disk, dir)?;
-    let unfinished = dir.join(UNFINISHED);
+    let unfinished = dir.join(UNFINISHED_RESTORE);
     disk.remove_dir(&unfinished).and_then(|()| disk.create_dir(&unfinished)).with_context(cannot_write)?;
     let clock = SystemClock::new();
     let began = clock.elapsed();
@@ -163,5 +185,9 @@ fn move_up(disk: &dyn Disk, entries: &[Entry], unfinished: &Path, dir: &Path) ->
         .try_for_each(|entry| disk.sync_dir(&unfinished.join(&entry.path)))?;
     top.iter().try_for_each(|entry| disk.rename(&unfinished.join(&entry.path), &dir.join(&entry.path)))?;
     disk.remove_dir(unfinished)?;
+    // A lock file would say that the directory has lost its meta.properties.
+    if disk.stat(&dir.join(META_PROPERTIES_FILE))?.is_none() {
+        disk.remove_file(&dir.join(LOCK_FILE))?;
+    }
     disk.sync_dir(dir)
 }

@@ -122,14 +122,16 @@ fn parse_name(text: &str) -> Result<TopicName, String> {
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    klamm_cli_base::buckets::reject_misspelled(&args.directory)?;
     let is_one_topic = matches!(args.selection.topics.as_slice(), [only] if !only.contains('*'));
     if args.name.is_some() && !is_one_topic {
         return Err(usage("'--as' renames one topic: give exactly one TOPIC, without '*'"));
     }
-    if let Some(dir) = args.connection.dir.as_ref().filter(|_| klamm_bucket::is_bucket(&args.directory)) {
-        return download::run(args, dir, output);
-    }
-    match block_on(WORKER_THREADS, restore(args, output)) {
+    let outcome = match args.connection.dir.as_ref().filter(|_| klamm_bucket::is_bucket(&args.directory)) {
+        Some(dir) => download::run(args, dir, output),
+        None => block_on(WORKER_THREADS, restore(args, output)),
+    };
+    match outcome {
         Err(error) if contents::is_damage(&error) => {
             output.error(in_one_line(&error));
             Ok(Exit::Damage)

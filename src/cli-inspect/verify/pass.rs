@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_bucket::{ReadDisk, is_bucket};
+use klamm_cli_base::buckets::{reject_download, reject_misspelled};
 use klamm_cli_base::output::Output;
 use klamm_log_reader::inspect::Content;
 use klamm_log_reader::verify::{
@@ -206,6 +207,10 @@ impl Pass {
 
     /// Adds a path. If it cannot be read, it is reported in `failed`.
     pub fn add(&mut self, path: &Path) {
+        if let Err(error) = reject_misspelled(path).and_then(|()| reject_download(path)) {
+            return self.missing.push(error.to_string());
+        }
+        klamm_bucket::skip_damage(path);
         match Target::of(&*self.disk, path) {
             Ok(target) => self.targets.push(target),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use klamm_cli_base::buckets::reject_misspelled;
 use klamm_cli_base::directory::require_log_directory;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
@@ -12,6 +13,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whether `dir` is missing or empty, so that a writer can still make it a log directory.
 pub(super) fn is_unformatted(dir: &Path) -> bool {
+    if klamm_bucket::is_bucket(dir) || reject_misspelled(dir).is_err() {
+        return false;
+    }
     match dir.read_dir() {
         Ok(entries) => entries.flatten().all(|entry| {
             let name = entry.file_name();

@@ -83,6 +83,14 @@ impl LogReader {
 
     /// The leader epoch of the batch that contains `offset`. Message formats before Kafka 0.11 have none.
     pub fn epoch_at(&self, offset: Offset) -> Result<Option<LeaderEpoch>, StorageError> {
+        // In a bucket, the batch would cost a request, and the list cannot be behind it.
+        if self.source.has_checksums() {
+            return Ok(self
+                .leader_epochs()?
+                .iter()
+                .rfind(|(_, from)| *from <= offset)
+                .map(|(epoch, _)| *epoch));
+        }
         let bytes = match self.cursor(offset).read(1, Offset(i64::MAX)) {
             // The damage is reported when those records are read.
             Err(StorageError::Damaged(_)) => None,

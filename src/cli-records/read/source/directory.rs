@@ -31,6 +31,8 @@ pub(super) fn start(
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Consumer> {
     let follows = assignments.iter().any(|assignment| assignment.end.is_none());
+    // Only a reader that merges partitions limits its reads.
+    let is_in_order = !follows && bytes_max == i32::MAX as usize && klamm_bucket::is_bucket(directory.path());
     let open = move |assignment| PartitionReader::open(&directory, assignment, READ_BYTES.min(bytes_max));
     let mut readers = assignments.into_iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
     note_whole_topics(&mut readers);
@@ -39,8 +41,23 @@ pub(super) fn start(
     }
     let (sender, events) = mpsc::channel(WAITING_MAX);
     let count = readers.len();
-    task::spawn(run(readers, is_committed_only, follows.then(|| Watch::new(clock)), sender));
+    if is_in_order {
+        task::spawn(run_in_order(readers, is_committed_only, sender));
+    } else {
+        task::spawn(run(readers, is_committed_only, follows.then(|| Watch::new(clock)), sender));
+    }
     Ok(Consumer::from_channel(events, count))
+}
+
+/// Reads each partition to its end before the next, so that a bucket can fetch ahead with little memory.
+async fn run_in_order(
+    readers: Vec<PartitionReader>,
+    is_committed_only: bool,
+    sender: mpsc::Sender<ConsumerEvent>,
+) {
+    for reader in readers {
+        run(vec![reader], is_committed_only, None, sender.clone()).await;
+    }
 }
 
 /// Reads the partitions in turn. One that has reached the end of its log is left alone until its files change.

@@ -1,8 +1,10 @@
 //! Objects that are missing or changed, and stores that fail. None of that may look like the end of a log.
 
+use nix::sys::signal::Signal;
+
 use super::{CONSUME, MANIFEST, Scene, sorted};
 use crate::support::bucket::{Fault, SECRET};
-use crate::support::{Server, run};
+use crate::support::{Process, Server, eventually_blocking, run};
 
 const READERS: [&str; 9] = [
     "consume t -e -d DIR",
@@ -100,7 +102,7 @@ fn each_refusal_of_the_store_has_its_cause_and_no_secret() {
         scene.bucket.fail(move |_| Some(Fault::Status(status, code)));
         let backup = format!("backup s3://b/p -b {}", scene.source.address());
         for line in ["count t -d s3://b/p", "verify s3://b/p", &backup] {
-            let mut command = scene.bucket.command(&format!("{line} --timeout 100ms"));
+            let mut command = scene.bucket.command(&format!("{line} --timeout 3s"));
             let message = run(command.env("KLAMM_LOG", "trace")).failed(1);
             assert!(message.contains(cause) && !message.contains(SECRET), "{line}: {message}");
             assert_eq!(message.matches("error: ").count(), 1, "{line}: {message}");
@@ -130,4 +132,48 @@ fn a_salvage_reads_the_objects_around_a_missing_one() {
         assert!(output.failed(3).contains(key) && output.out == rest, "{output:?}");
         scene.bucket.store.lock().objects.insert(key.clone(), bytes);
     }
+}
+
+#[test]
+fn a_damaged_backup_is_downloaded_only_on_request_and_can_then_be_repaired() {
+    let scene = Scene::new();
+    for number in 0..3 {
+        scene.produce("u", number..number + 1);
+        scene.back_up().succeeded();
+    }
+    let key = &scene.keys_with("/u-0.", ".log")[1];
+    scene.bucket.store.lock().objects.remove(key);
+    let verified = scene.run("verify s3://b/p");
+    assert!(verified.failed(3).contains(key) && !verified.out.contains("offsets 0 to"), "{verified:?}");
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path().display();
+    scene.run(&format!("restore s3://b/p -d {dir} --execute")).failed(3);
+    scene.run(&format!("restore s3://b/p -d {dir} --execute --partial")).failed(3);
+    scene.run(&format!("verify --repair {dir}"));
+    assert_eq!(scene.run(&format!("consume u -e -d {dir}")).out, "0\n2\n");
+}
+
+#[test]
+fn an_unfinished_download_is_neither_served_nor_read() {
+    let scene = Scene::backed_up();
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("unfinished-restore")).unwrap();
+    let dir = dir.path().display();
+    for line in ["serve -d", "produce t -d", "count t -d", "verify"] {
+        assert!(scene.run(&format!("{line} {dir}")).failed(1).contains("has not finished"), "{line}");
+    }
+    scene.run(&format!("restore s3://b/p -d {dir} --execute")).succeeded();
+}
+
+#[test]
+fn ctrl_c_ends_a_reader_that_waits_for_the_store() {
+    let scene = Scene::backed_up();
+    scene.bucket.fail(|request| request.key.ends_with(".log").then_some(Fault::Status(503, "SlowDown")));
+    scene.bucket.take_requests();
+    let mut reader = Process::start(&mut scene.bucket.command("consume t -e --timeout 1h -d s3://b/p"));
+    eventually_blocking("it asks for records", || {
+        scene.bucket.take_requests().iter().any(|it| it.key.ends_with(".log"))
+    });
+    let output = reader.stop_with(Signal::SIGINT);
+    assert!(output.code == Some(130) || output.signal == Some(Signal::SIGINT as i32), "{output:?}");
 }

@@ -1,6 +1,7 @@
 //! `-d s3://…` and `klamm restore s3://…`.
 
 use std::fs;
+use std::process::Command;
 
 use super::{CONSUME, Scene, sorted};
 use crate::support::bucket::Bucket;
@@ -92,7 +93,7 @@ fn a_cluster_is_restored_from_google_cloud_storage_through_faults() {
 #[test]
 fn a_follower_prints_what_later_runs_add() {
     let scene = Scene::backed_up();
-    let tail = Process::start(&mut scene.bucket.command("consume t:0 -o -1 -d s3://b/p"));
+    let tail = Process::start(&mut scene.bucket.command("tail t:0 -n 1 -d s3://b/p"));
     tail.line();
     for number in 100..103 {
         scene.produce("t -p 0", number..number + 1);
@@ -159,4 +160,66 @@ fn commands_that_write_say_how_to_get_a_local_copy() {
     }
     assert!(scene.bucket.take_requests().iter().all(|request| request.method == "GET"));
     assert_eq!(fs::read_dir(&cwd).unwrap().count(), 0);
+}
+
+#[test]
+fn a_misspelled_address_does_not_become_a_local_directory() {
+    let scene = Scene::new();
+    let cwd = tempfile::tempdir().unwrap();
+    let backup = format!("backup DIR -b {}", scene.source.address());
+    for address in ["S3://b/p", "s3:/b/p", "s3:b/p", "s3a://b/p", "https://key:secret@store.invalid/b"] {
+        for line in
+            [&backup, "produce t -d DIR", "serve -d DIR", "tail t -d DIR", "verify DIR", "restore DIR -d new"]
+        {
+            let message =
+                run(scene.bucket.command(&line.replace("DIR", address)).current_dir(&cwd)).failed(1);
+            assert!(
+                message.contains("s3://BUCKET/PREFIX") && !message.contains("secret"),
+                "{line}: {message}"
+            );
+        }
+    }
+    assert_eq!(fs::read_dir(&cwd).unwrap().count(), 0);
+}
+
+#[test]
+fn each_block_of_a_topic_that_is_larger_than_the_cache_is_fetched_once() {
+    let scene = Scene::new();
+    scene.at_source("topics create wide -p 24").succeeded();
+    let lines = format!("{}\n", "x".repeat(20_000)).repeat(120);
+    for partition in 0..24 {
+        let produce =
+            format!("produce wide -p {partition} -X batch.size=50000 -b {}", scene.source.address());
+        run_with_input(&mut scene.bucket.command(&produce), &lines).succeeded();
+    }
+    scene.back_up().succeeded();
+    scene.bucket.take_requests();
+    assert_eq!(scene.in_bucket("count wide --grep x").succeeded(), "2880\n");
+    let requests = scene.bucket.take_requests();
+    let count = requests
+        .iter()
+        .filter(|request| request.key.contains("/wide-") && request.key.ends_with(".log"))
+        .count();
+    assert!(count <= 24 * 4, "{count}");
+}
+
+#[test]
+fn a_follower_stops_when_a_backup_cuts_what_it_has_read() {
+    let (bucket, dir) = (Bucket::start(), tempfile::tempdir().unwrap());
+    let (data, earlier) = (dir.path().join("data"), dir.path().join("earlier"));
+    let produce = |dir, lines| run_with_input(bucket.command("produce t -d").arg(dir), lines).succeeded();
+    let back_up = |dir, flags: &str| {
+        let source = Server::at(dir, &["--listen", "127.0.0.1:0"]);
+        run(&mut bucket.command(&format!("backup s3://b/p {flags} -b {}", source.address())))
+    };
+    produce(&data, "a\n");
+    run(Command::new("cp").arg("-a").args([&data, &earlier])).succeeded();
+    produce(&data, "lost\nlost too\n");
+    back_up(&data, "").succeeded();
+    let mut follower = Process::start(&mut bucket.command("tail t -d s3://b/p"));
+    follower.lines(3);
+    produce(&earlier, "b\nc\nd\n");
+    back_up(&earlier, "--cut");
+    assert_eq!(run(&mut bucket.command("consume t -e -d s3://b/p")).succeeded(), "a\nb\nc\nd\n");
+    assert!(follower.wait().failed(1).contains("has cut t-0"));
 }

@@ -96,3 +96,19 @@ fn requests_go_through_the_proxy_with_its_login() {
     assert_eq!(headers["host"], "store.invalid");
     assert_eq!(headers["proxy-authorization"], "Basic dXNlcjpwYXNzd29yZA==");
 }
+
+#[test]
+fn a_line_break_after_a_value_is_ignored_and_other_mistakes_name_their_variable() {
+    let scene = Scene::backed_up();
+    let count = |name: &str, value: &str| run(scene.bucket.command("count t -d s3://b/p").env(name, value));
+    assert_eq!(count("AWS_ACCESS_KEY_ID", "test\r\n").succeeded(), "20\n");
+    for (name, value) in [
+        ("AWS_SESSION_TOKEN", "one\ntwo"),
+        ("AWS_SECRET_ACCESS_KEY", ""),
+        ("AWS_ENDPOINT_URL", "store:9000"),
+        ("AWS_SERVER_SIDE_ENCRYPTION", "aes256"),
+        ("AWS_SSE_KMS_KEY_ID", "key"),
+    ] {
+        assert!(count(name, value).failed(1).contains(name), "{name}");
+    }
+}
