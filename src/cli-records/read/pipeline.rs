@@ -2,6 +2,7 @@
 //!
 //! The threads handle only records that need nothing else. At any error, and where `-c` ends the output, the rest of
 //! the data goes back to the [`Sink`], so that output and messages are exactly what it would have produced alone.
+//! The exception is a malformed record in a batch with a valid checksum: if it cannot match `--grep`, it is not parsed.
 
 use std::collections::VecDeque;
 use std::io::{self, Write as _};
@@ -287,7 +288,7 @@ mod tests {
         })
     }
 
-    fn sink(format: &str, selects: bool, pattern: Option<&str>, count_max: u64) -> Sink {
+    fn sink(format: &str, selects: bool, pattern: Option<&str>, count_max: u64, has_corrupt: bool) -> Sink {
         let format = RecordFormat::compile(format, "format", false).unwrap();
         let mut selection = Selection::default();
         selection.filters.extend(pattern.map(|pattern| Filter::parse(pattern).unwrap()));
@@ -295,7 +296,11 @@ mod tests {
             selection.filters.push(Filter::parse("!3,").unwrap());
             selection.conditions = Conditions::compile(&[".ms > 2".to_owned()]).unwrap();
         }
-        Sink::new(Renderer::new(format, selection), count_max)
+        let required = selection.required_bytes().map(|bytes| Finder::new(&bytes).into_owned());
+        let mut sink = Sink::new(Renderer::new(format, selection), count_max);
+        // Only then, so that other cases compare the search of a batch with that of each record.
+        sink.reading.required = required.filter(|_| has_corrupt);
+        sink
     }
 
     /// The output, the first error and the sink's counts.
@@ -339,7 +344,8 @@ mod tests {
             pattern in prop::option::weighted(0.4, select(&[r#"^\{"id":1"#, r#"77,"ms":9"#, r#"xxx"\}$"#][..])),
             count_max in prop_oneof![Just(u64::MAX), 1..3_000u64],
         ) {
-            let sink = || sink(format, selects, pattern, count_max);
+            let has_corrupt = print(&fetches, sink("%o", false, None, u64::MAX, false), false).1.is_some();
+            let sink = || sink(format, selects, pattern, count_max, has_corrupt);
             let [alone, with_pipeline] = [false, true].map(|uses_pipeline| print(&fetches, sink(), uses_pipeline));
             prop_assert!(alone == with_pipeline);
         }
