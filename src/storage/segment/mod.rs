@@ -75,7 +75,6 @@ pub(super) struct Segment {
     largest: Cell<Option<TimeEntry>>,
     /// Loaded lazily from the first batch.
     first_timestamp_ms: Cell<Option<i64>>,
-    bytes_since_index_entry: u64,
     /// A reader has loaded the offset index into the page cache.
     is_index_warm: Cell<bool>,
     /// A gap in or before this segment has been logged.
@@ -125,7 +124,6 @@ impl Segment {
             transactions: OnceCell::new(),
             largest: Cell::new(None),
             first_timestamp_ms: Cell::new(None),
-            bytes_since_index_entry: 0,
             is_index_warm: Cell::new(false),
             has_logged_gap: Cell::new(false),
         }
@@ -298,10 +296,13 @@ impl Segment {
     ) -> Result<(), StorageError> {
         assert!(!self.sealed, "cannot append to a sealed segment");
         // Open everything first, so that a failure leaves nothing written.
-        self.offset_index(location)?;
+        let path = || location.file(self.base, Suffix::Log);
+        // Kafka counts from the opening of the segment, which would leave many short runs without any entry.
+        let last_entry = self.offset_index(location)?.last();
+        let last_entry = last_entry.map_err(|error| StorageError::io("read index of", &path())(error))?;
+        let mut indexed = last_entry.map_or(0, |entry| entry.position);
         self.time_index(location)?;
         let mut largest = self.largest(location)?;
-        let path = || location.file(self.base, Suffix::Log);
         let file = self.log_file(location)?;
         file.write_at(pieces, self.size).map_err(|error| StorageError::io("write", &path())(error))?;
         let (Some(offsets), Some(times)) = (self.offset_index.get_mut(), self.time_index.get_mut()) else {
@@ -314,7 +315,7 @@ impl Segment {
             if mark.max_timestamp_ms > largest.timestamp_ms {
                 largest = TimeEntry { timestamp_ms: mark.max_timestamp_ms, offset: mark.last_offset };
             }
-            if self.bytes_since_index_entry > location.index_interval_bytes {
+            if self.size - indexed > location.index_interval_bytes {
                 let bytes = location.segment_index_bytes;
                 offsets
                     .push(mark.last_offset, self.size, bytes)
@@ -322,10 +323,9 @@ impl Segment {
                     .map_err(|error| {
                         StorageError::io("write index of", &location.file(self.base, Suffix::Log))(error)
                     })?;
-                self.bytes_since_index_entry = 0;
+                indexed = self.size;
             }
             self.size += mark.size;
-            self.bytes_since_index_entry += mark.size;
         }
         self.largest.set(Some(largest));
         self.modified_ms = now_ms;
@@ -465,7 +465,6 @@ impl Segment {
         self.log_file(location)?.set_len(cut).map_err(StorageError::io("truncate", &path))?;
         let removed = self.size - cut;
         self.size = cut;
-        self.bytes_since_index_entry = 0;
         self.modified_ms = now_ms;
         if cut == 0 {
             self.created_ms = now_ms;

@@ -58,6 +58,19 @@ fn an_index_entry_stands_for_the_last_offset_of_the_batch_after_the_interval() {
 }
 
 #[test]
+fn the_index_interval_spans_openings_of_the_log() {
+    let world = World::new();
+    let mut log = world.create();
+    let bytes = batch(&["x".repeat(1_000).as_str(), "y"]);
+    for _ in 0..12 {
+        append(&mut log, &bytes);
+        log = world.reopen_clean(log);
+    }
+    let size = i32::try_from(bytes.len()).unwrap();
+    assert_eq!(offset_entries(&world), [(9, 4 * size), (17, 8 * size)]);
+}
+
+#[test]
 fn the_largest_timestamp_gets_its_entry_when_the_segment_is_left() {
     let world = World::new();
     let mut log = world.create();
