@@ -132,7 +132,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         ..Settings::default()
     };
     if is_bucket(&args.backup) {
-        return into_bucket(args, &settings, output);
+        return copying::block_on(into_bucket(args, &settings, output));
     }
     // The other files are sockets, and those that a sync opens.
     let files_max = raise_open_files_limit().map_or(OPEN_FILES_MAX, |limit| OPEN_FILES_MAX.min(limit / 4));
@@ -142,12 +142,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 /// Begins again if the bucket changes while it is being opened, as when the last request of a killed backup arrives late.
-fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> anyhow::Result<Exit> {
+async fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> anyhow::Result<Exit> {
     let mut attempts = 0;
     loop {
         let bucket = klamm_bucket::open_for_writing(&args.backup)?;
         let target = DirectoryTarget::in_bucket(Arc::clone(&bucket), settings.clone(), warn_directly)?;
-        let outcome = copying::block_on(back_up(args, target, output));
+        let outcome = back_up(args, target, output).await;
         attempts += 1;
         if !bucket.has_lost_claim() || attempts == CLAIMS_MAX {
             return outcome;

@@ -12,7 +12,8 @@ use tokio::sync::mpsc;
 /// They read and check batches while the main thread writes.
 const WORKERS: usize = 2;
 
-/// Runs a command that calls [`super::copy`], which handles signals itself.
+/// Runs a command that calls [`super::copy`], which handles signals itself. A process calls this only once,
+/// because the task that watches the signals ends with the runtime.
 pub fn block_on(work: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     return_large_allocations();
     let runtime = Runtime::new(WORKERS)?;

@@ -116,6 +116,18 @@ impl Bucket {
         self.store.lock().plan = None;
     }
 
+    /// Lets the next backup find that garbage was last collected long ago.
+    pub fn age_garbage(&self, manifest_key: &str) {
+        let objects = &mut self.store.lock().objects;
+        let Some(bytes) = objects.get_mut(manifest_key) else { return };
+        let mut manifest: serde_json::Value = serde_json::from_slice(bytes).unwrap();
+        manifest["garbage"]["time_ms"] = 0.into();
+        manifest.as_object_mut().unwrap().shift_remove("crc32c");
+        let text = manifest.to_string();
+        let covered = text.strip_suffix('}').unwrap();
+        *bytes = format!("{covered},\"crc32c\":{}}}\n", crc32c::crc32c(covered.as_bytes())).into();
+    }
+
     pub fn keys(&self) -> Vec<String> {
         self.store.lock().objects.keys().cloned().collect()
     }

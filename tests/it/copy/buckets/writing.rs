@@ -12,17 +12,6 @@ impl Scene {
         serde_json::from_slice(&self.bucket.store.lock().objects[MANIFEST]).unwrap()
     }
 
-    /// Lets the next run find that garbage was last collected long ago.
-    fn age_garbage(&self) {
-        let mut manifest = self.manifest();
-        manifest["garbage"]["time_ms"] = 0.into();
-        manifest.as_object_mut().unwrap().shift_remove("crc32c");
-        let text = manifest.to_string();
-        let covered = text.strip_suffix('}').unwrap();
-        let text = format!("{covered},\"crc32c\":{}}}\n", crc32c::crc32c(covered.as_bytes()));
-        self.bucket.store.lock().objects.insert(MANIFEST.to_owned(), text.into());
-    }
-
     /// The objects whose keys are in neither the manifest nor a list that it names.
     fn unnamed_keys(&self) -> Vec<String> {
         let manifest = self.manifest();
@@ -101,10 +90,10 @@ fn many_runs_through_faults_leave_few_objects_and_only_named_ones() {
         scene.back_up().succeeded();
     }
     let retired = scene.unnamed_keys();
-    scene.age_garbage();
+    scene.bucket.age_garbage(MANIFEST);
     scene.back_up().succeeded();
     assert!(retired.iter().all(|key| scene.bucket.keys().contains(key)), "readers may still need them");
-    scene.age_garbage();
+    scene.bucket.age_garbage(MANIFEST);
     scene.back_up().succeeded();
     assert!(!retired.is_empty() && !retired.iter().any(|key| scene.bucket.keys().contains(key)));
     assert!(scene.keys_with("/t-0.", ".log").len() < 10);
@@ -171,7 +160,10 @@ fn a_backup_goes_on_if_the_last_manifest_of_a_killed_one_arrives_while_it_starts
     let last = scene.bucket.store.lock().objects.insert(MANIFEST.to_owned(), earlier).unwrap();
     scene.bucket.store.lock().put_late(MANIFEST, last, 3);
     scene.produce("t", 30..35);
-    assert_eq!(scene.at_source("backup s3://b/p --json").json()[0]["records"], 5);
+    let line = format!("backup s3://b/p --follow --json -b {}", scene.source.address());
+    let mut backup = Process::start(&mut scene.bucket.command(&line));
+    assert_eq!(serde_json::from_str::<Value>(&backup.line()).unwrap()["records"], 5);
+    backup.stop_with(nix::sys::signal::Signal::SIGTERM).succeeded();
     scene.assert_equals_source();
 }
 
