@@ -120,7 +120,8 @@ impl HttpPool {
         };
         let has_moved = Arc::default();
         let stream = Watched { stream, has_moved: Arc::clone(&has_moved) };
-        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        // Otherwise hyper copies each body into a buffer, which an idle connection keeps.
+        let (sender, connection) = http1::Builder::new().writev(true).handshake(TokioIo::new(stream)).await?;
         // Its errors reach the request too.
         tokio::spawn(connection);
         Ok(Connection { sender, has_moved })
@@ -218,6 +219,15 @@ impl AsyncWrite for Watched {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let poll = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.note(poll)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        pieces: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let poll = Pin::new(&mut self.stream).poll_write_vectored(context, pieces);
         self.note(poll)
     }
 
