@@ -25,6 +25,9 @@ const WAIT: Duration = Duration::from_millis(500);
 const LINGER: Duration = Duration::from_millis(20);
 /// A longer time between two reads may be enough to delete a topic and fill it again.
 const UNWATCHED_MAX: Duration = Duration::from_secs(2);
+/// A copy that does not follow reads this much of a partition before the others get their turn, so that files and buckets are
+/// read and written in order.
+const TURN_BYTES: usize = 32 << 20;
 /// A partition fails after this many consecutive reads in which no partition got more than a part of a batch.
 const PARTIAL_READS_MAX: u32 = 8;
 
@@ -53,6 +56,7 @@ struct Assigned {
     reading: Reading,
     ticket: Weak<()>,
     partial_reads: u32,
+    turn_bytes: usize,
 }
 
 struct Shared {
@@ -88,7 +92,7 @@ impl Fetchers {
     pub(super) fn assign(&mut self, reading: Reading) -> Ticket {
         let ticket = Ticket::default();
         let route = self.shared.source.route(reading.partition());
-        let assigned = Assigned { reading, ticket: Arc::downgrade(&ticket), partial_reads: 0 };
+        let assigned = Assigned { reading, ticket: Arc::downgrade(&ticket), partial_reads: 0, turn_bytes: 0 };
         self.unsent.entry(route).or_default().push(assigned);
         ticket
     }
@@ -165,15 +169,17 @@ fn run_length(update: &Update) -> usize {
     progress.run.as_ref().map_or(0, |run| run.batches.len())
 }
 
-/// Removes the partitions that are finished or have failed, and moves those that got batches to the end, so that none
-/// starves.
+/// Removes the partitions that are finished or have failed, and moves those that have had their turn to the end, so that
+/// none starves.
 fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, PartitionError>>, now_ms: i64) -> Vec<Update> {
     let has_batch = |read: &Result<Read, PartitionError>| matches!(read, Ok(Read::Batches { bytes, .. }) if klamm_record::BatchRef::first(bytes).is_ok());
     let has_any_batch = reads.iter().any(has_batch);
     let mut updates = Vec::new();
     let mut served = Vec::new();
     for (mut one, read) in std::mem::take(all).into_iter().zip(reads) {
-        let is_served = has_batch(&read);
+        one.turn_bytes += length(&read);
+        let is_following = one.reading.cursor().until.is_none();
+        let is_served = has_batch(&read) && (is_following || one.turn_bytes >= TURN_BYTES);
         one.partial_reads = if length(&read) > 0 && !has_any_batch { one.partial_reads + 1 } else { 0 };
         let step = match read {
             Ok(_) if one.partial_reads >= PARTIAL_READS_MAX => {
@@ -190,7 +196,7 @@ fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, PartitionError>>, now_m
             |step| Update { partition: one.reading.partition().clone(), step, ticket: one.ticket.clone() };
         updates.extend(step.map(update));
         match (continues, is_served) {
-            (true, true) => served.push(one),
+            (true, true) => served.push(Assigned { turn_bytes: 0, ..one }),
             (true, false) => all.push(one),
             (false, _) => {}
         }
