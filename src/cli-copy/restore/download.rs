@@ -1,5 +1,6 @@
 //! `klamm restore BUCKET -d DIR`: copies a log directory out of a bucket, file by file.
 
+use std::collections::HashSet;
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 
@@ -10,7 +11,6 @@ use klamm_cli_base::buckets::{UNFINISHED_RESTORE, WithTraffic, require_local};
 use klamm_cli_base::directory::require_log_directory;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
-use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::disk::{Access, create_dir_durably};
 use klamm_storage::{Disk, RealDisk};
@@ -40,13 +40,13 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
     }
     let (source, target) = (ReadDisk::new(), RealDisk::new());
     require_log_directory(&args.directory)?;
-    require_new(&*target, dir)?;
     if args.partial {
         klamm_bucket::skip_damage(&args.directory);
     } else {
         require_whole(args, output)?;
     }
     let entries = entries_of(&*source, &args.directory, Path::new(""))?;
+    require_new(&*target, dir, &entries)?;
     let files = entries.iter().filter(|entry| entry.bytes.is_some()).count();
     let bytes: u64 = entries.iter().filter_map(|entry| entry.bytes).sum();
     if args.execute {
@@ -98,16 +98,22 @@ fn cluster_flag(args: &Args) -> Option<&'static str> {
     flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
 }
 
-fn require_new(disk: &dyn Disk, dir: &Path) -> anyhow::Result<()> {
-    let entries = match disk.list(dir) {
+/// Fails unless `dir` is empty, or has only what an interrupted restore of these `entries` has left.
+fn require_new(disk: &dyn Disk, dir: &Path, entries: &[Entry]) -> anyhow::Result<()> {
+    let found = match disk.list(dir) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
-        entries => entries.with_context(|| format!("cannot read {}", dir.display()))?,
+        found => found.with_context(|| format!("cannot read {}", dir.display()))?,
     };
-    if entries
-        .iter()
-        .any(|entry| ![UNFINISHED_RESTORE, LOCK_FILE, "lost+found"].contains(&entry.name.as_str()))
-    {
-        bail!("{} is not empty; a restore with '-d' needs a new or empty directory", dir.display());
+    let mut allowed = HashSet::from([UNFINISHED_RESTORE, LOCK_FILE, "lost+found"].map(Path::new));
+    if found.iter().any(|entry| entry.name == UNFINISHED_RESTORE) {
+        allowed.extend(entries.iter().map(|entry| entry.path.as_path()));
+    }
+    if let Some(other) = found.iter().find(|entry| !allowed.contains(Path::new(&entry.name))) {
+        bail!(
+            "{} is not empty: it has {}; a restore with '-d' needs a new or empty directory",
+            dir.display(),
+            other.name
+        );
     }
     Ok(())
 }
@@ -139,9 +145,8 @@ fn copy_all(args: &Args, entries: &[Entry], dir: &Path, bar: &ProgressBar) -> an
     let cannot_write = || format!("cannot write to {}", dir.display());
     create_dir_durably(&*disk, dir).with_context(cannot_write)?;
     let _lock = disk.lock(&dir.join(LOCK_FILE))?;
-    require_new(&*disk, dir)?;
-    let unfinished = dir.join(UNFINISHED_RESTORE);
-    disk.remove_dir(&unfinished).and_then(|()| disk.create_dir(&unfinished)).with_context(cannot_write)?;
+    require_new(&*disk, dir, entries)?;
+    create_dir_durably(&*disk, &dir.join(UNFINISHED_RESTORE)).with_context(cannot_write)?;
     let clock = SystemClock::new();
     let began = clock.elapsed();
     let pace = |bytes: u64| {
@@ -151,14 +156,14 @@ fn copy_all(args: &Args, entries: &[Entry], dir: &Path, bar: &ProgressBar) -> an
         std::thread::park_timeout((began + due.unwrap_or_default()).saturating_sub(clock.elapsed()));
     };
     for entry in entries {
-        let (from, to) = (args.directory.join(&entry.path), unfinished.join(&entry.path));
+        let (from, to) = (args.directory.join(&entry.path), dir.join(&entry.path));
         match entry.bytes {
             Some(_) => copy_file(&from, &to, entry.modified_ms, &pace),
-            None => disk.create_dir(&to),
+            None => disk.remove_dir(&to).and_then(|()| disk.create_dir(&to)),
         }
         .with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))?;
     }
-    move_up(&*disk, entries, &unfinished, dir).with_context(cannot_write)
+    finish(&*disk, entries, dir).with_context(cannot_write)
 }
 
 fn copy_file(from: &Path, to: &Path, modified_ms: i64, pace: &dyn Fn(u64)) -> std::io::Result<()> {
@@ -175,16 +180,12 @@ fn copy_file(from: &Path, to: &Path, modified_ms: i64, pace: &dyn Fn(u64)) -> st
     target.sync()
 }
 
-/// The marker comes first, so that no broker applies retention. With the checkpoints before the partitions, a kill in
-/// between leaves a directory whose missing partitions are reported.
-fn move_up(disk: &dyn Disk, entries: &[Entry], unfinished: &Path, dir: &Path) -> std::io::Result<()> {
-    let mut top: Vec<&Entry> = entries.iter().filter(|entry| entry.path.iter().count() == 1).collect();
-    top.sort_by_key(|entry| (entry.path != Path::new(MARKER_FILE), entry.bytes.is_none()));
-    top.iter()
-        .filter(|entry| entry.bytes.is_none())
-        .try_for_each(|entry| disk.sync_dir(&unfinished.join(&entry.path)))?;
-    top.iter().try_for_each(|entry| disk.rename(&unfinished.join(&entry.path), &dir.join(&entry.path)))?;
-    disk.remove_dir(unfinished)?;
+fn finish(disk: &dyn Disk, entries: &[Entry], dir: &Path) -> std::io::Result<()> {
+    for partition in entries.iter().filter(|entry| entry.bytes.is_none()) {
+        disk.sync_dir(&dir.join(&partition.path))?;
+    }
+    disk.sync_dir(dir)?;
+    disk.remove_dir(&dir.join(UNFINISHED_RESTORE))?;
     // A lock file would say that the directory has lost its meta.properties.
     if disk.stat(&dir.join(META_PROPERTIES_FILE))?.is_none() {
         disk.remove_file(&dir.join(LOCK_FILE))?;

@@ -158,11 +158,18 @@ fn an_unfinished_download_is_neither_served_nor_read() {
     let scene = Scene::backed_up();
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("unfinished-restore")).unwrap();
+    std::fs::create_dir(dir.path().join("t-0")).unwrap();
+    std::fs::write(dir.path().join("t-0/00000000000000000007.log"), "a part").unwrap();
     let dir = dir.path().display();
     for line in ["serve -d", "produce t -d", "count t -d", "verify"] {
         assert!(scene.run(&format!("{line} {dir}")).failed(1).contains("has not finished"), "{line}");
     }
-    scene.run(&format!("restore s3://b/p -d {dir} --execute")).succeeded();
+    let restore = format!("restore s3://b/p -d {dir} --execute");
+    std::fs::write(format!("{dir}/notes.txt"), "").unwrap();
+    assert!(scene.run(&restore).failed(1).contains("it has notes.txt"));
+    std::fs::remove_file(format!("{dir}/notes.txt")).unwrap();
+    scene.run(&restore).succeeded();
+    scene.run(&format!("verify {dir}")).succeeded();
 }
 
 #[test]
