@@ -17,6 +17,19 @@ pub enum Topic {
     Table,
 }
 
+/// What precedes a backup into a bucket.
+#[derive(Clone, Copy, Debug)]
+pub enum Prelude {
+    /// An attempt that ends after this many writes.
+    CutOff(usize),
+    /// Two runs, each a day after the last, of which the second deletes the garbage that the first has found.
+    GarbageCollection,
+    /// So many runs with one record each that their objects are merged.
+    SmallRuns,
+    /// A backup that follows, and is displaced.
+    Follower,
+}
+
 #[derive(Clone, Debug)]
 pub enum Step {
     /// The brokers' defaults in the source, and in all targets. Only as the first step.
@@ -52,9 +65,9 @@ pub enum Step {
     UseBucket {
         seed: u64,
     },
-    /// Into a bucket, a first attempt is cut off after this many writes.
     Backup {
-        cut_after: Option<usize>,
+        prelude: Option<Prelude>,
+        flags: &'static str,
     },
     Restore {
         produces: bool,
@@ -102,6 +115,18 @@ fn defaults() -> BoxedStrategy<Step> {
         .boxed()
 }
 
+fn backup() -> BoxedStrategy<Step> {
+    let prelude = prop_oneof![
+        5 => (0..16_usize).prop_map(Prelude::CutOff),
+        2 => Just(Prelude::GarbageCollection),
+        2 => Just(Prelude::Follower),
+        1 => Just(Prelude::SmallRuns),
+    ];
+    (option::weighted(0.7, prelude), select(&["", "", "", " --keep 1ms", " --cut"][..]))
+        .prop_map(|(prelude, flags)| Step::Backup { prelude, flags })
+        .boxed()
+}
+
 impl<const HAS_BUCKET: bool> ReferenceStateMachine for Plan<HAS_BUCKET> {
     type State = Self;
     type Transition = Step;
@@ -125,9 +150,8 @@ impl<const HAS_BUCKET: bool> ReferenceStateMachine for Plan<HAS_BUCKET> {
         let (copy, look) = if plan.mirrors {
             (Just(Step::Mirror).boxed(), any::<bool>().prop_map(|writes| Step::FailOver { writes }).boxed())
         } else {
-            let backup = option::of(0..16_usize).prop_map(|cut_after| Step::Backup { cut_after });
             let restore = any::<bool>().prop_map(|produces| Step::Restore { produces });
-            (backup.boxed(), prop_oneof![2 => restore, 1 => Just(Step::ServeCopy)].boxed())
+            (backup(), prop_oneof![2 => restore, 1 => Just(Step::ServeCopy)].boxed())
         };
         let may_look = plan.is_fresh || (plan.mirrors && plan.is_copied && !plan.is_open);
         let kinds = [

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use serde_json::Value;
 
 use super::state::{Line, Record, Source};
-use super::steps::{Step, Topic};
+use super::steps::{Prelude, Step, Topic};
 use crate::model::check::Violation;
 use crate::model::shell::{BACKGROUND, Output, Shell};
 use crate::model::state::{Outcome, Settings};
@@ -81,7 +81,7 @@ impl World {
             Step::Consume { count } => self.consume(count),
             Step::DeleteGroup => self.delete_group(),
             Step::UseBucket { seed } => self.use_bucket(seed),
-            Step::Backup { cut_after } => self.back_up(cut_after),
+            Step::Backup { prelude, flags } => self.back_up(prelude, flags),
             Step::Restore { produces } => self.restore(produces),
             Step::ServeCopy => self.serve_copy(),
             Step::Mirror => self.mirror(),
@@ -271,15 +271,50 @@ impl World {
         Ok(())
     }
 
-    fn back_up(&mut self, cut_after: Option<usize>) -> Checked {
-        let line = format!("backup $safe {} {SOURCE}", self.topics());
-        if let Some((bucket, seed)) = &mut self.bucket {
-            if let Some(writes) = cut_after {
+    fn run_prelude(&mut self, prelude: Prelude, line: &str) -> Checked {
+        let Some((bucket, _)) = &self.bucket else { return Ok(()) };
+        match prelude {
+            Prelude::CutOff(writes) => {
                 bucket.fail_after_writes(writes);
                 self.shell.run(&format!("klamm {line} {TIMEOUT}"))?;
-                // It may have stored a gap, which no later run reports again.
-                self.has_gap |= self.source.may_have_deleted();
             }
+            Prelude::GarbageCollection => {
+                for _ in 0..2 {
+                    self.bucket
+                        .iter()
+                        .for_each(|(bucket, _)| bucket.age_garbage("safe/copied/manifest.json"));
+                    self.copy(line)?;
+                }
+            }
+            Prelude::SmallRuns => {
+                bucket.recover();
+                for _ in 0..17 {
+                    self.produce(Topic::Events, KEYS[0], false, false)?;
+                    self.copy(line)?;
+                }
+            }
+            Prelude::Follower => {
+                let follow = format!("{BACKGROUND} klamm {line} --follow --interval 1h --json");
+                self.shell.must(&format!(
+                    "rm -f rounds; {follow} > rounds & follower=$!; await $follower 'test -s rounds'"
+                ))?;
+                self.produce(Topic::Events, KEYS[0], false, false)?;
+                self.copy(line)?;
+                let output = self.shell.run("kill $follower; wait $follower")?;
+                if output.code != 1 {
+                    return Err(Violation::new("a displaced backup does not fail", &output));
+                }
+            }
+        }
+        // It may have stored a gap, which no later run reports again.
+        self.has_gap |= self.source.may_have_deleted();
+        Ok(())
+    }
+
+    fn back_up(&mut self, prelude: Option<Prelude>, flags: &str) -> Checked {
+        let line = format!("backup $safe {}{flags} {SOURCE}", self.topics());
+        prelude.map_or(Ok(()), |prelude| self.run_prelude(prelude, &line))?;
+        if let Some((bucket, seed)) = &mut self.bucket {
             *seed = seed.wrapping_add(1);
             bucket.fail_at_random(*seed);
         }
@@ -294,6 +329,28 @@ impl World {
             let name = self.name(topic);
             let output = self.shell.must(&format!("klamm consume {name} {LINES} -d $safe"))?;
             source.check_records(topic, &lines_of(&output)).map_err(|kind| Violation::new(kind, &output))?;
+            self.check_other_readers(&name, &lines_of(&output))?;
+        }
+        Ok(())
+    }
+
+    /// They must agree with the `lines` that `consume` has read from the backup.
+    fn check_other_readers(&mut self, topic: &str, lines: &[Line]) -> Checked {
+        let mut expected = vec![
+            (format!("count {topic}"), format!("{}\n", lines.len())),
+            (
+                format!("tail {topic} -n 1 -e -f %o"),
+                lines.last().map_or(String::new(), |it| it.offset.to_string()),
+            ),
+        ];
+        let newest = lines.iter().rfind(|line| line.key == KEYS[0]).filter(|line| !line.value.is_empty());
+        expected
+            .extend(newest.map(|line| (format!("get {topic} {}", line.key), format!("{}\n", line.value))));
+        for (command, text) in expected {
+            let output = self.shell.must(&format!("klamm {command} -d $safe"))?;
+            if output.stdout != text {
+                return Err(Violation::new("a reader of the backup disagrees with consume", &output));
+            }
         }
         Ok(())
     }
