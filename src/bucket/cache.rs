@@ -149,7 +149,7 @@ impl Cache {
         // The store may have been away while nobody needed the block.
         if found == Found::FetchedAhead && matches!(slot.get(), Some(Err(_))) {
             self.state.lock().remove(block);
-            return self.read(block, drop_found);
+            return self.read(block, drop);
         }
         meanwhile(found);
         slot.wait().clone()
@@ -232,8 +232,6 @@ impl Cache {
         });
     }
 }
-
-fn drop_found(_: Found) {}
 
 async fn fetch_range(store: &Store, object: &Object, range: Range<u64>) -> Result<Bytes, BucketError> {
     let range = Some(range).filter(|range| *range != (0..object.len()));

@@ -17,7 +17,8 @@ mod store;
 pub use address::is_bucket;
 pub use directory::BucketDirectory;
 pub use error::BucketError;
+pub use manifest::MANIFEST_KEY;
 pub use reading::{
     ReadDisk, absolute, canonicalize, exists, failure, is_dir, open_for_writing, refresh, skip_damage,
 };
-pub use store::{Patience, Traffic, set_patience, traffic};
+pub use store::{PATIENCE, Patience, Traffic, set_patience, traffic};

@@ -22,7 +22,7 @@ use klamm_types::random;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub(crate) const FOLDER: &str = "copied";
-pub(crate) const MANIFEST_KEY: &str = "copied/manifest.json";
+pub const MANIFEST_KEY: &str = "copied/manifest.json";
 /// The most that one checksum covers, and so the least that a read fetches of a large object.
 pub(crate) const BLOCK_BYTES: u64 = 1 << 20;
 const FORMAT: u64 = 1;

@@ -4,20 +4,18 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
-use klamm_bucket::{BucketError, Patience, Traffic, is_bucket};
+pub use klamm_bucket::PATIENCE;
+use klamm_bucket::{BucketError, MANIFEST_KEY, Patience, Traffic, is_bucket};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use serde::Serialize;
 
 use crate::exit::{Exit, is_signalled};
 use crate::output::{Output, warn_directly};
 
-/// How long a request is repeated without `--timeout`.
-pub const PATIENCE: Duration = Duration::from_secs(30);
-
 /// How much longer a reader waits for a request after a signal. A backup has a run to complete.
 pub const READER_GRACE: Duration = Duration::from_secs(1);
 
-/// Has the files of `klamm restore -d` until all are synced. It is inside the directory, which may be a mount point.
+/// An empty directory among the files of `klamm restore -d`, until all are synced. Apache Kafka does not start beside it.
 pub const UNFINISHED_RESTORE: &str = "unfinished-restore";
 
 /// Only the first call has an effect.
@@ -54,7 +52,7 @@ pub fn reject_download(dir: &Path) -> anyhow::Result<()> {
         "the restore into {shown} has not finished: run 'klamm restore BUCKET -d {shown} --execute' again"
     );
     ensure!(
-        !dir.join("copied/manifest.json").is_file() || dir.join(META_PROPERTIES_FILE).exists(),
+        !dir.join(MANIFEST_KEY).is_file() || dir.join(META_PROPERTIES_FILE).exists(),
         "{shown} has the objects of a backup in a bucket, which klamm reads only from a store: upload them to one. \
          'klamm restore BUCKET -d DIR' makes a log directory"
     );

@@ -5,9 +5,24 @@ use std::path::Path;
 /// Explains that an open transaction ends a read at `offset`. `target` is a `-b` or `-d` flag.
 pub(crate) fn open_transaction(offset: i64, target: &str) -> String {
     format!(
-        "an open transaction hides the records from offset {offset} on, unless they are read with --uncommitted; \
-         'klamm transactions list{target}' shows its id, and 'klamm transactions terminate ID --execute{target}' \
-         aborts it"
+        "{}; 'klamm transactions list{target}' shows its id, and 'klamm transactions terminate ID --execute{target}' \
+         aborts it",
+        hidden_records(offset)
+    )
+}
+
+/// Nothing can end a transaction in a bucket.
+pub(crate) fn open_transaction_in(dir: &Path, offset: i64) -> String {
+    if klamm_bucket::is_bucket(dir) {
+        format!("{}; its end has not been uploaded", hidden_records(offset))
+    } else {
+        open_transaction(offset, &directory_flag(dir))
+    }
+}
+
+fn hidden_records(offset: i64) -> String {
+    format!(
+        "an open transaction hides the records from offset {offset} on, unless they are read with --uncommitted"
     )
 }
 

@@ -22,6 +22,8 @@ use tokio::runtime::{Builder, Runtime};
 use crate::address::Address;
 use crate::error::BucketError;
 
+/// How long a request is repeated, unless the process sets another limit.
+pub const PATIENCE: Duration = Duration::from_secs(30);
 /// A store that has never responded probably has another address.
 const FIRST_CONTACT: Duration = Duration::from_secs(3);
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
@@ -32,7 +34,7 @@ const CONCURRENT_DELETES: usize = 16;
 /// Requests, and the checksums of what they carry.
 const THREADS: usize = 2;
 
-static PATIENCE: OnceLock<Patience> = OnceLock::new();
+static CHOSEN_PATIENCE: OnceLock<Patience> = OnceLock::new();
 
 /// How this process waits for a store that is unavailable.
 #[derive(Debug, Clone, Copy)]
@@ -48,16 +50,15 @@ pub struct Patience {
 
 /// Only the first call has an effect.
 pub fn set_patience(patience: Patience) {
-    PATIENCE.get_or_init(|| patience);
+    CHOSEN_PATIENCE.get_or_init(|| patience);
 }
 
 fn patience() -> Patience {
-    let limit = Duration::from_secs(30);
-    PATIENCE.get().copied().unwrap_or(Patience {
-        limit,
+    CHOSEN_PATIENCE.get().copied().unwrap_or(Patience {
+        limit: PATIENCE,
         warn: drop,
         is_signalled: || false,
-        after_signal: limit,
+        after_signal: PATIENCE,
     })
 }
 

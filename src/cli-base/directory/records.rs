@@ -14,7 +14,7 @@ use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uu
 
 use super::skipped::SkippedOffsets;
 use super::{Directory, Finding, Severity};
-use crate::suggestions::{directory_flag, open_transaction};
+use crate::suggestions::open_transaction_in;
 
 pub struct PartitionReader {
     directory: Arc<Directory>,
@@ -352,7 +352,7 @@ impl PartitionReader {
         let now_ms = SystemClock::new().now_ms();
         let is_futile = || self.assignment.end.is_some() || !self.log.is_in_use().unwrap_or(true);
         if self.transaction_wait.is_due(offset.0, now_ms, is_futile) {
-            let text = open_transaction(offset.0, &directory_flag(self.directory.path()));
+            let text = open_transaction_in(self.directory.path(), offset.0);
             self.notices.push_back(Finding::new(Severity::Warning, text));
         }
     }

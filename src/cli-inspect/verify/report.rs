@@ -36,6 +36,9 @@ pub(super) fn conclude(
                 output.line(format_args!("{}: {finding}", finding.severity.name()))?;
             }
         }
+        if one.damage > 0 && is_bucket(&one.target) {
+            output.info("nothing is repaired in a bucket; '--repair' works on a copy from 'klamm restore BUCKET -d DIR --partial'");
+        }
         if one.hidden > 0 {
             output.warn(format_args!(
                 "{}: {} more findings are not listed",

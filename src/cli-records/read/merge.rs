@@ -79,7 +79,7 @@ impl Merge {
             assignments.extend((!partition.is_paused).then(|| partition.assignment.clone()));
         }
         self.restart_bytes = HELD_BYTES.max(self.held.bytes() + HELD_BYTES / 2);
-        reader.source.start_limited(assignments, i32::try_from((share / 2).max(READ_BYTES_MIN))?)
+        reader.source.start_limited(assignments, Some(i32::try_from((share / 2).max(READ_BYTES_MIN))?))
     }
 
     fn handle(&mut self, event: &ConsumerEvent, reader: &mut Reader<'_>) -> anyhow::Result<()> {

@@ -21,19 +21,19 @@ const READ_BYTES: usize = 1 << 20;
 /// The capacity of the channel to the printer, in events.
 const WAITING_MAX: usize = 4;
 
-/// Starts reading on the current runtime, at most `bytes_max` of a partition at a time.
+/// Starts reading on the current runtime. A reader that merges partitions gets at most `share` of each at a time.
 pub(super) fn start(
     directory: Arc<Directory>,
     assignments: Vec<Assignment>,
-    bytes_max: usize,
+    share: Option<usize>,
     is_committed_only: bool,
     skips_corrupt: bool,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Consumer> {
     let follows = assignments.iter().any(|assignment| assignment.end.is_none());
-    // Only a reader that merges partitions limits its reads.
-    let is_in_order = !follows && bytes_max == i32::MAX as usize && klamm_bucket::is_bucket(directory.path());
-    let open = move |assignment| PartitionReader::open(&directory, assignment, READ_BYTES.min(bytes_max));
+    let is_in_order = !follows && share.is_none() && klamm_bucket::is_bucket(directory.path());
+    let bytes_max = share.map_or(READ_BYTES, |share| share.min(READ_BYTES));
+    let open = move |assignment| PartitionReader::open(&directory, assignment, bytes_max);
     let mut readers = assignments.into_iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
     note_whole_topics(&mut readers);
     if skips_corrupt {

@@ -213,35 +213,32 @@ impl Source {
     }
 
     pub(crate) fn start(&self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
-        self.start_limited(assignments, i32::MAX)
+        self.start_limited(assignments, None)
     }
 
-    /// Like [`Self::start`], but reads at most `bytes_max` of a partition at a time, or one batch.
+    /// Like [`Self::start`], but reads at most `share` bytes of a partition at a time, or one batch.
     pub(crate) fn start_limited(
         &self,
         assignments: Vec<Assignment>,
-        bytes_max: i32,
+        share: Option<i32>,
     ) -> anyhow::Result<Consumer> {
         match self {
             Self::Cluster { cluster, options } => {
-                let partition_bytes_max = options.partition_bytes_max.min(bytes_max);
+                let partition_bytes_max = options.partition_bytes_max.min(share.unwrap_or(i32::MAX));
                 Ok(Consumer::start(
                     cluster,
                     &ConsumerOptions { partition_bytes_max, ..options.clone() },
                     assignments,
                 ))
             }
-            Self::Directory { directory, is_committed_only, skips_corrupt, clock } => {
-                let bytes_max = usize::try_from(bytes_max)?;
-                directory::start(
-                    Arc::clone(directory),
-                    assignments,
-                    bytes_max,
-                    *is_committed_only,
-                    *skips_corrupt,
-                    Arc::clone(clock),
-                )
-            }
+            Self::Directory { directory, is_committed_only, skips_corrupt, clock } => directory::start(
+                Arc::clone(directory),
+                assignments,
+                share.map(usize::try_from).transpose()?,
+                *is_committed_only,
+                *skips_corrupt,
+                Arc::clone(clock),
+            ),
         }
     }
 
