@@ -4,6 +4,7 @@ mod basics;
 mod directories;
 mod failed_syncs;
 pub mod hostile;
+mod indexes;
 mod kafka_directories;
 mod lifetime;
 mod model;
