@@ -36,7 +36,9 @@ impl BucketDirectory {
             return;
         }
         let (before, mut after) = self.blocks_around(folder, name, position, block);
-        let is_start = before.is_none() && name.ends_with(".log") && !after.is_empty();
+        // A writer reads a segment's first batch only for its timestamp.
+        let is_start =
+            self.staging.is_none() && before.is_none() && name.ends_with(".log") && !after.is_empty();
         let is_in_order = is_start || before.is_some_and(|before| self.cache.is_ready(&before));
         folder.is_read_whole.fetch_or(is_start, Ordering::Relaxed);
         if folder.is_read_whole.load(Ordering::Relaxed) && name.ends_with(".log") && after.len() < BLOCKS_MAX
