@@ -4374,7 +4374,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__serve)
-            opts="-d -h --dir --listen --advertise --node --quorum --tls --user --audit-log --audit-allowed --metrics --registry --topic --durable --environment --cluster-id --config --set --timeout --help"
+            opts="-d -h --dir --listen --advertise --node --quorum --tls --user --audit-log --audit-allowed --tier --metrics --registry --topic --durable --environment --cluster-id --config --set --timeout --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4413,6 +4413,10 @@ _klamm() {
                     return 0
                     ;;
                 --audit-log)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --tier)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

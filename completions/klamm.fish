@@ -67,6 +67,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand serve" -l quorum -d 'Voters 
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l tls -d 'Enable TLS, with certificates that klamm generates once. DIR stores them and the client properties files. Listeners from --config or --set keep their protocol [default: the first log directory]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l user -d 'Require SASL/SCRAM authentication, and create this super user; repeat for several. SOURCE supplies the password: file:PATH, env:VARIABLE or - (standard input) [default: a generated password]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l audit-log -d 'Log each denied request as JSON, to a line of FILE or a record of a topic in this cluster' -r
+complete -c klamm -n "__fish_klamm_using_subcommand serve" -l tier -d 'Bucket for the older segments of topics with remote.storage.enable=true; also gs:// and az://' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l metrics -d 'Serve Prometheus metrics at http://HOST:PORT/metrics, and /health and /ready; port 0 chooses a free port' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l registry -d 'Also run a Confluent-compatible schema registry at HOST:PORT (see \'klamm registry --help\')' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l topic -d 'Create this topic if it is missing; repeat for several. An existing topic is not changed' -r

@@ -119,6 +119,30 @@ groups:
         annotations:
           summary: "A backup or a mirror has not completed a round for 15 minutes."
           description: "Read its log, and `klamm backup --status` or `klamm mirror status`."
+      - alert: KlammTieringStopped
+        expr: klamm_tier_stopped == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A partition uploads nothing, and its disks grow."
+          description: "Read the cause in `klamm topics describe`. Check the store and the credentials."
+      - alert: KlammTierUploadsLag
+        expr: klamm_tier_upload_lag_bytes > 4 * 1024 ^ 3
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Uploads are slower than the producers, or wait for a transaction."
+          description: "Run `klamm transactions find-hanging`. Check the network and the limit on the rate of uploads."
+      - alert: KlammTierReadsFail
+        expr: rate(kafka_server_brokertopicmetrics_remotefetcherrors_total[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Consumers cannot read the records in the tier."
+          description: "Read the broker's log. Check the store, and run `klamm verify` on the bucket."
       - alert: KlammCertificateExpires
         expr: klamm_certificate_expiry_seconds - time() < 30 * 86400
         labels:

@@ -164,6 +164,14 @@ impl Cache {
         Ok(bytes)
     }
 
+    pub(crate) fn forget_failures(&self) {
+        let mut state = self.state.lock();
+        let failed = state.slots.iter().filter(|(_, (slot, _))| matches!(slot.get(), Some(Err(_))));
+        for block in Vec::from_iter(failed.map(|(block, _)| block.clone())) {
+            state.remove(&block);
+        }
+    }
+
     /// Whether reading `block` would not wait.
     pub(crate) fn is_ready(&self, block: &Block) -> bool {
         self.state.lock().slots.get(block).is_some_and(|(slot, _)| matches!(slot.get(), Some(Ok(_))))

@@ -19,13 +19,19 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use klamm_types::random;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::error::BucketError;
+use crate::store::Store;
 
 pub(crate) const FOLDER: &str = "copied";
 pub const MANIFEST_KEY: &str = "copied/manifest.json";
 /// The most that one checksum covers, and so the least that a read fetches of a large object.
 pub(crate) const BLOCK_BYTES: u64 = 1 << 20;
-const FORMAT: u64 = 1;
+/// A smaller file that is no segment is kept in its list.
+pub(crate) const INLINE_BYTES_MAX: usize = 2 << 10;
+pub(crate) const FORMAT: u64 = 1;
 /// The last member of a manifest, which covers the text before it.
 const CHECKSUM_MEMBER: &str = ",\"crc32c\":";
 
@@ -76,6 +82,12 @@ pub(crate) struct File {
     pub(crate) base64: Bytes,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) objects: Vec<Arc<Object>>,
+}
+
+impl File {
+    pub(crate) fn len(&self) -> u64 {
+        self.base64.len() as u64 + self.objects.iter().map(|object| object.len()).sum::<u64>()
+    }
 }
 
 fn encode<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
@@ -194,29 +206,46 @@ pub(crate) enum Unusable {
     Newer(u64),
 }
 
-impl Manifest {
-    pub(crate) fn render(&mut self) -> serde_json::Result<Bytes> {
-        self.klamm_bucket = FORMAT;
-        let mut text = serde_json::to_string(self)?;
-        text.pop();
-        let checksum = crc32c::crc32c(text.as_bytes());
-        Ok(format!("{text}{CHECKSUM_MEMBER}{checksum}}}\n").into())
+impl Unusable {
+    pub(crate) fn into_error(self, store: &Store, key: &str) -> BucketError {
+        match self {
+            Self::Changed => store.damage(key, "has changed: it has another checksum"),
+            Self::Newer(format) => {
+                BucketError::Rejected(format!("{key} has format {format}; use the newer klamm that wrote it"))
+            }
+        }
     }
+}
 
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Unusable> {
-        #[derive(Deserialize)]
-        struct Format {
-            klamm_bucket: u64,
-        }
-        let text = str::from_utf8(bytes).map_err(|_| Unusable::Changed)?;
-        let (covered, rest) = text.rsplit_once(CHECKSUM_MEMBER).ok_or(Unusable::Changed)?;
-        if rest != format!("{}}}\n", crc32c::crc32c(covered.as_bytes())) {
-            return Err(Unusable::Changed);
-        }
-        match serde_json::from_str(text).map_err(|_| Unusable::Changed)? {
-            Format { klamm_bucket: FORMAT } => serde_json::from_str(text).map_err(|_| Unusable::Changed),
-            Format { klamm_bucket } => Err(Unusable::Newer(klamm_bucket)),
-        }
+impl Manifest {
+    pub(crate) fn render(&mut self) -> Result<Bytes, BucketError> {
+        self.klamm_bucket = FORMAT;
+        render_checked(self)
+    }
+}
+
+/// A manifest of either kind, with its checksum.
+pub(crate) fn render_checked(manifest: &impl Serialize) -> Result<Bytes, BucketError> {
+    let mut text =
+        serde_json::to_string(manifest).map_err(|error| BucketError::Rejected(error.to_string()))?;
+    text.pop();
+    let checksum = crc32c::crc32c(text.as_bytes());
+    Ok(format!("{text}{CHECKSUM_MEMBER}{checksum}}}\n").into())
+}
+
+pub(crate) fn parse_checked<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, Unusable> {
+    #[derive(Deserialize)]
+    struct Format {
+        klamm_bucket: u64,
+    }
+    let text = str::from_utf8(bytes).map_err(|_| Unusable::Changed)?;
+    let (covered, rest) = text.rsplit_once(CHECKSUM_MEMBER).ok_or(Unusable::Changed)?;
+    if rest != format!("{}}}\n", crc32c::crc32c(covered.as_bytes())) {
+        return Err(Unusable::Changed);
+    }
+    match serde_json::from_str(text).map_err(|_| Unusable::Changed)? {
+        Format { klamm_bucket: FORMAT } => serde_json::from_str(text).map_err(|_| Unusable::Changed),
+        Format { klamm_bucket } => Err(Unusable::Newer(klamm_bucket)),
     }
 }
 
@@ -229,11 +258,11 @@ mod tests {
         let file = File { base64: Bytes::from_static(b"content"), ..File::default() };
         let mut manifest = Manifest { files: [("name".to_owned(), file)].into(), ..Manifest::default() };
         let bytes = manifest.render().unwrap();
-        assert_eq!(Manifest::parse(&bytes).unwrap().files, manifest.files);
+        assert_eq!(parse_checked::<Manifest>(&bytes).unwrap().files, manifest.files);
         for bit in 0..bytes.len() * 8 {
             let mut changed = bytes.to_vec();
             changed[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(Manifest::parse(&changed).unwrap_err(), Unusable::Changed, "bit {bit}");
+            assert_eq!(parse_checked::<Manifest>(&changed).unwrap_err(), Unusable::Changed, "bit {bit}");
         }
     }
 

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use crate::address::is_bucket;
 use crate::directory::BucketDirectory;
 use crate::error::BucketError;
+use crate::tier::{RemoteLog, TIER_FOLDER};
 
 type Opened = Result<Arc<BucketDirectory>, BucketError>;
 
@@ -23,7 +24,8 @@ static OPENED: Mutex<Vec<(PathBuf, Opened)>> = Mutex::new(Vec::new());
 /// The directory that `path` is, or that has `path` as a partition or a file.
 fn open(path: &Path) -> Opened {
     let mut opened = OPENED.lock();
-    let known = opened.iter().filter(|(root, _)| path.starts_with(root));
+    let known =
+        opened.iter().filter(|(root, _)| path.starts_with(root) && !path.starts_with(root.join(TIER_FOLDER)));
     if let Some((_, directory)) = known.max_by_key(|(root, _)| root.as_os_str().len()) {
         return directory.clone();
     }
@@ -48,6 +50,14 @@ pub fn open_for_writing(path: &Path) -> Opened {
     let directory = BucketDirectory::open(path, true);
     OPENED.lock().push((path.to_owned(), directory.clone()));
     directory
+}
+
+/// The tier in the prefix `path`: the directory that shows it, the ID of its cluster, and its logs.
+pub fn tier_in(path: &Path) -> Result<Option<(PathBuf, String, Vec<RemoteLog>)>, BucketError> {
+    let Some(directory) = is_bucket(path).then(|| open(path)).transpose()? else { return Ok(None) };
+    let Some(owner) = directory.tier_owner().filter(|_| directory.path() == path) else { return Ok(None) };
+    let shown = if directory.shows_tier() { Arc::clone(&directory) } else { open(&path.join(TIER_FOLDER))? };
+    Ok(Some((shown.path().to_owned(), owner.to_owned(), shown.remote_logs())))
 }
 
 /// Lets readers that follow a log see what has been added to its bucket.
@@ -157,6 +167,10 @@ impl Disk for ReadDisk {
 
     fn has_checksums(&self, dir: &Path) -> bool {
         self.of(dir).is_ok_and(|disk| disk.has_checksums(dir))
+    }
+
+    fn max_timestamp_ms(&self, dir: &Path, base: klamm_types::Offset) -> Option<i64> {
+        self.of(dir).ok()?.max_timestamp_ms(dir, base)
     }
 
     fn space(&self, dir: &Path) -> io::Result<DiskSpace> {

@@ -29,6 +29,14 @@ pub fn require_local(dir: &Path) -> anyhow::Result<()> {
     reject_misspelled(dir)
 }
 
+/// Checks the address of a tier and the settings of its store, without a request.
+pub fn check_tier(url: &str) -> anyhow::Result<()> {
+    let url = Path::new(url);
+    klamm_bucket::Tier::open(url, None)
+        .map(drop)
+        .map_err(|error| anyhow::anyhow!("the tier {}: {error}", shown(url)))
+}
+
 /// Fails if `dir` looks like an address, and would be a new local directory such as `./S3:`.
 pub fn reject_misspelled(dir: &Path) -> anyhow::Result<()> {
     let text = dir.to_string_lossy();

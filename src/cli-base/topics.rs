@@ -39,6 +39,16 @@ pub struct PartitionView {
     pub end_offset: Option<i64>,
     /// Size of the leader replica.
     pub size_bytes: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tier: Option<TierView>,
+}
+
+/// See [`klamm_protocol::tier::TierStatus`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct TierView {
+    pub remote_bytes: Option<i64>,
+    pub upload_lag_bytes: i64,
+    pub error: Option<String>,
 }
 
 impl TopicView {
@@ -140,6 +150,11 @@ async fn add_sizes(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec
             let view = find(topics, &replica.partition).filter(|view| view.leader == Some(broker.0));
             if let Some(view) = view {
                 view.size_bytes = Some(replica.size_bytes);
+                view.tier = replica.tier.clone().map(|it| TierView {
+                    remote_bytes: it.remote_bytes,
+                    upload_lag_bytes: it.upload_lag_bytes,
+                    error: it.error,
+                });
             }
         }
     }

@@ -22,6 +22,7 @@ use super::quorum::QuorumConfig;
 use super::quotas::QuotaWindows;
 use super::replication::ReplicationConfig;
 use super::sasl::{self, ListenerSasl, SaslMechanism};
+use super::tier::TierConfig;
 use super::tls::ListenerTls;
 use super::tokens::TokenConfig;
 use super::topic::{TopicConfig, broker_keys};
@@ -108,6 +109,7 @@ pub struct BrokerConfig {
     pub cluster_id: Option<String>,
     pub quota_windows: QuotaWindows,
     pub replication: ReplicationConfig,
+    pub tier: TierConfig,
     pub verification: VerificationConfig,
     /// `None` if every request is authorized.
     pub authorizer: Option<AuthorizerConfig>,
@@ -230,7 +232,6 @@ impl BrokerConfig {
         let log_dirs = log_dirs(&layers)?;
         let metadata_log_dir = metadata_log_dir(&layers, &log_dirs)?;
         let (max_connections_per_ip, max_connections_per_ip_overrides) = per_ip_limits(&layers)?;
-        let connections = ConnectionLimits::resolve(&layers, &resolved.listeners)?;
         let node_id = node_id(&layers)?;
         let quorum = QuorumConfig::resolve(&layers, node_id, &resolved.listeners)?;
         let sasl_client = match &quorum {
@@ -241,6 +242,7 @@ impl BrokerConfig {
         Ok(Self {
             node_id,
             rack: layers.text("broker.rack")?,
+            connections: ConnectionLimits::resolve(&layers, &resolved.listeners)?,
             listeners: resolved.listeners,
             advertised_listeners: resolved.advertised,
             tls,
@@ -264,7 +266,6 @@ impl BrokerConfig {
             socket_receive_buffer_bytes: layers.positive("socket.receive.buffer.bytes")?,
             socket_listen_backlog_size: layers.size("socket.listen.backlog.size")?,
             queued_max_request_bytes: layers.positive("queued.max.request.bytes")?,
-            connections,
             max_connections_per_ip,
             max_connections_per_ip_overrides,
             connections_max_idle_ms: layers.integer("connections.max.idle.ms")?,
@@ -282,6 +283,7 @@ impl BrokerConfig {
             cluster_id: None,
             quota_windows: QuotaWindows::resolve(&layers)?,
             replication: ReplicationConfig::resolve(&layers, inter_broker_listener)?,
+            tier: TierConfig::resolve(&layers)?,
             verification: VerificationConfig::resolve(&layers)?,
             authorizer: AuthorizerConfig::resolve(&layers)?,
             tokens: TokenConfig::resolve(&layers)?,
@@ -651,13 +653,15 @@ log.retention.check.interval.ms=300000
     fn unsupported_settings_that_change_guarantees_are_rejected() {
         for (name, value) in [
             ("authorizer.class.name", "org.example.Authorizer"),
-            ("remote.log.storage.system.enable", "true"),
             ("listener.name.external.num.partitions", "5"),
             ("create.topic.policy.class.name", "x.Y"),
         ] {
             let error = file(&[(name, value)]).unwrap_err();
             assert!(error.contains("does not support"), "{name}: {error}");
         }
+        assert!(
+            file(&[("remote.log.storage.system.enable", "true")]).unwrap_err().contains("needs a bucket")
+        );
         assert!(file(&[("ssl.client.auth", "none"), ("sasl.enabled.mechanisms", "GSSAPI")]).is_ok());
         assert!(file(&[("controller.quorum.voters", "1@localhost:9093"), ("node.id", "1")]).is_ok());
     }

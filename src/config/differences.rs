@@ -8,6 +8,8 @@ use super::table;
 const OWN: &[(Scope, &str)] = &[
     (Scope::Broker, "confluent.schema.registry.url"),
     (Scope::Broker, "klamm.metrics.listener"),
+    (Scope::Broker, "klamm.tier.delete.delay.ms"),
+    (Scope::Broker, "klamm.tier.url"),
     (Scope::Topic, "confluent.key.schema.validation"),
     (Scope::Topic, "confluent.value.schema.validation"),
     (Scope::Topic, "klamm.delivery.delay.enable"),

@@ -40,6 +40,7 @@ mod share;
 mod streams;
 pub mod table;
 mod throttled;
+mod tier;
 mod tls;
 mod tokens;
 mod topic;
@@ -85,6 +86,9 @@ pub use share::{
 };
 pub use streams::{STREAMS_ASSIGNOR, StreamsGroupSettings, StreamsSettings};
 pub use throttled::ThrottledReplicas;
+pub use tier::{
+    AgeOrSize, REMOTE_STORAGE_ENABLE, TIER_URL, TierConfig, Tiering, TopicTier, check_end_of_tiering,
+};
 pub use tls::{
     ClientAuth, InvalidTlsSetting, KeyStore, ListenerTls, ServerVerification, Source, TlsSettings,
     TlsVersion, TrustStore,

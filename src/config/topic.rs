@@ -10,6 +10,7 @@ use super::layers::BrokerLayers;
 use super::share::{DEAD_LETTERS_ENABLE, DELAY_ENABLE};
 use super::table;
 use super::throttled::ThrottledReplicas;
+use super::tier::{AgeOrSize, Tiering, TopicTier, Values};
 
 /// With neither flag, segments are retained forever.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -128,6 +129,7 @@ pub struct TopicConfig {
     pub segment_ms: i64,
     /// `errors.deadletterqueue.group.enable`
     pub takes_dead_letters: bool,
+    pub tier: TopicTier,
     pub unclean_leader_election_enable: bool,
 }
 
@@ -136,8 +138,13 @@ impl TopicConfig {
         let view = View { layers, overrides };
         let policy = view.list(CLEANUP_POLICY);
         let has = |word: &str| policy.iter().any(|item| item == word);
+        let retention =
+            AgeOrSize { ms: view.retention_ms(), bytes: u64::try_from(view.integer("retention.bytes")).ok() };
+        let tier = Values(|name: &str| view.value(name)).resolve(retention);
+        // The broker's default policy may have changed since the topic was tiered.
+        let compact = has("compact") && tier.tiering != Tiering::On;
         let read = Self {
-            cleanup_policy: CleanupPolicy { delete: has("delete"), compact: has("compact") },
+            cleanup_policy: CleanupPolicy { delete: has("delete"), compact },
             compression_type: view.compression(),
             delays_delivery: view.value(DELAY_ENABLE) == Value::Boolean(true),
             delete_retention_ms: view.integer("delete.retention.ms"),
@@ -163,8 +170,8 @@ impl TopicConfig {
             min_compaction_lag_ms: view.integer("min.compaction.lag.ms"),
             min_insync_replicas: i32::try_from(view.integer("min.insync.replicas")).unwrap_or(i32::MAX),
             preallocate: view.value("preallocate") == Value::Boolean(true),
-            retention_bytes: u64::try_from(view.integer("retention.bytes")).ok(),
-            retention_ms: view.retention_ms(),
+            retention_bytes: retention.bytes,
+            retention_ms: retention.ms,
             schema_validation: ["confluent.key.schema.validation", "confluent.value.schema.validation"]
                 .map(|name| view.value(name) == Value::Boolean(true)),
             segment_bytes: view.segment_bytes(),
@@ -172,6 +179,7 @@ impl TopicConfig {
             segment_jitter_ms: view.integer("segment.jitter.ms"),
             segment_ms: view.integer("segment.ms"),
             takes_dead_letters: view.value(DEAD_LETTERS_ENABLE) == Value::Boolean(true),
+            tier,
             unclean_leader_election_enable: view.value("unclean.leader.election.enable")
                 == Value::Boolean(true),
         };
@@ -392,11 +400,9 @@ mod tests {
     #[test]
     fn unsupported_and_unknown_settings_are_rejected() {
         let broker = broker(&[]);
-        for (name, value, word) in [
-            ("remote.storage.enable", "true", "tiered storage"),
-            ("retentoin.ms", "1", "\"retention.ms\""),
-            ("segment.bytes", "1000", "at least 1048576"),
-        ] {
+        for (name, value, word) in
+            [("retentoin.ms", "1", "\"retention.ms\""), ("segment.bytes", "1000", "at least 1048576")]
+        {
             let error = topic(&broker, &[(name, value)]).unwrap_err();
             assert!(error.contains(word), "{name}: {error}");
         }

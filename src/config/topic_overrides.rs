@@ -7,6 +7,7 @@ use super::error::ConfigError;
 use super::key::Scope;
 use super::nearest::suggest;
 use super::table;
+use super::tier::Values;
 use super::topic::{CLEANUP_POLICY, KEEPING_IN_COMPACTION, TopicConfig, View};
 
 /// The default of `retention.ms`: seven days.
@@ -82,7 +83,8 @@ impl TopicConfig {
                 "min.compaction.lag.ms ({min}) is larger than max.compaction.lag.ms ({max})"
             )));
         }
-        Ok(())
+        let is_compacted = view.list(CLEANUP_POLICY).iter().any(|policy| policy == "compact");
+        Values(|name: &str| view.value(name)).check(changed, is_compacted)
     }
 }
 

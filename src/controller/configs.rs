@@ -361,7 +361,8 @@ fn check_settings(
 ) -> Result<(), ApiError> {
     match kind {
         ConfigResourceType::Topic => {
-            TopicConfig::check_change(context.config, after, named).map_err(invalid_config)
+            TopicConfig::check_change(context.config, after, named).map_err(invalid_config)?;
+            super::tiering::check_settings(context, &resource.name, after)
         }
         ConfigResourceType::Broker => check_broker_settings(context, resource, named, after),
         ConfigResourceType::Group => {

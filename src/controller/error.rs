@@ -54,7 +54,7 @@ pub enum ControllerError {
     /// Topics have records in tiered storage, which klamm cannot read and Kafka would delete on reopening the
     /// directory.
     #[error(
-        "{}: {} (remote.storage.enable=true), and klamm has no tiered storage yet. It could not read these records, \
+        "{}: {} (remote.storage.enable=true), and klamm cannot read Apache Kafka's tier. It would lack these records, \
         and Apache Kafka would delete them once it has the directory back. Serve the directory with Apache Kafka, or \
         copy the records into other topics there and turn tiering off (kafka-configs --alter --entity-type topics \
         --entity-name TOPIC --add-config remote.storage.enable=false,remote.log.delete.on.disable=true)",

@@ -51,6 +51,7 @@ mod term;
 #[cfg(test)]
 mod tests;
 mod thread;
+mod tiering;
 mod tokens;
 mod topic_changes;
 mod topics;

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use klamm_config::REMOTE_STORAGE_ENABLE;
 use klamm_metadata::{Image, KLAMM_FEATURE, MetadataRecord, PartitionRegistration, Topic};
 use klamm_protocol::messages::alter_mirror_topic_request::{AlterMirrorPartition, AlterMirrorTopicRequest};
 use klamm_protocol::messages::alter_mirror_topic_response::AlterMirrorTopicResponse;
@@ -38,12 +39,14 @@ const SOURCE_NAME_BYTES_MAX: usize = 255;
 
 type Records = Result<Vec<MetadataRecord>, ApiError>;
 
-/// Rejects the registration of a node that would let producers write to a copy, and drop its state.
+/// Rejects the registration of a node that would let producers write to a copy, and drop its state, or that cannot read
+/// the tier. `features` have their highest levels.
 pub(super) fn check_node<'a>(
     image: &Image,
-    mut features: impl Iterator<Item = &'a Str>,
+    mut features: impl Iterator<Item = (&'a str, i16)> + Clone,
 ) -> Result<(), ApiError> {
-    if features.any(|name| *name == KLAMM_FEATURE.0) {
+    super::tiering::check_node(image, features.clone())?;
+    if features.any(|(name, _)| name == KLAMM_FEATURE.0) {
         return Ok(());
     }
     let Some(topic) = image.read_only_topic() else { return Ok(()) };
@@ -116,6 +119,9 @@ fn decide(context: &mut Context<'_>, request: &AlterMirrorTopicRequest, voters: 
             return Err(ApiError::new(ErrorCode::UnknownTopicId, message));
         }
     };
+    if matches!(action, MirrorAction::Demote | MirrorAction::Cut) {
+        super::tiering::check_not_tiered(context.image(), &topic)?;
+    }
     let records = match (action, topic.mirror_state()) {
         (MirrorAction::Create, _) => grow(context, request, &topic)?,
         (MirrorAction::Demote, state) if state != MirrorState::Stopping => demote(request, &topic),
@@ -189,6 +195,16 @@ fn create(context: &mut Context<'_>, request: &AlterMirrorTopicRequest) -> Recor
     if let Some(other) = context.image().topic_by_id(request.topic_id) {
         let message = format!("Topic {} already has the ID {}.", other.name, other.id);
         return Err(ApiError::new(ErrorCode::TopicAlreadyExists, message));
+    }
+    let tiers = request
+        .configs
+        .iter()
+        .any(|it| it.name == REMOTE_STORAGE_ENABLE && it.value.trim().eq_ignore_ascii_case("true"));
+    if tiers && MirrorState::from_id(request.state) == Some(MirrorState::Mirror) {
+        return Err(ApiError::new(
+            ErrorCode::InvalidConfig,
+            "A mirror cannot be tiered: its records may be cut.",
+        ));
     }
     let configs = request.configs.iter().map(|config| CreatableTopicConfig {
         name: config.name.clone(),

@@ -190,7 +190,7 @@ impl NodeIdentity {
         }
         check_level(dir, image.feature(METADATA_VERSION))?;
         let tiered: Vec<String> = image.tiered_topics().map(str::to_owned).collect();
-        if !tiered.is_empty() {
+        if !tiered.is_empty() && !image.has_own_tiering() {
             return Err(ControllerError::TieredTopics { file: file(), topics: tiered });
         }
         Ok(())

@@ -106,7 +106,10 @@ fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(
         return invalid(format!("Unknown security protocol {}.", other.security_protocol));
     }
     check_size(request)?;
-    check_node(context.image(), request.features.iter().map(|feature| &feature.name))?;
+    check_node(
+        context.image(),
+        request.features.iter().map(|it| (it.name.as_str(), it.max_supported_version)),
+    )?;
     check_duplicate_registration(context, request)?;
     check_directories(context, request)?;
     check_features(context, &request.features)
@@ -265,7 +268,10 @@ pub(super) fn register_controller(
         ..RegisterControllerRecord::default()
     };
     let records = vec![MetadataRecord::from(record)];
-    let checked = check_node(context.image(), request.features.iter().map(|feature| &feature.name));
+    let checked = check_node(
+        context.image(),
+        request.features.iter().map(|it| (it.name.as_str(), it.max_supported_version)),
+    );
     match checked.and_then(|()| context.apply(&records)) {
         Ok(()) => Decision { records, response },
         Err(rejection) => {

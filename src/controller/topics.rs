@@ -181,6 +181,7 @@ fn check_settings(
         settings.insert(config.name.to_string(), value.to_string());
     }
     TopicConfig::check(context.config, &settings).map_err(invalid_config)?;
+    super::tiering::check_settings(context, &topic.name, &settings)?;
     Ok(settings)
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
+use klamm_config::REMOTE_STORAGE_ENABLE;
 use klamm_log_reader::backup::Catalog;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Boxed, TopicName, TopicPartition};
@@ -14,7 +15,7 @@ use parking_lot::Mutex;
 use crate::cluster_source::ClusterSource;
 use crate::{
     CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, SkippedKind,
-    Source,
+    Source, Topic,
 };
 
 pub struct BackupSource {
@@ -24,10 +25,12 @@ pub struct BackupSource {
     known: Mutex<BTreeSet<TopicName>>,
     /// Whether the backup has any topic. Otherwise a source without topics is probably the wrong one.
     has_topics: AtomicBool,
+    /// The cluster whose tier is in the backup's prefix.
+    tier_owner: Option<String>,
 }
 
 impl BackupSource {
-    pub fn new(cluster: Cluster, selection: &Selection, catalog: &Catalog) -> Self {
+    pub fn new(cluster: Cluster, selection: &Selection, catalog: &Catalog, tier_owner: Option<&str>) -> Self {
         let current = catalog.topics.iter().filter(|(_, it)| it.is_current());
         let names = current.filter_map(|(name, _)| TopicName::new(name).ok());
         let known = Mutex::new(names.filter(|name| selection.includes(name)).collect());
@@ -36,7 +39,22 @@ impl BackupSource {
             cluster,
             known,
             has_topics: AtomicBool::new(!catalog.topics.is_empty()),
+            tier_owner: tier_owner.map(str::to_owned),
         }
+    }
+
+    fn leave_out_tiered(&self, description: &mut Description) {
+        let is_tiered = |topic: &mut Topic| {
+            topic.setting(REMOTE_STORAGE_ENABLE).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+        };
+        if self.tier_owner.is_some() && self.tier_owner == description.cluster_id {
+            description.tiered =
+                description.topics.extract_if(.., is_tiered).map(|topic| topic.name).collect();
+        }
+        let why = "its tier is in the same prefix. That does not protect it from deletion, as a backup elsewhere would";
+        description
+            .skipped
+            .extend(description.tiered.iter().map(|it| SkippedItem::warning(SkippedKind::Topic, it, why)));
     }
 
     async fn read_description(&self) -> Result<Description, CopyError> {
@@ -77,6 +95,7 @@ impl BackupSource {
             let why = "the source has none that are selected; check '-b' and '--exclude'";
             description.skipped.push(SkippedItem::failure(SkippedKind::NoTopics, "", why));
         }
+        self.leave_out_tiered(&mut description);
         Ok(description)
     }
 }

@@ -18,6 +18,8 @@ pub struct Description {
     pub topics: Vec<Topic>,
     /// Sorted by name. Only groups with settings, or with offsets in `topics`, and only those offsets.
     pub groups: Vec<Group>,
+    /// The topics that are left out because the target has them already. Their groups are not.
+    pub tiered: Vec<TopicName>,
     /// `None` if they could not be read. Empty if the source has no authorizer.
     pub acls: Option<Vec<Acl>>,
     /// `None` if they could not be read.

@@ -235,7 +235,10 @@ impl Partitions {
         let mut applicable = description.clone();
         applicable.topics.retain(|topic| rejected.binary_search(&topic.name).is_err());
         for group in &mut applicable.groups {
-            let clamped = |offset: &GroupOffset| self.all.get(&offset.topic_partition())?.clamp(offset);
+            let clamped = |offset: &GroupOffset| match description.tiered.contains(&offset.topic) {
+                true => Some(offset.clone()),
+                false => self.all.get(&offset.topic_partition())?.clamp(offset),
+            };
             group.offsets = group.offsets.iter().filter_map(clamped).collect();
         }
         applicable.groups.retain(|group| !group.offsets.is_empty() || !group.settings.is_empty());

@@ -18,9 +18,6 @@ use super::cluster::BrokerRegistration;
 use super::record::MetadataRecord;
 use super::topics::{PartitionRegistration, Topic, Topics};
 
-/// The topic setting that enables tiered storage.
-const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
-
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum ConfigResourceType {
     Topic,
@@ -202,7 +199,7 @@ impl Image {
     /// Whether some of a topic's records may exist only in remote storage.
     pub fn is_tiered(&self, topic: &str) -> bool {
         let settings = self.configs.get(&ConfigResource::topic(topic));
-        let value = settings.and_then(|settings| settings.get(REMOTE_STORAGE_ENABLE));
+        let value = settings.and_then(|settings| settings.get(klamm_config::REMOTE_STORAGE_ENABLE));
         value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
     }
 

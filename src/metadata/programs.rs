@@ -9,17 +9,36 @@ use std::collections::BTreeSet;
 use crate::Image;
 
 /// The feature that marks a klamm node: name, minimum and maximum level.
-pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, 1);
+pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, LEVEL_TIERING);
+/// From this level on, a node knows klamm's tiered storage.
+pub const LEVEL_TIERING: i16 = 2;
 
 impl Image {
     /// Whether every registration of the node, as a broker and as a controller, has [`KLAMM_FEATURE`]. `None` if it has
     /// no registration: controllers register only from `metadata.version` 3.7.
     pub fn runs_klamm(&self, node_id: i32) -> Option<bool> {
+        self.klamm_level(node_id).map(|level| level.is_some())
+    }
+
+    /// The highest level of [`KLAMM_FEATURE`] that all registrations of the node have.
+    fn klamm_level(&self, node_id: i32) -> Option<Option<i16>> {
         let (name, ..) = KLAMM_FEATURE;
-        let broker = self.broker(node_id).map(|broker| broker.features.contains_key(name));
-        let controller = self.controllers().get(&node_id);
-        let controller = controller.map(|it| it.features.iter().any(|feature| feature.name == name));
-        broker.into_iter().chain(controller).reduce(|broker, controller| broker && controller)
+        let broker = self.broker(node_id).map(|broker| broker.features.get(name).map(|range| range.max));
+        let controller = self.controllers().get(&node_id).map(|controller| {
+            controller.features.iter().find(|it| it.name == name).map(|it| it.max_supported_version)
+        });
+        broker.into_iter().chain(controller).min()
+    }
+
+    /// Like [`Image::nodes_of_other_programs`], with the versions of klamm that have no tiered storage.
+    pub fn nodes_without_tiering(&self, voters: &[i32]) -> Vec<i32> {
+        let nodes: BTreeSet<i32> = self.brokers().keys().chain(voters).copied().collect();
+        nodes.into_iter().filter(|&id| self.klamm_level(id).flatten() < Some(LEVEL_TIERING)).collect()
+    }
+
+    /// Whether tiered topics are in klamm's tier, and not in that of Apache Kafka, which some broker would then run.
+    pub fn has_own_tiering(&self) -> bool {
+        !self.brokers().is_empty() && self.nodes_without_tiering(&[]).is_empty()
     }
 
     /// The registered brokers, fenced ones included, and the `voters` that are not known to run this klamm, in

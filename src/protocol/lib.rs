@@ -15,6 +15,7 @@ pub mod messages;
 pub mod mirror;
 pub mod programs;
 mod text;
+pub mod tier;
 pub mod uncounted;
 
 pub use api_error::ApiError;

@@ -49,8 +49,8 @@ fn of_append(error: &AppendError) -> ErrorCode {
 
 fn of_read(error: &ReadError) -> ErrorCode {
     match error {
-        // As in Kafka for a topic without tiered storage.
-        ReadError::OutOfRange { .. } | ReadError::NotLocal { .. } => ErrorCode::OffsetOutOfRange,
+        ReadError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
+        ReadError::NotLocal { .. } => ErrorCode::OffsetMovedToTieredStorage,
         ReadError::Storage(error) => of_storage(error),
     }
 }

@@ -18,7 +18,7 @@ use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use klamm_protocol::{ErrorCode, Records};
-use klamm_storage::{EpochEnd, LogDirectory, StorageError};
+use klamm_storage::{EpochEnd, Log, LogDirectory, StorageError};
 use klamm_types::{BrokerId, Clock, LeaderEpoch, Offset, duration_of_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -36,6 +36,7 @@ use super::throttle::Throttle;
 /// The special timestamps of ListOffsets.
 const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
+const EARLIEST_LOCAL: i64 = -4;
 /// From this version on, a follower sends its broker epoch.
 const REPLICA_STATE_FROM: i16 = 15;
 /// The minimum time between canceled fetches, because the next fetch must list every partition.
@@ -75,6 +76,8 @@ pub trait FetcherContext: Send + Sync + 'static {
     fn note_failure(&self, partition: &Partition, error: &PartitionError);
     /// Checkpoints the log start offsets of all partitions. Blocks until they are durable.
     fn store_log_starts(&self);
+    /// Has the log restarted from the tier, in the background, at `local_start` of the leader in `epoch` or later.
+    fn restart_from_tier(&self, partition: &Partition, epoch: LeaderEpoch, local_start: Offset);
 }
 
 pub(super) enum Command {
@@ -390,6 +393,12 @@ impl ReplicaFetcher {
                 self.has_unstored_starts = true;
                 self.resume(connection, &partition, requested).await
             }
+            (ErrorCode::OffsetMovedToTieredStorage, _) => {
+                if let Some(start) = self.offset_at(connection, &partition, requested, EARLIEST_LOCAL).await {
+                    self.context.restart_from_tier(&partition, requested.leader_epoch, start);
+                }
+                Ok(false)
+            }
             (code, refetch) => {
                 self.refetches.extend(refetch.map(|refetch| (key, Mutex::new(refetch))));
                 debug!(partition = %partition.id(), leader = %self.leader, "the leader returned a fetch error for the partition: {}", code.name());
@@ -464,7 +473,10 @@ impl ReplicaFetcher {
     ) -> Result<Option<Refetch>, StorageError> {
         // The cleaner stays below the high watermark, and so behind every in-sync replica. The topic's policy may have
         // changed since it ran.
-        if requested.fetch_offset >= sent.high_watermark || self.context.is_in_sync(partition) {
+        if requested.fetch_offset >= sent.high_watermark
+            || self.context.is_in_sync(partition)
+            || partition.peek_log(Log::is_tiered)
+        {
             return Ok(None);
         }
         let key = key_of(partition);

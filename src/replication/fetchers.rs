@@ -237,6 +237,8 @@ mod tests {
     }
 
     impl FetcherContext for Node2 {
+        fn restart_from_tier(&self, _: &Partition, _: klamm_types::LeaderEpoch, _: Offset) {}
+
         fn address(&self, _: BrokerId) -> Option<Address> {
             Some(Address::Unix(self.socket.clone()))
         }

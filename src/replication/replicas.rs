@@ -6,7 +6,7 @@ use std::pin::Pin;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::alter_partition_request::AlterPartitionRequest;
 use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
-use klamm_storage::Log;
+use klamm_storage::{Log, ReadError};
 use klamm_types::Offset;
 
 use super::leader::{
@@ -51,6 +51,11 @@ impl Partition {
         let outcome = read_log(log, spec, start, log.log_end_offset());
         log.limit_open_files();
         let mut outcome = outcome?;
+        if outcome.is_remote {
+            return Err(
+                ReadError::NotLocal { requested: spec.from, start: log.local_log_start_offset() }.into()
+            );
+        }
         if !count || outcome.diverging.is_some() {
             return Ok((outcome, false));
         }

@@ -59,7 +59,7 @@ use crate::request::session::Session;
 pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     named(ApiKey::Produce, produce::handle),
     named(ApiKey::Fetch, fetch::handle),
-    named(ApiKey::ListOffsets, |broker, _, call| list_offsets::handle(&broker.core, &call)),
+    named(ApiKey::ListOffsets, |broker, _, call| list_offsets::handle(&broker.core, call)),
     named(ApiKey::Metadata, |broker, _, call| metadata::handle(&broker.core, call)),
     named(ApiKey::OffsetCommit, |broker, _, call| groups::offset_commit(&broker.groups, call)),
     named(ApiKey::OffsetFetch, |broker, _, call| groups::offset_fetch(&broker.groups, call)),

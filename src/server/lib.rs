@@ -13,7 +13,7 @@
 //! | [`transactions`], [`groups`], [`share`] | the three coordinators, transaction markers, share partitions |
 //! | [`coordinators`] | the runtime that they share |
 //! | [`access`] | authentication, certificates, quotas, connection limits, audit log |
-//! | [`tasks`] | retention, compaction, flushing, ISR changes, moves between log directories |
+//! | [`tasks`] | retention, compaction, flushing, ISR changes, moves between log directories, tiering |
 //! | [`telemetry`], [`schema_check`], [`crash_detector`] | client metrics; schema validation; detection of crashed brokers |
 //! | [`inter_broker`] | requests to other brokers |
 //! | [`core`](mod@core) | the state that every feature needs |

@@ -21,6 +21,7 @@ mod error;
 pub mod fillers;
 pub mod gaps;
 mod guard;
+mod index_builder;
 mod index_file;
 pub mod kept;
 mod leader_epochs;
@@ -39,6 +40,7 @@ mod reserved_space;
 pub mod scan;
 mod segment;
 pub mod source;
+pub mod tier_file;
 mod time_index;
 pub mod transaction_index;
 mod verifications;
@@ -50,12 +52,13 @@ pub use directory::{DirectoryError, LogDirectory, PlannedLog};
 pub use disk::{Disk, DiskFile, FileKind, RealDisk, Region};
 pub use error::{AppendError, DirectoryOffline, ReadError, StorageError, disk_full_hint};
 pub use guard::{DirectoryHealth, GuardedDisk};
+pub use index_builder::IndexBuilder;
 pub use leader_epochs::{EpochEnd, LeaderEpochs};
 pub use log::{
     Appended, CopyChunk, Deleted, Dirtiness, FlushTicket, Log, LogDirContext, ReadSlice, ReadStart,
     dir_name_for_delete, dir_name_for_future, dir_name_for_stray,
 };
-pub use log::{CopyMode, PROMOTION_EPOCH_STEP};
+pub use log::{CopyMode, PROMOTION_EPOCH_STEP, RemotePart, StableSegment};
 pub use mirror_checkpoint::{MIRROR_FILE, MirrorCheckpoint};
 pub use offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
 pub use options::LogOptions;

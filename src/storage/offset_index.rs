@@ -28,6 +28,17 @@ pub(super) struct OffsetEntry {
     pub(super) position: u64,
 }
 
+impl OffsetEntry {
+    pub(super) fn to_bytes(self, base: Offset) -> io::Result<[u8; ENTRY_SIZE]> {
+        let relative = u32::try_from(self.offset - base).map_err(io::Error::other)?;
+        let position = u32::try_from(self.position).map_err(io::Error::other)?;
+        let mut entry = [0; ENTRY_SIZE];
+        entry[..4].copy_from_slice(&relative.to_be_bytes());
+        entry[4..].copy_from_slice(&position.to_be_bytes());
+        Ok(entry)
+    }
+}
+
 impl OffsetIndex {
     pub(super) fn empty(base: Offset, file: Arc<dyn DiskFile>) -> io::Result<Self> {
         Ok(Self { base, file: IndexFile::empty(file)? })
@@ -95,11 +106,7 @@ impl OffsetIndex {
 
     /// Adds the batch that begins at `position` and ends with `last_offset`.
     pub(super) fn push(&mut self, last_offset: Offset, position: u64, index_bytes: u64) -> io::Result<()> {
-        let relative = u32::try_from(last_offset - self.base).map_err(io::Error::other)?;
-        let position = u32::try_from(position).map_err(io::Error::other)?;
-        let mut entry = [0; ENTRY_SIZE];
-        entry[..4].copy_from_slice(&relative.to_be_bytes());
-        entry[4..].copy_from_slice(&position.to_be_bytes());
+        let entry = OffsetEntry { offset: last_offset, position }.to_bytes(self.base)?;
         self.file.push(&entry, index_bytes / ENTRY_SIZE as u64 * ENTRY_SIZE as u64)
     }
 

@@ -1,6 +1,6 @@
 //! The settings of a log (Kafka's `LogConfig`), derived from its topic's configuration.
 
-use klamm_config::TopicConfig;
+use klamm_config::{Tiering, TopicConfig};
 use klamm_types::random;
 
 /// `Log::set_options` applies changes immediately, except `preallocate` and `segment_index_bytes`, which take effect
@@ -33,6 +33,8 @@ pub struct LogOptions {
     /// Whether `cleanup.policy` includes `compact`. The cleaner leaves gaps between segments, which recovery otherwise
     /// treats as data loss.
     pub compact: bool,
+    /// The retention of a tiered log is decided by its leader, with the tier.
+    pub tiering: Tiering,
     /// Whether other brokers have replicas. If so, recovery truncates at any damage, because the leader has the rest.
     /// An unreplicated log retains every intact batch.
     pub is_replicated: bool,
@@ -60,6 +62,7 @@ impl LogOptions {
             retention_bytes: topic.retention_bytes.and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(-1),
             delete_old_segments: topic.cleanup_policy.delete,
             compact: topic.cleanup_policy.compact,
+            tiering: topic.tier.tiering,
             is_replicated: false,
             owns_transactions: false,
             file_delete_delay_ms: topic.file_delete_delay_ms,
@@ -99,6 +102,7 @@ impl Default for LogOptions {
             retention_bytes: -1,
             delete_old_segments: true,
             compact: false,
+            tiering: Tiering::Off,
             is_replicated: false,
             owns_transactions: false,
             file_delete_delay_ms: 60_000,

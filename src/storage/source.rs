@@ -36,9 +36,13 @@ pub trait SegmentSource: fmt::Debug + Send + Sync {
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, StorageError>;
     /// The log whose transaction indexes and producer snapshots describe a segment; `None` if that is unknown.
     fn origin_of(&self, base: Offset) -> Option<&dyn SegmentSource>;
-    /// See [`Disk::has_checksums`].
-    fn has_checksums(&self) -> bool {
+    /// See [`Disk::has_checksums`]; for the segment that contains `offset`, and those before it.
+    fn has_checksums(&self, _offset: Offset) -> bool {
         false
+    }
+    /// The largest timestamp of a segment, if it is known without reading.
+    fn max_timestamp_ms(&self, _base: Offset) -> Option<i64> {
+        None
     }
 }
 
@@ -122,8 +126,12 @@ impl SegmentSource for PartitionFiles {
         Some(self)
     }
 
-    fn has_checksums(&self) -> bool {
+    fn has_checksums(&self, _: Offset) -> bool {
         self.disk.has_checksums(&self.dir)
+    }
+
+    fn max_timestamp_ms(&self, base: Offset) -> Option<i64> {
+        self.disk.max_timestamp_ms(&self.dir, base)
     }
 }
 

@@ -25,6 +25,16 @@ pub struct TimeEntry {
     pub offset: Offset,
 }
 
+impl TimeEntry {
+    pub(super) fn to_bytes(self, base: Offset) -> io::Result<[u8; ENTRY_SIZE]> {
+        let relative = u32::try_from(self.offset - base).map_err(io::Error::other)?;
+        let mut entry = [0; ENTRY_SIZE];
+        entry[..8].copy_from_slice(&self.timestamp_ms.to_be_bytes());
+        entry[8..].copy_from_slice(&relative.to_be_bytes());
+        Ok(entry)
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct TimeIndex {
     base: Offset,
@@ -103,10 +113,7 @@ impl TimeIndex {
         if largest.timestamp_ms <= last.timestamp_ms {
             return Ok(());
         }
-        let relative = u32::try_from(largest.offset - self.base).map_err(io::Error::other)?;
-        let mut entry = [0; ENTRY_SIZE];
-        entry[..8].copy_from_slice(&largest.timestamp_ms.to_be_bytes());
-        entry[8..].copy_from_slice(&relative.to_be_bytes());
+        let entry = largest.to_bytes(self.base)?;
         self.file.push(&entry, index_bytes / ENTRY_SIZE as u64 * ENTRY_SIZE as u64)
     }
 

@@ -15,3 +15,4 @@ mod server;
 mod simulation;
 mod storage;
 mod support;
+mod tier;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::manifest::{self, Object};
+use crate::tier::RemoteFile;
 
 #[derive(Debug, Clone)]
 pub(super) enum Source {
@@ -14,6 +15,7 @@ pub(super) enum Source {
     Stored(Arc<Object>),
     /// The local file that collects writes. It has no name, and goes with its last piece.
     Staged(Arc<fs::File>),
+    Remote(Arc<RemoteFile>),
     Zeros,
 }
 
@@ -87,7 +89,7 @@ impl Content {
         self.pieces.partition_point(|piece| piece.end() <= position)
     }
 
-    fn push(&mut self, source: Source, position: u64, len: u64) {
+    pub(super) fn push(&mut self, source: Source, position: u64, len: u64) {
         let piece = Piece { start: self.len(), len, source, position };
         match self.pieces.last_mut() {
             _ if len == 0 => {}

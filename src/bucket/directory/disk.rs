@@ -10,6 +10,8 @@ use klamm_storage::checkpoint::CLEAN_SHUTDOWN_FILE;
 use klamm_storage::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError,
 };
+use klamm_storage::source::SegmentSource as _;
+use klamm_types::Offset;
 use parking_lot::Mutex;
 
 use super::content::Content;
@@ -208,6 +210,11 @@ impl Disk for BucketDirectory {
 
     fn has_checksums(&self, _: &Path) -> bool {
         !self.is_plain && !self.skips_damage.load(Ordering::Relaxed)
+    }
+
+    fn max_timestamp_ms(&self, dir: &Path, base: Offset) -> Option<i64> {
+        let Ok(Place::Directory(folder)) = self.place(dir) else { return None };
+        folder.remote.lock().as_ref()?.max_timestamp_ms(base)
     }
 
     fn space(&self, _: &Path) -> io::Result<DiskSpace> {

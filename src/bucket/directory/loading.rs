@@ -9,10 +9,10 @@ use parking_lot::Mutex;
 use super::content::Content;
 use super::{BucketDirectory, Folder, Head, Name, Node};
 use crate::error::BucketError;
-use crate::manifest::{self, FOLDER, Files, MANIFEST_KEY, Manifest, Object, Subdirectory, Unusable};
+use crate::manifest::{self, FOLDER, Files, MANIFEST_KEY, Object, Subdirectory, parse_checked};
 use crate::store::{Listed, Store};
 
-/// A follower looks for a new manifest this often. For a plain copy it lists every partition that it reads.
+/// A follower looks for a new manifest this often. In a plain copy or a tier, that is a request for every partition that it reads.
 const REFRESH_MS: i64 = 1_000;
 const PLAIN_REFRESH_MS: i64 = 5_000;
 
@@ -20,12 +20,7 @@ pub(super) fn read_head(store: &Arc<Store>) -> Result<Head, BucketError> {
     let fetched = store.run(|store| async move { store.get(MANIFEST_KEY, None).await })?;
     let read_ms = store.clock.now_ms();
     let Some(fetched) = fetched else { return Ok(Head { read_ms, ..Head::default() }) };
-    let manifest = Manifest::parse(&fetched.bytes).map_err(|why| match why {
-        Unusable::Changed => store.damage(MANIFEST_KEY, "has changed: it has another checksum"),
-        Unusable::Newer(format) => BucketError::Rejected(format!(
-            "the backup has format {format}; use the newer klamm that wrote it"
-        )),
-    })?;
+    let manifest = parse_checked(&fetched.bytes).map_err(|why| why.into_error(store, MANIFEST_KEY))?;
     Ok(Head { manifest, version: Some(fetched.version), read_ms, ..Head::default() })
 }
 
@@ -41,6 +36,9 @@ fn plain_files(objects: Vec<Listed>) -> Files {
 impl BucketDirectory {
     /// Makes the files of the root, and the set of subdirectories, those of `head`.
     pub(super) fn load_root(&self, head: &Head) -> Result<(), BucketError> {
+        if let Some(tier) = &self.tier {
+            return self.load_tier(tier);
+        }
         let (files, folders) = if self.is_plain {
             self.list_plain_root()?
         } else {
@@ -88,6 +86,7 @@ impl BucketDirectory {
             }
             folders.retain(|name| name != FOLDER);
         }
+        folders.retain(|name| name != crate::tier::TIER_FOLDER || self.tier_owner.is_none());
         Ok((plain_files(objects), folders.into_iter().map(|name| (name.clone(), name, None)).collect()))
     }
 
@@ -126,7 +125,8 @@ impl BucketDirectory {
         folder: &Folder,
         work: impl FnOnce(&mut BTreeMap<String, Node>) -> T,
     ) -> Result<T, BucketError> {
-        if folder.files.lock().is_none() {
+        let is_loaded = folder.files.lock().is_some();
+        if !is_loaded && !super::tiered::show_segments(folder) {
             self.look_at_neighbors(folder);
             self.noted(self.load(folder))?;
         }
@@ -148,7 +148,9 @@ impl BucketDirectory {
     pub(crate) fn refresh(&self) {
         let mut head = self.head.lock();
         let age_ms = self.store.clock.now_ms().abs_diff(head.read_ms) as i64;
-        if age_ms < if self.is_plain { PLAIN_REFRESH_MS } else { REFRESH_MS } || self.is_empty() {
+        if age_ms < if self.is_plain || self.tier.is_some() { PLAIN_REFRESH_MS } else { REFRESH_MS }
+            || self.is_empty()
+        {
             return;
         }
         drop(self.noted(self.reload(&mut head)));
@@ -156,6 +158,10 @@ impl BucketDirectory {
 
     fn reload(&self, head: &mut Head) -> Result<(), BucketError> {
         let read_ms = self.store.clock.now_ms();
+        if let Some(tier) = &self.tier {
+            head.read_ms = read_ms;
+            return self.reload_tier(tier);
+        }
         let new = if self.is_plain { Head { read_ms, ..Head::default() } } else { read_head(&self.store)? };
         if new.version.is_none() && !self.is_plain {
             return Err(self.store.damage(MANIFEST_KEY, "is missing"));

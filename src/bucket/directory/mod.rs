@@ -9,6 +9,7 @@ mod garbage;
 mod loading;
 mod publishing;
 mod read_ahead;
+mod tiered;
 mod upload;
 
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ use crate::cache::Cache;
 use crate::error::BucketError;
 use crate::manifest::{self, Manifest, Object};
 use crate::store::Store;
+use crate::tier::{CLUSTER_KEY, RemoteLog, TIER_FOLDER, Tier};
 
 type Node = Arc<Mutex<Content>>;
 
@@ -52,6 +54,8 @@ struct Folder {
     key: String,
     /// The object that lists its files, as last loaded or published.
     list: Mutex<Option<Arc<Object>>>,
+    /// In a tier, this has its files instead.
+    remote: Mutex<Option<RemoteLog>>,
     /// `None` until they are loaded.
     files: Mutex<Option<BTreeMap<String, Node>>>,
     /// The files as they were last published, if that is known. Only a writer keeps them.
@@ -65,6 +69,7 @@ impl Folder {
         Arc::new(Self {
             key,
             list: Mutex::new(list),
+            remote: Mutex::default(),
             files: Mutex::new(files),
             published: Mutex::default(),
             is_read_whole: AtomicBool::new(false),
@@ -97,6 +102,10 @@ pub struct BucketDirectory {
     staging: Option<Mutex<Staging>>,
     /// Without a manifest, each object is a file.
     is_plain: bool,
+    /// Set if it shows a tier: the one in its prefix, if there is no backup, or that whose folder it is.
+    tier: Option<Arc<Tier>>,
+    /// The cluster that has its tier in the prefix.
+    tier_owner: Option<String>,
     /// Whether its files have changed while it was being read.
     has_changed: AtomicBool,
     skips_damage: AtomicBool,
@@ -107,9 +116,10 @@ pub struct BucketDirectory {
 
 impl BucketDirectory {
     pub(crate) fn open(path: &Path, is_writable: bool) -> Result<Arc<Self>, BucketError> {
-        let store = Store::open(Address::parse(path)?)?;
-        let head = loading::read_head(&store)?;
-        let is_plain = head.version.is_none();
+        let (store, head, tier_owner) = read_prefix(path, is_writable)?;
+        let shows_tier = tier_owner.is_some() && head.version.is_none() && !is_writable;
+        let tier = shows_tier.then(|| Tier::in_store(Arc::clone(&store)));
+        let is_plain = head.version.is_none() && tier.is_none();
         let directory = Arc::new_cyclic(|this| Self {
             this: this.clone(),
             path: path.to_owned(),
@@ -120,6 +130,8 @@ impl BucketDirectory {
             subdirectories: Mutex::default(),
             staging: is_writable.then(Mutex::default),
             is_plain,
+            tier,
+            tier_owner,
             has_changed: AtomicBool::new(false),
             skips_damage: AtomicBool::new(false),
             failure: OnceLock::new(),
@@ -132,6 +144,15 @@ impl BucketDirectory {
             ));
         }
         Ok(directory)
+    }
+
+    /// The cluster that has its tier in the same prefix.
+    pub fn tier_owner(&self) -> Option<&str> {
+        self.tier_owner.as_deref()
+    }
+
+    pub(crate) fn shows_tier(&self) -> bool {
+        self.tier.is_some()
     }
 
     pub fn path(&self) -> &Path {
@@ -156,4 +177,28 @@ impl BucketDirectory {
     fn noted<T>(&self, result: Result<T, BucketError>) -> Result<T, BucketError> {
         result.inspect_err(|error| drop(self.failure.set(error.clone())))
     }
+}
+
+/// The store, the manifest of its backup and the owner of its tier. The folder of a tier has no backup.
+fn read_prefix(path: &Path, is_writable: bool) -> Result<(Arc<Store>, Head, Option<String>), BucketError> {
+    let address = Address::parse(path)?;
+    if let Some(prefix) = path.parent().filter(|_| path.ends_with(TIER_FOLDER) && !address.prefix.is_empty())
+    {
+        let store = Store::open(Address::parse(prefix)?, None)?;
+        match Tier::in_store(Arc::clone(&store)).cluster_id()? {
+            Some(_) if is_writable => {
+                return Err(BucketError::Rejected(format!(
+                    "it is the folder of a tier; give {}",
+                    prefix.display()
+                )));
+            }
+            Some(owner) => return Ok((store, Head::default(), Some(owner))),
+            None => {}
+        }
+    }
+    let store = Store::open(address, None)?;
+    let owner = store.start(|store| Box::pin(async move { store.get(CLUSTER_KEY, None).await }));
+    let head = loading::read_head(&store)?;
+    let owner = crate::tier::owner_in(&store, owner.wait()?)?;
+    Ok((store, head, owner))
 }

@@ -9,16 +9,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use klamm_types::random;
-use object_store::{PutMode, UpdateVersion};
 
 use super::content::Content;
 use super::upload::Uploads;
 use super::{BucketDirectory, Folder, Head};
 use crate::error::BucketError;
 use crate::manifest::{self, FOLDER, Files, MANIFEST_KEY, Manifest, Subdirectory};
-use crate::store::Store;
 
 impl BucketDirectory {
     /// The size of the local file that has the changes.
@@ -32,7 +29,11 @@ impl BucketDirectory {
         if head.is_claimed {
             return Ok(());
         }
-        self.store.run(|store| async move { probe(&store).await })?;
+        let consequence =
+            "two backups could overwrite each other; back up into a local directory, and copy that";
+        self.store.run(|store| async move {
+            store.probe(manifest::new_key(FOLDER, "probe", 0), consequence).await
+        })?;
         let was_open = head.manifest.is_open;
         let mut manifest =
             Manifest { writer: random::id().to_string(), is_open: true, ..head.manifest.clone() };
@@ -94,10 +95,10 @@ impl BucketDirectory {
         mut manifest: Manifest,
     ) -> Result<(), BucketError> {
         manifest.number = head.manifest.number + 1;
-        let bytes = manifest.render().map_err(|error| BucketError::Rejected(error.to_string()))?;
+        let bytes = manifest.render()?;
         let known = head.version.clone();
         let version =
-            self.store.run(|store| async move { replace(&store, MANIFEST_KEY, bytes, known).await })?;
+            self.store.run(|store| async move { store.replace(MANIFEST_KEY, bytes, known).await })?;
         head.has_lost_claim = version.is_none() && !head.is_claimed;
         let version = version.ok_or(BucketError::Superseded)?;
         *head = Head {
@@ -132,40 +133,4 @@ fn adopt(folder: &Folder, files: Files) {
         }
     }
     *folder.published.lock() = files;
-}
-
-/// Replaces the `known` version of an object, or creates it. Returns `None` if it has other content than that or `bytes`.
-async fn replace(
-    store: &Store,
-    key: &str,
-    bytes: Bytes,
-    known: Option<UpdateVersion>,
-) -> Result<Option<UpdateVersion>, BucketError> {
-    if let Some(version) =
-        store.put(key, bytes.clone(), known.map_or(PutMode::Create, PutMode::Update)).await?
-    {
-        return Ok(Some(version));
-    }
-    // An attempt whose response was lost may have succeeded.
-    Ok(store.get(key, None).await?.filter(|found| found.bytes == bytes).map(|found| found.version))
-}
-
-/// Proves that a second creation and the replacement of an old version fail.
-async fn probe(store: &Store) -> Result<(), BucketError> {
-    let key = manifest::new_key(FOLDER, "probe", 0);
-    let outcome = async {
-        let Some(first) = replace(store, &key, "first".into(), None).await? else { return Ok(false) };
-        Ok(store.put(&key, "created again".into(), PutMode::Create).await?.is_none()
-            && replace(store, &key, "second".into(), Some(first.clone())).await?.is_some()
-            && store.put(&key, "stale".into(), PutMode::Update(first)).await?.is_none())
-    };
-    let is_sound = outcome.await?;
-    store.delete(vec![key]).await?;
-    is_sound.then_some(()).ok_or_else(|| {
-        BucketError::Rejected(
-            "the store ignores conditional writes (If-Match and If-None-Match), so two backups could overwrite each \
-             other; back up into a local directory, and copy that"
-                .to_owned(),
-        )
-    })
 }

@@ -1,25 +1,18 @@
 //! Uploads what has changed in the files of one folder, as objects that no manifest names yet.
 
-use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_storage::disk::ReadFile as _;
-use object_store::PutMode;
 
 use super::file::OpenFile;
 use super::{BucketDirectory, Folder};
 use crate::cache::Block;
-use crate::manifest::{self, File, Files, Object};
-use crate::store::Pending;
+use crate::manifest::{self, File, Files, INLINE_BYTES_MAX, Object};
+use crate::store::{InFlight, OBJECT_BYTES};
 
-/// One request carries an object, so no multipart upload is ever left unfinished.
-const OBJECT_BYTES: usize = 8 << 20;
 const IN_FLIGHT_BYTES_MAX: usize = 48 << 20;
-const IN_FLIGHT_MAX: usize = 32;
-/// A smaller file that is no segment is kept in its list.
-const INLINE_BYTES_MAX: usize = 2 << 10;
 /// When a segment ends with this many small objects, some of them are merged.
 const SMALL_OBJECTS_MAX: usize = 16;
 /// Opening a log reads its last batch, and the batches since the last index entry.
@@ -31,13 +24,12 @@ const BATCH_PREFIX_BYTES: usize = 12;
 pub(super) struct Uploads<'d> {
     directory: &'d BucketDirectory,
     number: u64,
-    /// With their sizes.
-    in_flight: VecDeque<(Pending<()>, usize)>,
+    in_flight: InFlight,
 }
 
 impl<'d> Uploads<'d> {
     pub(super) fn new(directory: &'d BucketDirectory, number: u64) -> Self {
-        Self { directory, number, in_flight: VecDeque::new() }
+        Self { directory, number, in_flight: InFlight::new(&directory.store, IN_FLIGHT_BYTES_MAX) }
     }
 
     /// Returns the files as they are once [`Self::finish`] has succeeded.
@@ -117,23 +109,12 @@ impl<'d> Uploads<'d> {
             let range = block.range();
             self.directory.cache.add(block, Bytes::copy_from_slice(&bytes[range.start as usize..]));
         }
-        let len = bytes.len();
-        while self.in_flight.len() >= IN_FLIGHT_MAX
-            || self.in_flight.iter().map(|(_, len)| len).sum::<usize>() + len > IN_FLIGHT_BYTES_MAX
-        {
-            let Some((oldest, _)) = self.in_flight.pop_front() else { break };
-            oldest.wait()?;
-        }
-        let key = object.key.clone();
-        let upload = self.directory.store.start(|store| {
-            Box::pin(async move { store.put(&key, bytes, PutMode::Overwrite).await.map(drop) })
-        });
-        self.in_flight.push_back((upload, len));
+        self.in_flight.put(object.key.clone(), bytes)?;
         Ok(object)
     }
 
     pub(super) fn finish(self) -> io::Result<()> {
-        Ok(self.in_flight.into_iter().try_for_each(|(upload, _)| upload.wait())?)
+        Ok(self.in_flight.finish()?)
     }
 }
 

@@ -4,9 +4,11 @@ mod aws;
 mod connector;
 mod settings;
 mod status;
+mod writes;
 
 use std::fmt;
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
@@ -18,6 +20,8 @@ use klamm_types::{Clock, SystemClock, random};
 use object_store::path::Path as ObjectPath;
 use object_store::{Error, GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use tokio::runtime::{Builder, Runtime};
+pub(crate) use writes::InFlight;
+pub use writes::OBJECT_BYTES;
 
 use crate::address::Address;
 use crate::error::BucketError;
@@ -83,6 +87,9 @@ pub(crate) struct Store {
     objects: Arc<dyn ObjectStore>,
     connector: Connector,
     runtime: &'static Runtime,
+    /// In place of the [`Patience`] of the process.
+    own_limit: Option<Duration>,
+    is_closed: AtomicBool,
 }
 
 impl fmt::Debug for Store {
@@ -111,10 +118,28 @@ impl<T> Pending<T> {
 
 impl Store {
     /// Sends no request.
-    pub(crate) fn open(address: Address) -> Result<Arc<Self>, BucketError> {
+    pub(crate) fn open(address: Address, own_limit: Option<Duration>) -> Result<Arc<Self>, BucketError> {
         let clock: Arc<dyn Clock> = SystemClock::new();
         let (objects, connector) = settings::connect(&address, &settings::Variables::of_process(), &clock)?;
-        Ok(Arc::new(Self { address, clock, objects, connector, runtime: runtime()? }))
+        Ok(Arc::new(Self {
+            address,
+            clock,
+            objects,
+            connector,
+            runtime: runtime()?,
+            own_limit,
+            is_closed: AtomicBool::new(false),
+        }))
+    }
+
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    fn patience(&self) -> Patience {
+        let own =
+            |limit| Patience { limit, warn: drop, is_signalled: || false, after_signal: Duration::ZERO };
+        self.own_limit.map_or_else(patience, own)
     }
 
     /// Runs `work` in the background.
@@ -238,10 +263,10 @@ impl Store {
         F: Future<Output = Result<T, Error>>,
     {
         let signalled = async {
-            while !(patience().is_signalled)() {
+            while !(self.patience().is_signalled)() && !self.is_closed.load(Ordering::Relaxed) {
                 self.clock.wait(SIGNAL_POLL).await;
             }
-            self.clock.wait(patience().after_signal).await;
+            self.clock.wait(self.patience().after_signal).await;
         };
         tokio::select! {
             outcome = self.repeat(attempt) => outcome,
@@ -260,7 +285,7 @@ impl Store {
                 Ok(done) => return Ok(done),
                 Err(error) => status::cause_of(&error),
             };
-            let Patience { limit, warn, .. } = patience();
+            let Patience { limit, warn, .. } = self.patience();
             let limit = if self.connector.has_responded() { limit } else { limit.min(FIRST_CONTACT) };
             let waited = self.clock.elapsed().saturating_sub(began);
             if !matches!(error, BucketError::Unavailable(_)) || waited >= limit {

@@ -231,6 +231,7 @@ mod tests {
             size_bytes,
             offset_lag: 0,
             is_future: false,
+            tier: None,
         };
         let dir = LogDir {
             broker: Some(BrokerId(1)),

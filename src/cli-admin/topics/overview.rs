@@ -32,6 +32,9 @@ pub(super) struct Overview {
     records: Option<i64>,
     is_exact: bool,
     size_bytes: Option<i64>,
+    /// Some of its records may be in a tier, beyond its size.
+    #[serde(skip)]
+    is_tiered: bool,
     /// The earliest timestamp; unless `is_exact`, among the first records of the partitions.
     oldest_ms: Option<i64>,
     cleanup_policy: Option<String>,
@@ -93,6 +96,7 @@ impl Overview {
         Self {
             records: offsets,
             is_exact: offsets == Some(0),
+            is_tiered: topic.partitions.iter().any(|it| it.tier.is_some()),
             size_bytes: topic.partitions.iter().map(|it| it.size_bytes).sum(),
             oldest_ms: times.min(),
             ..Self::default()
@@ -101,7 +105,9 @@ impl Overview {
 
     /// Whether the topic is to be read, which is taken from `budget`.
     fn affords_counting(&self, budget: &mut i64) -> bool {
-        let size = self.size_bytes.filter(|size| !self.is_exact && *size <= COUNTED_BYTES_MAX.min(*budget));
+        let size = self
+            .size_bytes
+            .filter(|size| !self.is_exact && !self.is_tiered && *size <= COUNTED_BYTES_MAX.min(*budget));
         size.inspect(|size| *budget -= size).is_some() && self.records.is_some()
     }
 

@@ -250,6 +250,8 @@ fn print_description(topic: &TopicView, output: &mut Output) -> std::io::Result<
     let mut headings = vec![">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR"];
     headings.extend(has_elr.then_some("ELR"));
     headings.extend([">START", ">END", ">SIZE"]);
+    let is_tiered = topic.partitions.iter().any(|partition| partition.tier.is_some());
+    headings.extend([">REMOTE", ">TO UPLOAD"].into_iter().filter(|_| is_tiered));
     let mut table = Table::new(headings);
     for partition in &topic.partitions {
         let mut cells = vec![
@@ -261,9 +263,18 @@ fn print_description(topic: &TopicView, output: &mut Output) -> std::io::Result<
         ];
         cells.extend(has_elr.then(|| ids(&partition.elr)));
         cells.extend([text(partition.start_offset), text(partition.end_offset), size(partition.size_bytes)]);
+        let tier = partition.tier.as_ref();
+        let sizes = [tier.and_then(|it| it.remote_bytes), tier.map(|it| it.upload_lag_bytes)];
+        cells.extend(sizes.into_iter().filter(|_| is_tiered).map(size));
         table.row(cells);
     }
-    output.table(&table)
+    output.table(&table)?;
+    for (number, error) in
+        topic.partitions.iter().filter_map(|it| Some((it.partition, it.tier.as_ref()?.error.as_ref()?)))
+    {
+        output.warn(format_args!("{}-{number}: tiering has stopped: {error}", topic.topic));
+    }
+    Ok(())
 }
 
 fn text(number: Option<impl ToString>) -> String {

@@ -237,10 +237,15 @@ impl Directory {
     }
 
     fn has_partition_dir(&self, partition: &TopicPartition) -> bool {
-        exists(&self.path().join(partition.to_string()))
+        self.tier_manifest(partition).is_some() || exists(&self.path().join(partition.to_string()))
     }
 
     fn absence_reason(&self, partition: &TopicPartition) -> AbsenceReason {
+        if self.bucket_tier.is_some()
+            && self.image.as_ref().is_some_and(|it| it.is_tiered(partition.topic.as_str()))
+        {
+            return AbsenceReason::Lost;
+        }
         let (Some(registered), Some(node)) = (self.registration(partition), self.node()) else {
             return AbsenceReason::NotCreated;
         };

@@ -4,10 +4,8 @@
 //! severe into the exit code, so no command that reads a directory can exit with 0 after seeing damage.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use klamm_storage::{Damage, DamageKind};
-use klamm_types::Offset;
 use parking_lot::Mutex;
 
 use crate::exit::Exit;
@@ -44,15 +42,6 @@ impl Finding {
             DamageKind::Truncated | DamageKind::Corrupt => Severity::Failure,
         };
         Self::new(severity, damage.to_string())
-    }
-
-    /// For a read that needs the offsets that are in remote storage; `None` if there are none.
-    pub(super) fn of_remote(offsets: &Range<Offset>) -> Option<Self> {
-        let text = format!(
-            "records before offset {} are in remote storage, which klamm does not read: use a broker, with -b",
-            offsets.end
-        );
-        (!offsets.is_empty()).then(|| Self::new(Severity::Failure, text))
     }
 
     /// Prefixes the text with what the finding means for the command.

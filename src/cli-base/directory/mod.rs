@@ -8,6 +8,7 @@
 //! Damage and absent partitions are reported on stderr as they are found, and determine the exit code: see
 //! [`findings`].
 
+mod both_tiers;
 mod checks;
 mod chosen;
 mod findings;
@@ -17,6 +18,7 @@ mod records;
 mod salvage;
 mod skipped;
 mod stream;
+mod tier;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -61,6 +63,8 @@ pub struct Directory {
     high_watermarks: BTreeMap<TopicPartition, Offset>,
     /// If set, only these logs are read.
     salvage: Option<salvage::Salvage>,
+    named_tier: tier::NamedTier,
+    bucket_tier: Option<tier::BucketTier>,
 }
 
 impl Directory {
@@ -71,6 +75,11 @@ impl Directory {
             Finding::of(&damage).about("the cluster's metadata is incomplete").report();
         }
         Ok(directory)
+    }
+
+    /// Like [`Self::open`], but reports no damage.
+    pub fn open_quietly(dir: &Path) -> anyhow::Result<Self> {
+        Ok(Self::load(dir)?.0)
     }
 
     /// A directory of which nothing is known yet.
@@ -84,11 +93,22 @@ impl Directory {
             compacts_by_default: OnceLock::new(),
             high_watermarks: BTreeMap::new(),
             salvage: None,
+            named_tier: tier::NamedTier::default(),
+            bucket_tier: None,
         })
     }
 
     /// Also returns the damage to the metadata log.
     fn load(dir: &Path) -> anyhow::Result<(Self, Option<Damage>)> {
+        let (mut directory, damage) = Self::load_files(dir)?;
+        if let Some(tier) = tier::BucketTier::open(dir)? {
+            directory.image = Some(tier.add_to(&directory.image.take().unwrap_or_default())?);
+            directory.bucket_tier = Some(tier);
+        }
+        Ok((directory, damage))
+    }
+
+    fn load_files(dir: &Path) -> anyhow::Result<(Self, Option<Damage>)> {
         let disk: Arc<dyn Disk> = ReadDisk::new();
         require_log_directory(dir)?;
         let mut directory = Self::blank(dir)?;
@@ -147,9 +167,13 @@ impl Directory {
             topic == METADATA_TOPIC || self.image.as_ref().is_some_and(|image| image.is_tiered(topic));
         let is_single_node = self.meta.is_some()
             && self.image.as_ref().is_some_and(|image| image.brokers().iter().count() == 1);
-        let log = self.reader.log(partition)?;
-        Ok(log.map(|log| {
-            log.of_topic(self.cleanup_policy(&partition.topic), is_tiered).on_single_node(is_single_node)
+        let Some(log) = self.log_in_bucket(partition)? else { return Ok(None) };
+        let log =
+            log.of_topic(self.cleanup_policy(&partition.topic), is_tiered).on_single_node(is_single_node);
+        Ok(Some(if is_tiered && topic != METADATA_TOPIC {
+            self.with_remote_part(partition, log)
+        } else {
+            log
         }))
     }
 
@@ -173,7 +197,7 @@ impl Directory {
         }
     }
 
-    /// Warns about partitions whose older records Kafka has moved to remote storage, for commands that print no records.
+    /// Warns about partitions whose older records are in a tier that cannot be read, for commands that print no records.
     pub fn warn_of_remote<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -182,7 +206,7 @@ impl Directory {
         let Some(image) = &self.image else { return Ok(()) };
         for partition in partitions.into_iter().filter(|it| image.is_tiered(it.topic.as_str())) {
             let Some(log) = self.log(partition)? else { continue };
-            if let Some(finding) = Finding::of_remote(&log.remote_offsets()?) {
+            if let Some(finding) = self.unreachable(&log.remote_offsets()?) {
                 output.warn(format_args!("{partition}: {}", finding.text));
             }
         }
@@ -214,7 +238,8 @@ impl Directory {
         let never_had_transactions = !self.is_metadata_damaged
             && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_LOG).is_none())
             // A backup has the transactions of its source, without their coordinator.
-            && !exists(&self.path().join(MARKER_FILE));
+            && !exists(&self.path().join(MARKER_FILE))
+ && self.bucket_tier.is_none();
         // A salvage continues after an open transaction.
         if never_had_transactions || self.salvage.is_some() {
             return Ok(end);
@@ -385,7 +410,7 @@ impl Directory {
         let result = found.map_or(end, |found| found.offset);
         let is_before = |damage: &&Damage| (damage.offsets.start..=damage.offsets.end).contains(&result);
         let remote = log.remote_offsets()?;
-        if let Some(finding) = Finding::of_remote(&remote).filter(|_| result <= remote.end) {
+        if let Some(finding) = self.unreachable(&remote).filter(|_| result <= remote.end) {
             finding.about(&partition.to_string()).report();
         }
         let mut damage = log.damage_from(Offset::ZERO)?;
@@ -418,6 +443,7 @@ impl Directory {
                 size_bytes: i64::try_from(log.size_bytes()?)?,
                 offset_lag: self.future_lag(partition_dir, &log)?,
                 is_future,
+                tier: None,
             });
         }
         Ok(LogDir {

@@ -148,7 +148,7 @@ impl PartitionReader {
         if let Ok(remote) = self.log.remote_offsets()
             && self.position < remote.end.0
             && self.assignment.end.is_none_or(|end| self.position < end)
-            && let Some(finding) = Finding::of_remote(&remote)
+            && let Some(finding) = self.directory.unreachable(&remote)
         {
             self.notices.push_back(finding);
             self.position = remote.end.0;

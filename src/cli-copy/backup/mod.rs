@@ -138,7 +138,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let files_max = raise_open_files_limit().map_or(OPEN_FILES_MAX, |limit| OPEN_FILES_MAX.min(limit / 4));
     let disk = RealDisk::with_files_max(usize::try_from(files_max)?);
     let target = DirectoryTarget::new(disk, &args.backup, settings, warn_directly)?;
-    copying::block_on(back_up(args, target, output))
+    copying::block_on(back_up(args, target, None, output))
 }
 
 /// Begins again if the bucket changes while it is being opened, as when the last request of a killed backup arrives late.
@@ -147,7 +147,7 @@ async fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> a
     loop {
         let bucket = klamm_bucket::open_for_writing(&args.backup)?;
         let target = DirectoryTarget::in_bucket(Arc::clone(&bucket), settings.clone(), warn_directly)?;
-        let outcome = back_up(args, target, output).await;
+        let outcome = back_up(args, target, bucket.tier_owner(), output).await;
         attempts += 1;
         if !bucket.has_lost_claim() || attempts == CLAIMS_MAX {
             return outcome;
@@ -155,7 +155,12 @@ async fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> a
     }
 }
 
-async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) -> anyhow::Result<Exit> {
+async fn back_up(
+    args: &Args,
+    mut target: DirectoryTarget,
+    tier_owner: Option<&str>,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
     let timeout = args.connection.timeout;
     let interval = if is_bucket(&args.backup) { BUCKET_INTERVAL } else { INTERVAL };
     let options = Options {
@@ -177,8 +182,8 @@ async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) 
     if !is_bucket(&args.backup) {
         privacy::protect(&args.backup);
     }
-    let source =
-        Arc::new(BackupSource::new(cluster, &selection, &backup.map(|it| it.catalog).unwrap_or_default()));
+    let catalog = backup.map(|it| it.catalog).unwrap_or_default();
+    let source = Arc::new(BackupSource::new(cluster, &selection, &catalog, tier_owner));
     let copied = copying::copy(source, &mut target, &options, args.copy.json, metrics, output).await;
     let closed = target.close();
     let mut report = copied?;

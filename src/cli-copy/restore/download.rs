@@ -40,6 +40,12 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
     }
     let (source, target) = (ReadDisk::new(), RealDisk::new());
     require_log_directory(&args.directory)?;
+    if klamm_bucket::tier_in(&args.directory)?.is_some_and(|(.., logs)| !logs.is_empty()) && !args.partial {
+        bail!(
+            "{} has a tier, which is restored only into a cluster: use '-b'. With '--partial', a backup there is downloaded without it",
+            args.directory.display()
+        );
+    }
     if args.partial {
         klamm_bucket::skip_damage(&args.directory);
     } else {

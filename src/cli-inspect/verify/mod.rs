@@ -13,6 +13,7 @@ pub(crate) mod paths;
 mod repair;
 mod replicas;
 mod report;
+mod tier;
 mod workers;
 
 use std::path::{Path, PathBuf};

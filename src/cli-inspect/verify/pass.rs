@@ -212,7 +212,15 @@ impl Pass {
         }
         klamm_bucket::skip_damage(path);
         match Target::of(&*self.disk, path) {
-            Ok(target) => self.targets.push(target),
+            Ok(target) => {
+                self.targets.push(target);
+                // A tier beside a backup is a directory of its own.
+                if let Some((tier, ..)) =
+                    klamm_bucket::tier_in(path).ok().flatten().filter(|(it, ..)| it != path)
+                {
+                    self.add(&tier);
+                }
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.missing.push(format!("{}: no such file or directory", path.display()));
             }
@@ -338,6 +346,15 @@ impl Pass {
         for finding in together.into_iter().flatten() {
             if plan.is_whole || finding.file == target.path() {
                 findings.push(finding.clone());
+            }
+        }
+        if let Target::Directory(dir) = target {
+            match super::tier::check_seams(dir) {
+                Ok(found) => found.into_iter().for_each(|finding| findings.push(finding)),
+                Err(error) => {
+                    self.failed
+                        .push(format!("{}: cannot compare it with its tier: {error:#}", dir.display()));
+                }
             }
         }
         checked.add_findings(findings);

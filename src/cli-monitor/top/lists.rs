@@ -83,7 +83,11 @@ const TOPICS: &[Column] = &[
     figure("RECORDS/S", 9, 0),
     figure("BYTES/S", 7, 2),
     figure("SIZE", 7, 3),
+    // Only if a topic is tiered.
+    figure("REMOTE", 7, 3),
+    figure("TO UPLOAD", 9, 3),
 ];
+const TIER_COLUMNS: usize = 2;
 const GROUPS: &[Column] = &[
     name("GROUP"),
     figure("STATE", 11, 3),
@@ -228,18 +232,25 @@ impl Model {
     }
 
     fn topic_list(&self) -> List<'_> {
-        Kind::Topics.list(self.topics.iter().map(|(name, topic)| {
+        let has_tier = self.topics.values().any(|topic| topic.sums.tier.is_some());
+        let columns = &TOPICS[..TOPICS.len() - if has_tier { 0 } else { TIER_COLUMNS }];
+        let list = Kind::Topics.list(self.topics.iter().map(|(name, topic)| {
             let sums = &topic.sums;
-            let row = Row::new([
+            let mut row = Row::new([
                 name.as_str().into(),
                 Cell::Count(Some(sums.partitions as f64)),
                 Cell::Problems(sums.under_replicated),
                 Cell::Rate(sums.records),
                 Cell::Bytes(sums.bytes),
                 Cell::Bytes(sums.size),
+                Cell::Bytes(sums.tier.map(|it| it.remote_bytes as f64)),
+                Cell::Bytes(sums.tier.map(|it| it.upload_lag_bytes as f64)),
             ]);
-            Row { is_problem: sums.leaderless > 0, ..row }.opens(Page::Topic(name.clone()))
-        }))
+            row.cells.truncate(columns.len());
+            let is_problem = sums.leaderless > 0 || sums.tier.is_some_and(|it| it.partitions_stopped > 0);
+            Row { is_problem, ..row }.opens(Page::Topic(name.clone()))
+        }));
+        List { columns, ..list }
     }
 
     fn group_list(&self) -> List<'_> {

@@ -61,6 +61,16 @@ pub struct Sums {
     pub bytes: Option<f64>,
     /// Total size of the leader replicas.
     pub size: Option<f64>,
+    /// `None` unless a partition is tiered.
+    pub tier: Option<TierSums>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, serde::Serialize)]
+pub struct TierSums {
+    pub remote_bytes: i64,
+    pub upload_lag_bytes: i64,
+    /// The partitions whose tiering has stopped with an error.
+    pub partitions_stopped: usize,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -116,6 +126,7 @@ pub struct PartitionStats {
     pub end: Counter,
     /// Size of the leader replica.
     pub size: Counter,
+    pub tier: Option<TierSums>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -193,6 +204,15 @@ impl Sums {
             add(&mut self.bytes, figures.size.rate());
         }
         add(&mut self.size, figures.size.value().map(|size| size as f64));
+        self.add_tier(figures.tier);
+    }
+
+    fn add_tier(&mut self, more: Option<TierSums>) {
+        let Some(more) = more else { return };
+        let sums = self.tier.get_or_insert_default();
+        sums.remote_bytes += more.remote_bytes;
+        sums.upload_lag_bytes += more.upload_lag_bytes;
+        sums.partitions_stopped += more.partitions_stopped;
     }
 
     fn add(&mut self, more: &Self) {
@@ -202,6 +222,7 @@ impl Sums {
         add(&mut self.records, more.records);
         add(&mut self.bytes, more.bytes);
         add(&mut self.size, more.size);
+        self.add_tier(more.tier);
     }
 }
 
@@ -347,6 +368,11 @@ impl Model {
             let at_index = usize::try_from(replica.partition.partition).unwrap_or(usize::MAX);
             if let Some(figures) = topic.figures.get_mut(at_index).filter(|_| leader == Some(id)) {
                 figures.size.observe(at, replica.size_bytes);
+                figures.tier = replica.tier.as_ref().map(|it| TierSums {
+                    remote_bytes: it.remote_bytes.unwrap_or(0),
+                    upload_lag_bytes: it.upload_lag_bytes,
+                    partitions_stopped: it.error.is_some().into(),
+                });
             }
         }
         let dirs = dirs.iter().map(|dir| Dir {

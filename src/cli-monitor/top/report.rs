@@ -98,14 +98,18 @@ fn group_json(name: &str, group: &Group) -> Value {
 }
 
 fn of_sums(sums: &Sums) -> Value {
-    json!({
+    let mut object = json!({
         "partitions": sums.partitions,
         "partitions_not_in_sync": sums.under_replicated,
         "partitions_without_leader": sums.leaderless,
         "records_per_second": rounded(sums.records),
         "bytes_per_second": rounded(sums.bytes),
         "size_bytes": sums.size,
-    })
+    });
+    if let Some(tier) = sums.tier {
+        extend(&mut object, json!({"tier": tier}));
+    }
+    object
 }
 
 fn extend(object: &mut Value, more: Value) {

@@ -69,7 +69,8 @@ fn partition(topic: &str, partition: i32) -> TopicPartition {
 
 fn dir(broker: i32, size_bytes: i64) -> LogDir {
     let replicas = TOPICS.iter().flat_map(|&(name, count)| (0..count).map(move |at| partition(name, at)));
-    let replica = |partition| ReplicaSize { partition, size_bytes, offset_lag: 0, is_future: false };
+    let replica =
+        |partition| ReplicaSize { partition, size_bytes, offset_lag: 0, is_future: false, tier: None };
     LogDir {
         broker: Some(BrokerId(broker)),
         path: "/var/lib/kafka".to_owned(),

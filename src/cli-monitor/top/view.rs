@@ -74,6 +74,8 @@ impl View {
                 list.rows.retain(|row| row.cells.iter().any(|cell| has_text(cell, &filter)));
             }
             let (column, is_reversed) = self.order(list.kind);
+            // The columns of the tier go with its last topic.
+            let column = column.min(list.columns.len() - 1);
             // Rows arrive sorted by name, and the sort is stable.
             list.rows.sort_by(|a, b| {
                 let order = a.cells[column].order(&b.cells[column]);

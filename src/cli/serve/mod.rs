@@ -27,7 +27,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use environment::EnvironmentArgs;
 use klamm_cli_base::args::parse_property;
-use klamm_cli_base::buckets::require_local;
+use klamm_cli_base::buckets::{check_tier, require_local};
 use klamm_cli_base::exit::{Exit, Signals, bad_file, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
@@ -64,6 +64,7 @@ Examples:
   klamm serve -d /disk1 -d /disk2 --listen 0.0.0.0:9092 --advertise kafka.example.org:9092
   klamm serve -d n1 --node 1 --listen 127.0.0.1:9092 --quorum 1@127.0.0.1:9192,2@127.0.0.1:9193,3@127.0.0.1:9194
   klamm serve -d data --listen 0.0.0.0:9093 --advertise kafka.example.org:9093 --tls --user anna
+  klamm serve -d data --tier s3://kafka/prod --topic events,remote.storage.enable=true
   klamm serve -d data --registry 127.0.0.1:8081
   klamm serve -d data --user anna --audit-log /var/log/klamm/audit.json
   klamm serve --config server.properties --set log.retention.hours=24")]
@@ -113,6 +114,12 @@ pub struct Args {
     /// Also write allowed requests to the audit log
     #[arg(long, requires = "audit_log")]
     audit_allowed: bool,
+
+    /// Bucket for the older segments of topics with remote.storage.enable=true; also gs:// and az://
+    ///
+    /// Every node of a cluster needs the same address. Credentials come from the environment, as for 'klamm backup'.
+    #[arg(long, value_name = "s3://BUCKET/PREFIX")]
+    tier: Option<String>,
 
     #[command(flatten)]
     metrics: metrics::Args,
@@ -189,6 +196,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         tracing::warn!("{warning}");
     }
     topics::check(&topics, &config)?;
+    config.tier.url.as_deref().map_or(Ok(()), check_tier)?;
     unprotected::warn(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()));
     metrics::warn_if_public(&config);
     for dir in &config.log_dirs {
@@ -500,7 +508,12 @@ impl Args {
         let cluster_id = self.cluster_id;
         Ok(Layers {
             file,
-            flags: self.settings.into_iter().chain(self.metrics.setting()).collect(),
+            flags: self
+                .settings
+                .into_iter()
+                .chain(self.metrics.setting())
+                .chain(self.tier.map(|url| (klamm_config::TIER_URL.to_owned(), url)))
+                .collect(),
             listen,
             advertise,
             dirs,
@@ -521,6 +534,7 @@ mod tests {
 
     fn args() -> Args {
         Args {
+            tier: None,
             dirs: Vec::new(),
             listen: Vec::new(),
             advertise: Vec::new(),

@@ -8,6 +8,7 @@ use klamm_protocol::messages::alter_replica_log_dirs_request::{
 };
 use klamm_protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
 use klamm_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+use klamm_protocol::tier::TierStatus;
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::leaders::{ByPartition, result_of};
@@ -23,6 +24,8 @@ pub struct ReplicaSize {
     pub offset_lag: i64,
     /// Whether it is a future replica that is being moved into this directory.
     pub is_future: bool,
+    /// Only from a klamm broker that leads a tiered partition.
+    pub tier: Option<TierStatus>,
 }
 
 #[derive(Debug, Clone)]
@@ -100,6 +103,7 @@ fn log_dir(broker: BrokerId, result: &DescribeLogDirsResult) -> LogDir {
                 size_bytes: partition.partition_size,
                 offset_lag: partition.offset_lag,
                 is_future: partition.is_future_key,
+                tier: TierStatus::read(&partition.unknown_tags),
             })
         })
     });

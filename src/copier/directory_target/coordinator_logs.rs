@@ -55,10 +55,12 @@ impl Store {
         let offsets = self.groups.0.values().flat_map(|group| &group.offsets);
         self.reserve(0, offsets.map(|offset| offset.leader_epoch).max().unwrap_or(0))?;
         self.add_coordinator_topics()?;
-        let groups = self.groups.within(|offset| {
+        let mut groups = self.groups.within(|offset| {
             let partition = TopicPartition::new(TopicName::new(&offset.topic).ok()?, offset.partition);
             Some(self.logs.get(&partition).ok()?.log.log_end_offset().0)
         });
+        // The offsets in topics of a tier are only in the list of the run.
+        groups.retain(|offset| self.catalog.topics.contains_key(&offset.topic));
         // A share group must not be loaded without its state.
         let mut has_changed = false;
         for name in [SHARE_TOPIC, OFFSETS_TOPIC] {

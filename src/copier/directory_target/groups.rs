@@ -106,7 +106,7 @@ impl Groups {
         }
     }
 
-    fn retain(&mut self, is_kept: impl Fn(&GroupOffset) -> bool) {
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&GroupOffset) -> bool) {
         self.0.values_mut().for_each(|group| group.offsets.retain(&is_kept));
         self.0.retain(|_, group| !group.offsets.is_empty());
     }

@@ -56,7 +56,7 @@ impl LogReader {
     /// The damage visible at segment boundaries, starting at `from`.
     pub fn damage_from(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
         // In a bucket, each look would be a request.
-        if self.source.has_checksums() {
+        if self.source.has_checksums(Offset(i64::MAX)) {
             return Ok(Vec::new());
         }
         let start = self.log_start_offset()?;
@@ -66,6 +66,9 @@ impl LogReader {
         let segments = self.segments()?;
         let first = segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
         for (slot, segment) in segments.iter().enumerate().skip(first) {
+            if self.source.has_checksums(segment.base) {
+                continue;
+            }
             found.extend(self.foreign_segment(&segments, slot)?);
             let Some(next) = segments.get(slot + 1) else { break };
             cursor.seek(self.segment_end(*segment)?.next.max(from));

@@ -39,7 +39,10 @@ impl LogReader {
         segments: &[SegmentFile],
         slot: usize,
     ) -> Result<Option<Damage>, StorageError> {
-        if segments[slot].bytes == 0 || self.source.has_checksums() || !self.is_suspect(segments, slot)? {
+        if segments[slot].bytes == 0
+            || self.source.has_checksums(segments[slot].base)
+            || !self.is_suspect(segments, slot)?
+        {
             return Ok(None);
         }
         // A broker may have replaced or truncated the files meanwhile, so only what is seen twice counts.

@@ -22,6 +22,7 @@ impl LogReader {
             |record: &TimestampOffset| record.timestamp_ms >= timestamp_ms && record.offset >= start;
         let mut found = None;
         self.visit_by_time(
+            timestamp_ms,
             |entry_ms| entry_ms < timestamp_ms,
             |batch, bytes| {
                 if batch.max_timestamp_ms >= timestamp_ms {
@@ -36,7 +37,10 @@ impl LogReader {
     /// The first record with the largest timestamp.
     pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
         let mut largest: Option<(ScannedBatch, Vec<u8>)> = None;
+        let known_ms =
+            self.segments()?.iter().skip(1).filter_map(|it| self.source.max_timestamp_ms(it.base)).max();
         self.visit_by_time(
+            known_ms.unwrap_or(i64::MIN),
             |_| true,
             |batch, bytes| {
                 if batch.max_timestamp_ms > largest.as_ref().map_or(-1, |(most, _)| most.max_timestamp_ms) {
@@ -51,9 +55,10 @@ impl LogReader {
     }
 
     /// Visits each segment's batches, starting at its last time index entry that satisfies `is_early`, until `visit`
-    /// returns `false`.
+    /// returns `false`. It may skip segments that end before `timestamp_ms_min`.
     fn visit_by_time(
         &self,
+        timestamp_ms_min: i64,
         is_early: impl Fn(i64) -> bool,
         mut visit: impl FnMut(&ScannedBatch, &[u8]) -> bool,
     ) -> Result<(), StorageError> {
@@ -61,6 +66,9 @@ impl LogReader {
         let segments = self.segments()?;
         let mut cursor = self.cursor(start);
         for (slot, segment) in segments.iter().enumerate() {
+            if self.source.max_timestamp_ms(segment.base).is_some_and(|ms| ms < timestamp_ms_min) {
+                continue;
+            }
             let end = segments.get(slot + 1).map_or(Offset(i64::MAX), |next| next.base);
             let entry = self.last_time_entry(segment, &is_early)?;
             let entry = entry.filter(|entry| entry.offset < end && is_confirmed(entry, &mut cursor));
@@ -84,7 +92,7 @@ impl LogReader {
     /// The leader epoch of the batch that contains `offset`. Message formats before Kafka 0.11 have none.
     pub fn epoch_at(&self, offset: Offset) -> Result<Option<LeaderEpoch>, StorageError> {
         // In a bucket, the batch would cost a request, and the list cannot be behind it.
-        if self.source.has_checksums() {
+        if self.source.has_checksums(offset) {
             return Ok(self
                 .leader_epochs()?
                 .iter()
@@ -100,7 +108,7 @@ impl LogReader {
     }
 
     /// The header of the segment's first batch that ends at or after `offset`, unless invalid bytes precede it.
-    pub(super) fn header_at(
+    pub fn header_at(
         &self,
         segment: &SegmentFile,
         offset: Offset,

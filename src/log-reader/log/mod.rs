@@ -95,6 +95,18 @@ impl LogReader {
         Self { policy, is_tiered, ..self }
     }
 
+    /// Reads the same log from another source.
+    #[must_use]
+    pub fn with_source(self, source: Arc<dyn SegmentSource>) -> Self {
+        Self { source, ..self }
+    }
+
+    /// Leaves out the records before `start`.
+    #[must_use]
+    pub fn starting_at(self, start: Offset) -> Self {
+        Self { start: self.start.max(start), ..self }
+    }
+
     /// Sets whether the node is the only broker of its cluster.
     #[must_use]
     pub fn on_single_node(self, is_single_node: bool) -> Self {

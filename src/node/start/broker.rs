@@ -44,6 +44,7 @@ pub(super) async fn start(
     } = opened;
     directories.cordon(controller.broker_config().cordoned_log_dirs());
     controller.note_cordoned_directories(directories.cordoned_ids());
+    let tier_url = super::tier::note(&config, &directories, &controller.image())?;
     let controller_options = calls.controllers.clone();
     let mut broker = RunningBroker::start(BrokerOptions {
         node_id,
@@ -57,6 +58,7 @@ pub(super) async fn start(
         authenticator,
         connection_limits,
         awaits_schemas,
+        tier_url,
         listeners,
     })
     .await?;

@@ -13,6 +13,7 @@ mod metadata;
 mod quorum;
 mod review;
 mod scan;
+mod tier;
 mod topic_defaults;
 
 use std::sync::Arc;

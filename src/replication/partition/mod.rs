@@ -10,6 +10,7 @@ pub(crate) mod flushes;
 pub(crate) mod mirror;
 pub(crate) mod read;
 pub(crate) mod role;
+mod tier;
 pub(crate) mod writer;
 
 use std::path::PathBuf;
@@ -86,6 +87,16 @@ pub enum Isolation {
     Committed,
 }
 
+impl Isolation {
+    /// The offset at which a read of `log` ends.
+    pub fn limit_in(self, log: &Log) -> Offset {
+        match self {
+            Self::Uncommitted => log.high_watermark(),
+            Self::Committed => log.last_stable_offset(),
+        }
+    }
+}
+
 /// The fetch parameters for one partition.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadSpec {
@@ -117,6 +128,8 @@ pub struct ReadOutcome {
     pub aborted: Option<Vec<(ProducerId, Offset)>>,
     /// The preferred read replica, which is closer to the consumer.
     pub preferred_replica: Option<i32>,
+    /// The records are only in the tier, and are not in this outcome.
+    pub is_remote: bool,
 }
 
 impl ReadOutcome {
@@ -223,7 +236,7 @@ impl Partition {
             leader_epoch: AtomicI32::new(LeaderEpoch::UNKNOWN.0),
             state: AtomicU8::new(ONLINE),
             config: ArcSwap::new(config),
-            log: Mutex::new(PartitionState { log, role, mirror: None }),
+            log: Mutex::new(PartitionState { log, role, mirror: None, election: None }),
             waiters: Waiters::default(),
             replication: Waiters::default(),
             delete_records_waiters: Waiters::default(),
@@ -261,7 +274,14 @@ impl Partition {
         if is_new {
             self.follow_mirror(&mut locked, registration);
         }
-        if is_new && registration.leader_id() == node {
+        let is_elected = is_new && registration.leader_id() == node;
+        if is_new || locked.election.as_ref().is_some_and(|it| it.epoch() == epoch) {
+            let waits = !is_new || (is_elected && locked.must_compare_with_tier(registration));
+            locked.election = waits.then(|| Box::new(registration.clone()));
+        }
+        if is_elected && locked.election.is_some() {
+            locked.role = Role::Follower(Following { leader: BrokerId::NONE, epoch });
+        } else if is_elected {
             self.make_leader(&mut locked, registration);
         } else if is_new {
             locked.role = Role::Follower(Following { leader: registration.leader_id(), epoch });
@@ -326,7 +346,7 @@ impl Partition {
     }
 
     /// Wakes all waiting consumers, because the number of newly visible bytes is unknown.
-    pub(super) fn notify_visible(&self) {
+    pub fn notify_visible(&self) {
         self.waiters.notify_bytes(usize::MAX);
     }
 

@@ -2,7 +2,7 @@
 //! thread.
 
 use klamm_net::backlog::wait_for_disk;
-use klamm_storage::{Log, ReadStart};
+use klamm_storage::{Log, ReadError, ReadStart};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::role::{Locked, Role};
@@ -21,10 +21,7 @@ impl Partition {
 
     /// Reads the records that a consumer may see. Followers serve this too, unless `spec.leader_only`.
     pub fn read(&self, spec: &ReadSpec) -> Result<ReadOutcome, PartitionError> {
-        let end = match spec.isolation {
-            Isolation::Uncommitted => Log::high_watermark,
-            Isolation::Committed => Log::last_stable_offset,
-        };
+        let end = |log: &Log| spec.isolation.limit_in(log);
         let (mut locked, start) = self.lock_to_read(spec, end)?;
         if spec.leader_only && !matches!(locked.role, Role::Leader(_)) {
             return Err(PartitionError::NotLeader);
@@ -38,7 +35,7 @@ impl Partition {
     pub(crate) fn lock_to_read(
         &self,
         spec: &ReadSpec,
-        end: fn(&Log) -> Offset,
+        end: impl Fn(&Log) -> Offset,
     ) -> Result<(Locked<'_>, ReadStart), PartitionError> {
         let locked = self.lock_in_epoch(spec.current_leader_epoch)?;
         match locked.log.seek(spec.from, end(&locked.log))? {
@@ -68,6 +65,7 @@ pub(crate) fn read_log(
         diverging: None,
         aborted: (spec.isolation == Isolation::Committed).then(Vec::new),
         preferred_replica: None,
+        is_remote: false,
     };
     if spec.last_fetched_epoch >= 0 {
         outcome.diverging = diverging(log, spec)?;
@@ -75,7 +73,10 @@ pub(crate) fn read_log(
             return Ok(outcome);
         }
     }
-    let slice = log.read(start, end, spec.max_bytes, spec.at_least_one)?;
+    let slice = match log.read(start, end, spec.max_bytes, spec.at_least_one) {
+        Err(ReadError::NotLocal { .. }) => return Ok(ReadOutcome { is_remote: spec.from < end, ..outcome }),
+        slice => slice?,
+    };
     if slice.region.is_empty() {
         return Ok(outcome);
     }

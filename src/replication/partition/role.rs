@@ -3,7 +3,7 @@
 
 use std::ops::{Deref, DerefMut};
 
-use klamm_metadata::Mirror;
+use klamm_metadata::{Mirror, PartitionRegistration};
 use klamm_storage::Log;
 use klamm_types::{BrokerId, LeaderEpoch};
 use parking_lot::MutexGuard;
@@ -31,6 +31,8 @@ pub(crate) struct PartitionState {
     pub(crate) role: Role,
     /// As of the current leader epoch.
     pub(crate) mirror: Option<Mirror>,
+    /// Set while an elected replica waits for the tier. It has no leader until then.
+    pub(crate) election: Option<Box<PartitionRegistration>>,
 }
 
 impl PartitionState {
@@ -51,7 +53,8 @@ impl PartitionState {
             Role::Follower(_) => None,
         };
         let is_copying = self.mirror_state().is_copying();
-        Snapshot { epoch: self.epoch(), partition_epoch, is_copying, offsets: self.offsets() }
+        let is_elected = self.election.is_some();
+        Snapshot { epoch: self.epoch(), partition_epoch, is_copying, is_elected, offsets: self.offsets() }
     }
 
     /// The size of the ISR; `None` on a follower.
@@ -79,6 +82,7 @@ struct Snapshot {
     /// `None` on a follower.
     partition_epoch: Option<i32>,
     is_copying: bool,
+    is_elected: bool,
     offsets: LogOffsets,
 }
 
@@ -88,7 +92,9 @@ impl Snapshot {
             return self.epoch > before.epoch;
         }
         // The role changes only with the leader epoch. A follower may truncate; a leader takes nothing back.
-        let Some(partition_epoch) = before.partition_epoch else { return self.partition_epoch.is_none() };
+        let Some(partition_epoch) = before.partition_epoch else {
+            return self.partition_epoch.is_none() || before.is_elected;
+        };
         let has_kept_offsets = self.offsets.start >= before.offsets.start
             && self.offsets.high_watermark >= before.offsets.high_watermark
             && self.offsets.end >= before.offsets.end;
@@ -173,7 +179,7 @@ mod tests {
     fn snapshot(epoch: i32, partition_epoch: Option<i32>, end: i64) -> Snapshot {
         let end = Offset(end);
         let offsets = LogOffsets { start: Offset::ZERO, end, held: end, high_watermark: end };
-        Snapshot { epoch: LeaderEpoch(epoch), partition_epoch, is_copying: false, offsets }
+        Snapshot { epoch: LeaderEpoch(epoch), partition_epoch, is_copying: false, is_elected: false, offsets }
     }
 
     #[test]

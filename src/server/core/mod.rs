@@ -3,6 +3,7 @@
 
 pub(crate) mod acknowledgement;
 mod failures;
+pub(crate) mod remote;
 pub(crate) mod validation;
 
 use std::collections::BTreeMap;
@@ -34,6 +35,7 @@ pub struct Core {
     pub partitions: Arc<Partitions>,
     pub directories: Arc<LogDirectories>,
     pub failures: Failures,
+    pub(crate) remote: Arc<remote::RemoteLogs>,
     /// TLS and SASL for connections to other brokers.
     pub inter_broker_options: ConnectionOptions,
     /// In the broker of a command, each log as it was at the start, by topic id and partition.

@@ -5,7 +5,7 @@
 //! partition in a response are a consistent snapshot. A consumer gets no record at or above the high watermark, or with
 //! read_committed the last stable offset. A follower reads to the log end, and its fetch offset reports its progress. A
 //! consumer that sends its rack may be redirected to a closer replica (KIP-392), which serves it up to that replica's
-//! high watermark.
+//! high watermark. Records in the tier are sent once they are in memory; a response with other records does not wait for them.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -73,7 +73,7 @@ pub fn handle(broker: &Arc<Broker>, _: &mut Session, mut call: Call) -> Result<R
     }
     let broker = Arc::clone(broker);
     Ok(Reply::Later(Box::pin(async move {
-        let attempt = fetch.wait(&broker, attempt.bytes).await;
+        let attempt = fetch.wait(&broker, attempt.bytes, attempt.awaits_tier).await;
         fetch.respond(&broker, attempt)
     })))
 }
@@ -104,6 +104,8 @@ struct Attempt {
     bytes: usize,
     /// There is an error, a diverging epoch or a preferred replica, so respond immediately.
     is_news: bool,
+    /// Records are on their way from the tier.
+    awaits_tier: bool,
 }
 
 impl Fetch {
@@ -154,7 +156,12 @@ impl Fetch {
 
     /// Reads all partitions. `count` is true on the first read only, which updates the follower's state.
     fn read(&self, broker: &Broker, count: bool) -> Attempt {
-        let mut attempt = Attempt { reads: Vec::with_capacity(self.found.len()), bytes: 0, is_news: false };
+        let mut attempt = Attempt {
+            reads: Vec::with_capacity(self.found.len()),
+            bytes: 0,
+            is_news: false,
+            awaits_tier: false,
+        };
         for (item, found) in self.context.items.iter().zip(&self.found) {
             let read = match found {
                 Ok(partition) => self.read_one(broker, item, partition, attempt.bytes, count),
@@ -164,6 +171,7 @@ impl Fetch {
                 Ok(outcome) => {
                     attempt.bytes += outcome.len() + outcome.left_out;
                     attempt.is_news |= outcome.diverging.is_some() || outcome.preferred_replica.is_some();
+                    attempt.awaits_tier |= outcome.is_remote;
                 }
                 Err(_) => attempt.is_news = true,
             }
@@ -207,6 +215,9 @@ impl Fetch {
             broker.core.note_failure(partition, &error);
             error.code()
         })?;
+        if outcome.is_remote {
+            add_remote_records(broker, partition, &spec, &mut outcome)?;
+        }
         if !outcome.is_empty() && (self.is_negative || item.partition_max_bytes < 0) {
             // As in Kafka. A negative limit would otherwise silently return one batch at a time.
             return Err(ErrorCode::UnknownServerError);
@@ -222,9 +233,9 @@ impl Fetch {
     }
 
     fn is_enough(&self, attempt: &Attempt) -> bool {
+        let awaits_tier = attempt.awaits_tier && attempt.bytes == 0;
         attempt.is_news
-            || attempt.bytes >= self.min_bytes
-            || self.max_wait.is_zero()
+            || (!awaits_tier && (attempt.bytes >= self.min_bytes || self.max_wait.is_zero()))
             || self.context.items.is_empty()
             || self.is_inflated()
     }
@@ -236,8 +247,9 @@ impl Fetch {
     }
 
     /// Waits for enough data, the timeout, or shutdown. `bytes` is what the last read found.
-    async fn wait(&self, broker: &Arc<Broker>, mut bytes: usize) -> Attempt {
-        let mut deadline = broker.core.clock.wait(self.max_wait);
+    async fn wait(&self, broker: &Arc<Broker>, mut bytes: usize, awaits_tier: bool) -> Attempt {
+        let tier_wait = duration_of_ms(if awaits_tier { broker.core.config().tier.fetch_wait_ms } else { 0 });
+        let mut deadline = broker.core.clock.wait(self.max_wait.max(tier_wait));
         let mut stopping = std::pin::pin!(broker.core.stopping());
         loop {
             let missing = self.min_bytes.saturating_sub(bytes).max(1);
@@ -319,6 +331,26 @@ impl Fetch {
         });
         call.response_in_version(call.version, &response, regions)
     }
+}
+
+/// Leaves `outcome` remote if its records are not in memory yet.
+fn add_remote_records(
+    broker: &Broker,
+    partition: &Arc<Partition>,
+    spec: &ReadSpec,
+    outcome: &mut ReadOutcome,
+) -> Result<(), ErrorCode> {
+    let limits = (spec.max_bytes, spec.at_least_one);
+    let Some(records) = broker.core.remote.read(partition, spec.isolation, spec.from, limits) else {
+        return Ok(());
+    };
+    let records = records.map_err(|error| error.code)?;
+    outcome.is_remote = false;
+    outcome.region = Some(Region::Bytes(records.bytes)).filter(|region| !region.is_empty());
+    if let Some(aborted) = &mut outcome.aborted {
+        aborted.extend(records.aborted.iter().map(|it| (it.producer_id, it.first_offset)));
+    }
+    Ok(())
 }
 
 /// Reads for a follower. A throttled follower gets nothing while the quota is exceeded.

@@ -2,6 +2,7 @@
 //! leader responds, except to a debugging consumer, which gets the local replica's offsets.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use klamm_metadata::authorization::AuthorizedTopic;
 use klamm_net::Reply;
@@ -9,13 +10,16 @@ use klamm_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use klamm_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
-use klamm_protocol::{DecodeError, ErrorCode};
+use klamm_protocol::{ApiError, DecodeError, ErrorCode};
+use klamm_record::NO_TIMESTAMP;
 use klamm_replication::{Isolation, Partition, PartitionError};
 use klamm_security::authorization::Operation;
 use klamm_storage::{Log, TimestampOffset};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{Boxed, LeaderEpoch, Offset, duration_of_ms};
+use tokio::task::JoinSet;
 
 use crate::core::Core;
+use crate::core::remote::RemoteLogs;
 use crate::inter_broker::end_offsets::LATEST;
 use crate::request::call::Call;
 
@@ -47,7 +51,15 @@ const EARLIEST_PENDING_UPLOAD: (i64, i16) = (-6, 11);
 /// Timestamp, offset and leader epoch; each may be unknown.
 type OffsetLookup = Option<(i64, Offset, LeaderEpoch)>;
 
-pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
+/// The part of a lookup that needs the tier.
+type RemoteLookup = Boxed<'static, Result<OffsetLookup, ErrorCode>>;
+
+enum Lookup {
+    Done(OffsetLookup),
+    Remote(RemoteLookup),
+}
+
+pub fn handle(core: &Core, call: Call) -> Result<Reply, DecodeError> {
     let request: ListOffsetsRequest = call.decode()?;
     let reader = Reader {
         version: call.version,
@@ -57,15 +69,25 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     };
     let mut seen = HashSet::new();
     let mut response = ListOffsetsResponse::default();
+    let mut remote = JoinSet::new();
     for topic in &request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         let allowed = call.authorization.topic(Operation::Describe, &topic.name).map_err(ErrorCode::from);
         for requested in &topic.partitions {
-            let outcome = if seen.insert((topic.name.clone(), requested.partition_index)) {
+            let is_first = seen.insert((topic.name.clone(), requested.partition_index));
+            let lookup = if is_first {
                 look_up(core, allowed, requested, reader)
             } else {
                 Err(ErrorCode::InvalidRequest)
             };
+            let outcome = lookup.and_then(|lookup| match lookup {
+                Lookup::Done(found) => Ok(found),
+                Lookup::Remote(lookup) => {
+                    let place = (response.topics.len(), partitions.len());
+                    remote.spawn(async move { (place, lookup.await) });
+                    Err(ErrorCode::RequestTimedOut)
+                }
+            });
             partitions.push(response_of(requested.partition_index, outcome, call.version));
         }
         response.topics.push(ListOffsetsTopicResponse {
@@ -74,7 +96,27 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
             ..ListOffsetsTopicResponse::default()
         });
     }
-    Ok(call.reply(&response))
+    if remote.is_empty() {
+        return Ok(call.reply(&response));
+    }
+    let timeout_ms = Some(request.timeout_ms.into()).filter(|ms| *ms > 0);
+    let deadline = core.clock.elapsed()
+        + duration_of_ms(timeout_ms.unwrap_or(core.config().tier.list_offsets_timeout_ms));
+    let clock = Arc::clone(&core.clock);
+    Ok(Reply::Later(Box::pin(async move {
+        loop {
+            tokio::select! {
+                done = remote.join_next() => match done {
+                    Some(Ok(((topic, index), outcome))) => {
+                        let slot = &mut response.topics[topic].partitions[index];
+                        *slot = response_of(slot.partition_index, outcome, call.version);
+                    }
+                    _ => return call.respond(&response),
+                },
+                () = clock.wait_until(deadline) => return call.respond(&response),
+            }
+        }
+    })))
 }
 
 fn look_up(
@@ -82,31 +124,49 @@ fn look_up(
     topic: Result<AuthorizedTopic<'_>, ErrorCode>,
     requested: &ListOffsetsPartition,
     reader: Reader,
-) -> Result<OffsetLookup, ErrorCode> {
+) -> Result<Lookup, ErrorCode> {
     let topic = topic?;
-    check_special(requested.timestamp, reader.version)?;
+    let timestamp = requested.timestamp;
+    check_special(timestamp, reader.version)?;
     let partition = core.partition(topic, requested.partition_index)?;
     let epoch_start = partition.epoch_start();
     let look = |log: &mut Log| {
         let is_behind = !reader.is_replica && epoch_start.is_some_and(|start| start > log.high_watermark());
-        Ok((offset_for(&partition, log, requested.timestamp, reader)?, is_behind))
+        let end = if reader.is_replica { log.log_end_offset() } else { reader.isolation.limit_in(log) };
+        let is_remote = match timestamp {
+            _ if timestamp == LATEST_TIERED.0 || timestamp == EARLIEST_PENDING_UPLOAD.0 => log.is_tiered(),
+            _ if timestamp == MAX_TIMESTAMP.0 || timestamp >= 0 => {
+                log.log_start_offset() < log.local_log_start_offset()
+            }
+            _ => false,
+        };
+        let local = if is_remote { None } else { Some(offset_for(&partition, log, timestamp, end)?) };
+        Ok((local, end, is_behind))
     };
     let found = if reader.is_debugger {
         partition.with_log(requested.current_leader_epoch, look)
     } else {
         partition.with_leader_log(requested.current_leader_epoch, look)
     };
-    let (found, is_behind) = found.map_err(|error| error.code())?;
+    let (local, end, is_behind) = found.map_err(|error| error.code())?;
     // A newly elected leader's high watermark may still be behind.
-    let depends_on_end =
-        requested.timestamp == LATEST || (requested.timestamp != EARLIEST && found.is_none());
-    if !(is_behind && depends_on_end) {
-        Ok(found)
-    } else if reader.version < OFFSET_NOT_AVAILABLE_FROM {
-        Err(ErrorCode::LeaderNotAvailable)
-    } else {
-        Err(ErrorCode::OffsetNotAvailable)
-    }
+    let unless_behind = move |found: OffsetLookup| {
+        let depends_on_end = timestamp == LATEST || (timestamp != EARLIEST && found.is_none());
+        match is_behind && depends_on_end {
+            false => Ok(found),
+            true if reader.version < OFFSET_NOT_AVAILABLE_FROM => Err(ErrorCode::LeaderNotAvailable),
+            true => Err(ErrorCode::OffsetNotAvailable),
+        }
+    };
+    let remote = Arc::clone(&core.remote);
+    Ok(match local {
+        Some(found) => Lookup::Done(unless_behind(found)?),
+        None => Lookup::Remote(Box::pin(async move {
+            unless_behind(
+                remote_offset_for(&remote, &partition, timestamp, end).await.map_err(|error| error.code)?,
+            )
+        })),
+    })
 }
 
 fn check_special(timestamp: i64, version: i16) -> Result<(), ErrorCode> {
@@ -120,28 +180,41 @@ fn check_special(timestamp: i64, version: i16) -> Result<(), ErrorCode> {
 
 fn offset_for(
     partition: &Partition,
-    log: &mut Log,
+    log: &Log,
     timestamp: i64,
-    reader: Reader,
+    end: Offset,
 ) -> Result<OffsetLookup, PartitionError> {
-    const NO_TIME: i64 = -1;
-    let end = match reader.isolation {
-        _ if reader.is_replica => log.log_end_offset(),
-        Isolation::Uncommitted => log.high_watermark(),
-        Isolation::Committed => log.last_stable_offset(),
-    };
-    let earliest = |offset: Offset, log: &Log| {
-        (NO_TIME, offset, log.leader_epochs().epoch_of(offset).unwrap_or(LeaderEpoch::UNKNOWN))
-    };
     Ok(match timestamp {
-        LATEST => Some((NO_TIME, end, partition.leader_epoch())),
-        EARLIEST => Some(earliest(log.log_start_offset(), log)),
-        time if time == EARLIEST_LOCAL.0 => Some(earliest(log.local_log_start_offset(), log)),
-        // klamm has no tiered storage.
+        LATEST => Some((NO_TIMESTAMP, end, partition.leader_epoch())),
+        EARLIEST => with_epoch(log, log.log_start_offset()),
+        time if time == EARLIEST_LOCAL.0 => with_epoch(log, log.local_log_start_offset()),
         time if time == LATEST_TIERED.0 || time == EARLIEST_PENDING_UPLOAD.0 => None,
         time if time == MAX_TIMESTAMP.0 => below(end, log.max_timestamp()?),
         time => below(end, log.offset_for_timestamp(time)?),
     })
+}
+
+async fn remote_offset_for(
+    remote: &Arc<RemoteLogs>,
+    partition: &Arc<Partition>,
+    timestamp: i64,
+    end: Offset,
+) -> Result<OffsetLookup, ApiError> {
+    if timestamp >= MAX_TIMESTAMP.0 {
+        return Ok(below(end, remote.find_by_time(partition, Some(timestamp).filter(|it| *it >= 0)).await?));
+    }
+    let tier_end = remote.end_offset(partition).await?;
+    Ok(partition.peek_log(|log| {
+        if timestamp == LATEST_TIERED.0 {
+            return with_epoch(log, tier_end? + -1);
+        }
+        let pending = tier_end.unwrap_or_default().max(log.log_start_offset());
+        with_epoch(log, pending).filter(|_| pending < end)
+    }))
+}
+
+fn with_epoch(log: &Log, offset: Offset) -> OffsetLookup {
+    Some((NO_TIMESTAMP, offset, log.leader_epochs().epoch_of(offset).unwrap_or(LeaderEpoch::UNKNOWN)))
 }
 
 /// The record that was found, unless it is not yet visible to the reader.

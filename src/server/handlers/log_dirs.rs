@@ -19,6 +19,7 @@ use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use klamm_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+use klamm_protocol::tier::TierStatus;
 use klamm_protocol::{ApiError, DecodeError, ErrorCode, Str};
 use klamm_replication::{PartitionError, ReplicaLogDirs};
 use klamm_security::authorization::Operation;
@@ -34,6 +35,8 @@ use crate::tasks::mover::Mover;
 type Partitions = BTreeMap<TopicName, Vec<DescribeLogDirsPartition>>;
 
 /// Describes every log directory, including failed ones.
+type Described = (TopicPartition, ReplicaLogDirs, Option<TierStatus>);
+
 pub fn describe_log_dirs(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeLogDirsRequest = call.decode()?;
     let requested = core.partitions.all().into_iter().filter(|partition| {
@@ -41,8 +44,8 @@ pub fn describe_log_dirs(core: &Core, call: &Call) -> Result<Reply, DecodeError>
         is_requested(&request, id.topic.as_str(), id.partition)
     });
     // Read each partition's location once, or a replica that moves meanwhile could be missing from both directories.
-    let logs: Vec<(TopicPartition, ReplicaLogDirs)> =
-        requested.map(|partition| (partition.id().clone(), partition.log_dirs())).collect();
+    let logs: Vec<Described> =
+        requested.map(|it| (it.id().clone(), it.log_dirs(), core.remote.status(&it))).collect();
     let has_cordons = core.image().feature(METADATA_VERSION) >= LEVEL_CORDONED_DIRECTORIES;
     let working = core.directories.log_dirs().map(|directory| {
         describe_one(directory, has_cordons && core.directories.is_cordoned(directory), &logs)
@@ -52,11 +55,7 @@ pub fn describe_log_dirs(core: &Core, call: &Call) -> Result<Reply, DecodeError>
     Ok(call.reply(&DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() }))
 }
 
-fn describe_one(
-    directory: &LogDirectory,
-    is_cordoned: bool,
-    logs: &[(TopicPartition, ReplicaLogDirs)],
-) -> DescribeLogDirsResult {
+fn describe_one(directory: &LogDirectory, is_cordoned: bool, logs: &[Described]) -> DescribeLogDirsResult {
     let Ok(space) = directory.space() else { return offline(directory.path()) };
     let topics = partitions_of(directory.path(), logs).into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
@@ -72,16 +71,20 @@ fn describe_one(
     }
 }
 
-fn partitions_of(directory: &Path, logs: &[(TopicPartition, ReplicaLogDirs)]) -> Partitions {
+fn partitions_of(directory: &Path, logs: &[Described]) -> Partitions {
     let mut found = Partitions::new();
-    for (id, positions) in logs {
+    for (id, positions, tier) in logs {
         let mut add = |size: u64, offset_lag: i64, is_future_key: bool| {
             found.entry(id.topic.clone()).or_default().push(DescribeLogDirsPartition {
                 partition_index: id.partition,
                 partition_size: i64::try_from(size).unwrap_or(i64::MAX),
                 offset_lag,
                 is_future_key,
-                ..DescribeLogDirsPartition::default()
+                unknown_tags: tier
+                    .as_ref()
+                    .filter(|_| !is_future_key)
+                    .map(TierStatus::to_tags)
+                    .unwrap_or_default(),
             });
         };
         if *positions.directory == *directory {

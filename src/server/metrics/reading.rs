@@ -11,6 +11,7 @@ use klamm_coordinator::GroupSummary;
 use klamm_coordinator::share::ShareKey;
 use klamm_metadata::Image;
 use klamm_protocol::Str;
+use klamm_protocol::tier::TierStatus;
 use klamm_replication::{Counts, Partition};
 use klamm_storage::disk::DiskSpace;
 use klamm_types::duration_of_ms;
@@ -21,6 +22,7 @@ use super::recent::Rates;
 use super::unread::{CommittedOffset, NextRecord, Unread};
 use crate::broker::Broker;
 use crate::core::Core;
+use crate::core::remote::RemoteLogs;
 use crate::inter_broker::end_offsets::Ends;
 use crate::request::connection_counts::Kind;
 use crate::request::request_times::Histogram;
@@ -70,6 +72,7 @@ pub struct BrokerReading {
     pub isr_shrinks: u64,
     pub isr_expansions: u64,
     pub dead_letters_dropped: u64,
+    pub remote: Arc<RemoteLogs>,
     pub connections: Vec<(Kind, usize)>,
     /// Connections by listener, including listeners without any.
     pub listeners: BTreeMap<String, usize>,
@@ -87,6 +90,7 @@ pub struct Replica {
     pub high_watermark: i64,
     /// Set on the leader only.
     pub led: Option<Led>,
+    pub tier: Option<TierStatus>,
 }
 
 /// The leader's view of a partition.
@@ -194,6 +198,7 @@ impl BrokerReading {
             isr_shrinks: surroundings.isr_changes().shrinks(),
             isr_expansions: surroundings.isr_changes().expansions(),
             dead_letters_dropped: broker.shares.dead_letters_dropped.load(Ordering::Relaxed),
+            remote: Arc::clone(&broker.core.remote),
             connections,
             listeners,
             request_times: broker.request_times.as_ref().map(|times| times.by_api()).unwrap_or_default(),
@@ -298,6 +303,7 @@ impl Replica {
             }
         });
         Self {
+            tier: core.remote.status(partition),
             topic: id.topic.as_str().into(),
             index: id.partition,
             partition: id.partition.to_string(),

@@ -4,11 +4,14 @@
 //! Kafka's JMX metrics. Metrics without a Kafka name start with `klamm_`. Summing over all brokers is correct: a
 //! partition is reported by its leader, a group by its coordinator, and the cluster by one broker.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use klamm_controller::quorum::RoleName;
 use klamm_coordinator::GroupType;
 use klamm_coordinator::share::ShareKey;
 use klamm_observe::exporter;
 use klamm_observe::exposition::{Exposition, Kind, Metric, Samples};
+use klamm_protocol::tier::TierStatus;
 use klamm_replication::TrafficMetric;
 
 use super::reading::{BrokerReading, Led, NodeReading, Replica};
@@ -87,6 +90,21 @@ fn passed(it: &BrokerReading, out: &mut Samples<'_>, what: TrafficMetric) {
 fn led(it: &BrokerReading, out: &mut Samples<'_>, value: impl Fn(&Replica, Led) -> i64) {
     for (replica, led) in it.led() {
         out.add([&replica.topic, &replica.partition], value(replica, led));
+    }
+}
+
+fn tiered(it: &BrokerReading, out: &mut Samples<'_>, value: impl Fn(&TierStatus) -> Option<i64>) {
+    for (replica, value) in
+        it.replicas.iter().filter_map(|replica| Some((replica, value(replica.tier.as_ref()?)?)))
+    {
+        out.add([&replica.topic, &replica.partition], value);
+    }
+}
+
+/// A count that only a broker with a tier reports.
+fn of_tier(it: &BrokerReading, out: &mut Samples<'_>, count: &AtomicU64) {
+    if it.remote.tier().is_ok() {
+        out.add([], count.load(Ordering::Relaxed));
     }
 }
 
@@ -274,6 +292,22 @@ static ROWS: &[Row] = &[
         |it, out| out.add([], it.cordons.iter().filter(|(_, is_cordoned)| *is_cordoned).count())),
     node(metric("kafka_log_logmanager_logdirectorycordoned", Kind::Gauge, &["logDirectory"], "1 if the log directory is cordoned, else 0."),
         |it, out| it.cordons.iter().for_each(|(dir, is_cordoned)| out.add([dir], u8::from(*is_cordoned)))),
+
+    // The tier
+    broker(of_partition("klamm_tier_remote_bytes", "Size of the partition's segments in the tier."),
+        |it, out| tiered(it, out, |tier| tier.remote_bytes)),
+    broker(of_partition("klamm_tier_upload_lag_bytes", "Size of the partition's sealed segments that the tier lacks."),
+        |it, out| tiered(it, out, |tier| Some(tier.upload_lag_bytes))),
+    broker(of_partition("klamm_tier_stopped", "1 while an error keeps the partition's leader from uploading, else 0."),
+        |it, out| tiered(it, out, |tier| Some(tier.error.is_some().into()))),
+    broker(counter("kafka_server_brokertopicmetrics_remotecopybytes_total", "Bytes of records that were sent to the tier."),
+        |it, out| of_tier(it, out, &it.remote.counts.copied_bytes)),
+    broker(counter("kafka_server_brokertopicmetrics_remotecopyerrors_total", "Failed attempts to upload, expire or delete segments."),
+        |it, out| of_tier(it, out, &it.remote.counts.copy_errors)),
+    broker(counter("kafka_server_brokertopicmetrics_remotefetchbytes_total", "Bytes of records that were read from the tier."),
+        |it, out| of_tier(it, out, &it.remote.counts.fetched_bytes)),
+    broker(counter("kafka_server_brokertopicmetrics_remotefetcherrors_total", "Failed reads and lookups in the tier."),
+        |it, out| of_tier(it, out, &it.remote.counts.fetch_errors)),
 
     // The controller
     node(gauge("kafka_controller_kafkacontroller_activecontrollercount", "1 on the active controller, else 0."),

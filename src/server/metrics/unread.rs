@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use klamm_protocol::Str;
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef, DecompressionLimits, Scratch, TimestampType};
-use klamm_replication::Partition;
-use klamm_storage::{AbortedTransaction, Region};
+use klamm_replication::{Isolation, Partition, PartitionError};
+use klamm_storage::{AbortedTransaction, ReadError, Region};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 use parking_lot::Mutex;
 
@@ -62,7 +62,7 @@ impl Unread {
             let found = match known.get(&position).filter(|found| found.stays_in == Some(life)) {
                 Some(found) => *found,
                 None if core.clock.elapsed() >= deadline => return None,
-                None => find(&partition, life, Offset(position.offset))?,
+                None => find(core, &partition, life, Offset(position.offset))?,
             };
             Some((position, found))
         };
@@ -74,20 +74,31 @@ impl Unread {
 }
 
 /// The first record at or after `from`; `None` if it cannot be determined.
-fn find(partition: &Partition, life: (Uuid, LeaderEpoch), from: Offset) -> Option<NextRecord> {
+fn find(
+    core: &Core,
+    partition: &Arc<Partition>,
+    life: (Uuid, LeaderEpoch),
+    from: Offset,
+) -> Option<NextRecord> {
     // Compaction may remove the record.
     let stays_in = (!partition.config().cleanup_policy.compact).then_some(life);
     let mut from = from;
     for _ in 0..BATCHES_MAX {
-        let (batch, aborted) = partition
-            .with_leader_log(-1, |log| {
-                from = from.max(log.log_start_offset());
-                let slice = log.read(from, log.high_watermark(), 1, true)?;
-                let aborted = log.aborted_transactions(from, slice.upper_bound)?;
-                log.limit_open_files();
-                Ok((slice.region, aborted))
-            })
-            .ok()?;
+        let local = partition.with_leader_log(-1, |log| {
+            from = from.max(log.log_start_offset());
+            let slice = log.read(from, log.high_watermark(), 1, true)?;
+            let aborted = log.aborted_transactions(from, slice.upper_bound)?;
+            log.limit_open_files();
+            Ok((slice.region, aborted))
+        });
+        let (batch, aborted) = match local {
+            // The first scrape starts the read, and a later one gets the record.
+            Err(PartitionError::Read(ReadError::NotLocal { .. })) => {
+                let records = core.remote.read(partition, Isolation::Committed, from, (1, true))?.ok()?;
+                (Region::Bytes(records.bytes), records.aborted)
+            }
+            local => local.ok()?,
+        };
         if batch.is_empty() {
             return Some(NextRecord { written_ms: None, stays_in: None });
         }

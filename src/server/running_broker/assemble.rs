@@ -17,6 +17,7 @@ use super::metadata_publisher::warn_of_ignored_settings;
 use super::{BrokerError, BrokerOptions};
 use crate::access::client_quotas::ClientQuotas;
 use crate::broker::Broker;
+use crate::core::remote::RemoteLogs;
 use crate::core::{Core, Failures, LogAtStart};
 use crate::groups::GroupCoordinator;
 use crate::request::request_times::RequestTimes;
@@ -56,6 +57,7 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
             controller.clone(),
             metadata_dir,
         ),
+        remote: RemoteLogs::new(options.tier_url.as_deref(), Arc::clone(clock)),
         command_start: config.is_command().then(|| logs_at_start(&partitions)),
         partitions,
         directories: Arc::clone(directories),

@@ -36,7 +36,7 @@ use crate::metrics::MetricsSource;
 use crate::schema_check::SchemaValidator;
 use crate::tasks::flusher::Flusher;
 use crate::tasks::replica_directories::{self, PendingAssignments};
-use crate::tasks::{cleaner, housekeeping, isr, mover};
+use crate::tasks::{cleaner, housekeeping, isr, mover, tier};
 use crate::transactions::verifier::VerifyTransactions;
 
 /// Logs closed concurrently per processor: closing waits for the disk, not for the CPU.
@@ -58,6 +58,8 @@ pub struct BrokerOptions {
     pub connection_limits: ConnectionLimits,
     /// Whether the caller will call [`RunningBroker::set_schema_validator`].
     pub awaits_schemas: bool,
+    /// The tier that it reads. It writes only to that of its configuration.
+    pub tier_url: Option<String>,
     /// The client listeners: bound, but not yet accepting.
     pub listeners: Vec<Listener>,
 }
@@ -142,6 +144,9 @@ impl RunningBroker {
         self.spawn_worker(mover::run(core(), Arc::clone(&broker.mover)));
         self.spawn_worker(isr::run(core(), Arc::clone(&broker.isr)));
         self.spawn_worker(replica_directories::run(core(), assignments));
+        if broker.core.config().tier.url.is_some() {
+            self.spawn_worker(tier::run(core()));
+        }
     }
 
     /// Runs a task that is aborted at shutdown.

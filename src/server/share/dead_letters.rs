@@ -155,7 +155,11 @@ impl<'a> DeadLetterWriter<'a> {
         let mut reader = Reader::new(self.slot, false, ResponseSpace::NONE)?;
         let mut records = BTreeMap::new();
         let Some(batch) = reader.batch(first).filter(|batch| batch.first <= last) else {
-            return Ok((records, last));
+            return if reader.lacks_remote_records() {
+                Err(ErrorCode::OffsetNotAvailable.into())
+            } else {
+                Ok((records, last))
+            };
         };
         // A deleted or corrupt record gets a dead letter with headers only.
         let read = reader.read_records(batch, first.max(batch.first), last.min(batch.last), &mut |record| {

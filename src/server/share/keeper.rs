@@ -80,7 +80,7 @@ impl SharePartitionTask {
         let settings = shares.delivery_settings(&slot.key.group);
         let is_new = stored.start_offset < 0;
         if is_new {
-            stored.start_offset = self.first_offset(settings.offset_reset)?;
+            stored.start_offset = self.first_offset(settings.offset_reset).await?;
         }
         let log_end = slot.with_log(|log| Ok(log.log_end_offset().0))?;
         if stored.start_offset > log_end {
@@ -103,21 +103,19 @@ impl SharePartitionTask {
         Ok(())
     }
 
-    fn first_offset(&self, reset: ShareOffsetReset) -> Result<i64, ApiError> {
-        self.slot.with_log(|log| {
-            let end = log.high_watermark();
-            let first = match reset {
-                ShareOffsetReset::Earliest => log.log_start_offset(),
-                ShareOffsetReset::Latest => end,
-                ShareOffsetReset::ByDuration(age_ms) => {
-                    let found = log.offset_for_timestamp(
-                        self.shares.core.clock.now_ms().saturating_sub(age_ms).max(0),
-                    )?;
-                    found.map_or(end, |found| found.offset.min(end))
-                }
-            };
-            Ok(first.0)
-        })
+    async fn first_offset(&self, reset: ShareOffsetReset) -> Result<i64, ApiError> {
+        let core = &self.shares.core;
+        let (start, end) = self.slot.with_log(|log| Ok((log.log_start_offset(), log.high_watermark())))?;
+        let first = match reset {
+            ShareOffsetReset::Earliest => start,
+            ShareOffsetReset::Latest => end,
+            ShareOffsetReset::ByDuration(age_ms) => {
+                let since_ms = core.clock.now_ms().saturating_sub(age_ms).max(0);
+                let found = core.remote.find_by_time(&self.slot.partition, Some(since_ms)).await?;
+                found.map_or(end, |found| found.offset.min(end))
+            }
+        };
+        Ok(first.0)
     }
 
     async fn write(&self) -> Result<(), ApiError> {

@@ -3,6 +3,7 @@
 //! Only batch headers are read, unless the topic delays records. Consecutive batches of a segment are sent as one file
 //! range.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
@@ -14,7 +15,7 @@ use klamm_protocol::{ApiError, ErrorCode};
 use klamm_record::{
     BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, DecompressionLimits, RecordRef, Scratch,
 };
-use klamm_replication::PartitionError;
+use klamm_replication::{Isolation, PartitionError};
 use klamm_storage::{AbortedTransaction, Log, ReadSlice, ReadStart, Region};
 use klamm_types::Offset;
 
@@ -56,6 +57,7 @@ pub(super) struct Reader<'a> {
     found: BTreeMap<i64, LocatedBatch>,
     sent: Vec<Region>,
     failure: Option<ApiError>,
+    lacks_remote_records: Cell<bool>,
     scratch: Scratch,
 }
 
@@ -96,6 +98,7 @@ impl<'a> Reader<'a> {
             found: BTreeMap::new(),
             sent: Vec::new(),
             failure: None,
+            lacks_remote_records: Cell::new(false),
             scratch: Scratch::default(),
         })
     }
@@ -114,7 +117,29 @@ impl<'a> Reader<'a> {
 
     /// How many bytes there are from `offset` on, up to `bytes_max` and the end of a segment.
     pub fn bytes_from(&self, offset: i64, bytes_max: usize) -> Result<usize, ApiError> {
-        self.with_slice(offset, bytes_max, |_, slice| Ok(slice.region.len() + slice.left_out))
+        match self.remote_stretch(offset)? {
+            Some(stretch) => Ok(stretch.rest.len().min(bytes_max)),
+            None => self.with_slice(offset, bytes_max, |_, slice| Ok(slice.region.len() + slice.left_out)),
+        }
+    }
+
+    /// Whether a read has found nothing because its records are on their way from the tier, or the tier has failed.
+    pub fn lacks_remote_records(&self) -> bool {
+        self.lacks_remote_records.get()
+    }
+
+    /// `None` if `offset` is local. The stretch is empty until its records are in memory.
+    fn remote_stretch(&self, offset: i64) -> Result<Option<Stretch>, ApiError> {
+        let from = Offset(offset.max(self.start_offset));
+        if from >= self.slot.partition.peek_log(Log::local_log_start_offset) {
+            return Ok(None);
+        }
+        let isolation = if self.reads_committed { Isolation::Committed } else { Isolation::Uncommitted };
+        let records =
+            self.slot.core.remote.read(&self.slot.partition, isolation, from, (STRETCH_BYTES, true));
+        self.lacks_remote_records.set(!matches!(records, Some(Ok(_))));
+        let records = records.transpose()?.unwrap_or_default();
+        Ok(Some(Stretch::new(Region::Bytes(records.bytes), offset, records.aborted)))
     }
 
     /// Calls `look` for the records of a batch that was found earlier, at least for offsets `first` to `last`.
@@ -177,19 +202,16 @@ impl<'a> Reader<'a> {
     }
 
     fn stretch_from(&self, offset: i64) -> Result<Stretch, ApiError> {
+        if let Some(stretch) = self.remote_stretch(offset)? {
+            return Ok(stretch);
+        }
         self.with_slice(offset, STRETCH_BYTES, |log, slice| {
             let aborted = if self.reads_committed {
                 log.aborted_transactions(Offset(offset), slice.upper_bound)?
             } else {
                 Vec::new()
             };
-            Ok(Stretch {
-                rest: slice.region,
-                next_offset: offset,
-                size_before: 0,
-                front: Bytes::new(),
-                aborted,
-            })
+            Ok(Stretch::new(slice.region, offset, aborted))
         })
     }
 
@@ -245,6 +267,10 @@ impl ShareLog for Reader<'_> {
 }
 
 impl Stretch {
+    fn new(rest: Region, next_offset: i64, aborted: Vec<AbortedTransaction>) -> Self {
+        Self { rest, next_offset, size_before: 0, front: Bytes::new(), aborted }
+    }
+
     /// `None` if no complete batch is left.
     fn next_batch(&mut self) -> Result<Option<LocatedBatch>, ApiError> {
         if self.rest.len() < BATCH_HEADER_SIZE {

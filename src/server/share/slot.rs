@@ -24,7 +24,7 @@ use crate::core::Core;
 
 /// One group's share partition, for one leader epoch.
 pub struct ShareSlot {
-    core: Arc<Core>,
+    pub(super) core: Arc<Core>,
     pub(super) excerpts: Arc<Excerpts>,
     pub(super) key: ShareKey,
     pub(super) partition: Arc<Partition>,

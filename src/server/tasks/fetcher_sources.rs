@@ -6,9 +6,10 @@ use klamm_config::BrokerConfig;
 use klamm_net::outgoing::{Address, ConnectionOptions};
 use klamm_replication::{FetcherContext, Partition, PartitionError};
 use klamm_storage::LogDirectory;
-use klamm_types::{BrokerId, Clock};
+use klamm_types::{BrokerId, Clock, LeaderEpoch, Offset};
 
 use crate::core::Core;
+use crate::core::remote::key_of;
 use crate::inter_broker::channel::inter_broker_address;
 
 pub struct BrokerFetcherContext(pub Arc<Core>);
@@ -52,5 +53,12 @@ impl FetcherContext for BrokerFetcherContext {
 
     fn store_log_starts(&self) {
         self.0.store_log_starts();
+    }
+
+    fn restart_from_tier(&self, partition: &Partition, epoch: LeaderEpoch, local_start: Offset) {
+        if self.0.config().tier.url.is_none() {
+            tracing::warn!(partition = %partition.id(), "the replica needs the tier to catch up; start the broker with --tier");
+        }
+        self.0.remote.update(&key_of(partition), |known| known.restart = Some((epoch, local_start)));
     }
 }

@@ -9,3 +9,4 @@ pub mod leaderless;
 pub(crate) mod mover;
 mod partition_queue;
 pub(crate) mod replica_directories;
+pub(crate) mod tier;

@@ -10,9 +10,15 @@ impl Log {
     pub(super) fn assert_offsets(&self) {
         let start = self.log_start_offset;
         let local_start = self.local_log_start_offset;
-        let offsets =
-            [start, local_start, self.last_stable_offset(), self.high_watermark, self.log_end_offset];
-        assert!(offsets.is_sorted(), "{}: the log's offsets are out of order: {offsets:?}", self.partition);
+        // A transaction that is open at the start of a new replica began in the tier.
+        for between in [local_start, self.last_stable_offset()] {
+            let offsets = [start, between, self.high_watermark, self.log_end_offset];
+            assert!(
+                offsets.is_sorted(),
+                "{}: the log's offsets are out of order: {offsets:?}",
+                self.partition
+            );
+        }
         assert!(self.flushed_offset <= self.log_end_offset, "{}: flushed beyond the end", self.partition);
         assert!(self.dir_changes_synced <= self.dir_changes, "{}: synced a change too many", self.partition);
         assert!(!self.segments.is_empty(), "{}: the log has no active segment", self.partition);

@@ -143,6 +143,8 @@ impl Log {
         // Segments that were sealed but not synced before the last shutdown.
         let needs_flush =
             loaded.segments.iter().rev().skip(1).any(|it| loaded.unsynced_indexes.contains(&it.base));
+        let local_start =
+            loaded.segments.first().map_or(Offset::ZERO, |it| it.base).max(loaded.log_start_offset);
         let has_unsynced_entries = !hints.clean || loaded.may_have_new_files();
         let mut log = Self {
             location,
@@ -151,8 +153,8 @@ impl Log {
             options,
             segments: loaded.segments,
             log_start_offset: loaded.log_start_offset,
-            local_log_start_offset: loaded.log_start_offset,
-            high_watermark: loaded.log_start_offset,
+            local_log_start_offset: local_start,
+            high_watermark: local_start,
             log_end_offset: loaded.log_end_offset,
             flushed_offset: loaded.flushed_offset,
             producers: loaded.producers,

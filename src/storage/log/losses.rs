@@ -8,14 +8,17 @@ use crate::error::StorageError;
 use crate::recovery::{LostStart, remove_indexes};
 
 impl Log {
-    /// The entry for `log-start-offset-checkpoint`: set if the log starts after its first segment's base offset, or if
-    /// a crash could leave earlier segments or leader epochs.
+    /// The entry for `log-start-offset-checkpoint`: set if the log is tiered or starts after its first segment's base
+    /// offset, or if a crash could leave earlier segments or leader epochs.
     pub(crate) fn start_to_checkpoint(&self) -> Option<Offset> {
         if let Some(lost) = self.losses.as_ref().and_then(|losses| losses.start.as_ref()) {
             // The offset of the first remaining segment would pass the loss off as a deletion.
             return lost.checkpointed;
         }
         let start = self.log_start_offset;
+        if self.is_tiered() {
+            return Some(start);
+        }
         let is_needed = start > self.first_segment_base_offset()
             || self.has_unsynced_dir_changes()
             || self.has_unstored_epochs;

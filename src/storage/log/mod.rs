@@ -1,8 +1,9 @@
 //! The log of one partition (Kafka's `UnifiedLog`): segments, producer state, leader epochs and offsets.
 //!
 //! ```text
-//! log_start <= local_log_start <= … <= last_stable <= high_watermark <= log_end
-//!                                         flushed <= log_end
+//! log_start <= last_stable     <= high_watermark <= log_end
+//! log_start <= local_log_start <= high_watermark
+//!                                        flushed <= log_end
 //! ```
 //! A [`Log`] has no lock; its owner holds one. Read results stay valid without the lock. Calls block for at most a page
 //! cache write, except opening, truncation, retention and [`FlushTicket::sync`], which wait for the disk.
@@ -23,6 +24,7 @@ mod producer_history;
 mod read;
 mod relocate;
 mod retention;
+mod tier;
 mod truncate;
 mod verification;
 
@@ -41,6 +43,7 @@ pub use mirror::{CopyMode, PROMOTION_EPOCH_STEP};
 pub use read::{ReadSlice, ReadStart};
 pub use relocate::{CopyChunk, dir_name_for_future};
 pub use retention::Deleted;
+pub use tier::{RemotePart, StableSegment};
 
 use super::deletions::DeletionQueue;
 use super::disk::Disk;
@@ -140,6 +143,11 @@ impl Log {
     /// See [`LogOptions`] for when each setting takes effect.
     pub fn set_options(&mut self, options: LogOptions) {
         self.options = options;
+        if self.is_tiered() {
+            self.abort_cleaning();
+        } else if self.log_start_offset < self.local_log_start_offset {
+            self.advance_log_start(self.local_log_start_offset);
+        }
         self.needs_flush |= self.is_flush_due_by_count();
         self.location.index_interval_bytes = options.index_interval_bytes;
     }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 use super::lifecycle::{capped_dir_name, dir_name_for_stray};
-use super::{Log, MirrorCheckpoint};
+use super::{Log, MirrorCheckpoint, RemotePart};
 use crate::error::{AppendError, ReadError, StorageError};
 
 /// Higher than every epoch in a log.
@@ -36,6 +36,8 @@ pub struct CopyChunk {
     /// The current log's end offset.
     end: Offset,
     mirror: MirrorCheckpoint,
+    /// Set if the chunk is the first local one of a tiered log.
+    remote: Option<RemotePart>,
 }
 
 impl Log {
@@ -45,6 +47,7 @@ impl Log {
         let end = self.log_end_offset;
         let mirror = self.mirror_checkpoint();
         // The current log may have been trimmed or truncated since, and the future log follows it.
+        let remote = if from < start { self.remote_part()? } else { None };
         let from = from.max(start).min(end);
         let slice = match self.read(from, end, max_bytes, true) {
             Ok(slice) => slice,
@@ -54,10 +57,10 @@ impl Log {
             }
         };
         if slice.region.is_empty() {
-            return Ok(CopyChunk { bytes: bytes::Bytes::new(), from: end, start, end, mirror });
+            return Ok(CopyChunk { bytes: bytes::Bytes::new(), from: end, start, end, mirror, remote });
         }
         let bytes = slice.region.read().map_err(StorageError::io("read a segment of", &self.location.dir))?;
-        Ok(CopyChunk { bytes, from: slice.first_batch_offset.unwrap_or(from), start, end, mirror })
+        Ok(CopyChunk { bytes, from: slice.first_batch_offset.unwrap_or(from), start, end, mirror, remote })
     }
 
     /// Returns the bytes appended and the remaining lag in offsets. A corrupt batch is an error and is not copied.
@@ -75,7 +78,9 @@ impl Log {
         // Gaps between batches are normal. If records were deleted before they were copied, restart at the new offset.
         let is_cut_off = self.log_end_offset < copy_chunk.start;
         let is_unwritten = self.size_bytes() == 0 && self.log_end_offset < copy_chunk.from;
-        if is_cut_off || is_unwritten {
+        if let Some(remote) = &copy_chunk.remote {
+            self.restart_after(remote, now_ms)?;
+        } else if is_cut_off || is_unwritten {
             self.truncate_fully_and_start_at(copy_chunk.from, now_ms)?;
         } else if self.log_end_offset > copy_chunk.end {
             self.truncate_to(copy_chunk.end, now_ms)?;

@@ -33,6 +33,15 @@ impl Log {
 
     /// Like [`Log::expire_segments`], but the records from `kept_from` on do not expire by age.
     pub fn expire_segments_keeping(&mut self, kept_from: Offset, now_ms: i64) -> Result<bool, StorageError> {
+        if self.is_tiered() {
+            Ok(self.count_below_log_start() > 0)
+        } else {
+            self.expire_local_segments(kept_from, now_ms)
+        }
+    }
+
+    /// Like [`Log::expire_segments_keeping`], also for a tiered log. The caller knows that the tier has none of its records.
+    pub fn expire_local_segments(&mut self, kept_from: Offset, now_ms: i64) -> Result<bool, StorageError> {
         if self.is_being_cleaned() {
             return Ok(false);
         }
@@ -95,7 +104,7 @@ impl Log {
             return;
         }
         self.log_start_offset = offset;
-        self.local_log_start_offset = offset;
+        self.local_log_start_offset = self.local_log_start_offset.max(offset);
         self.high_watermark = self.high_watermark.max(offset);
         self.producers.log_start_advanced(offset);
         self.has_unstored_epochs |= self.epochs.truncate_from_start(offset);

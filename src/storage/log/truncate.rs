@@ -34,7 +34,9 @@ impl Log {
             return Ok(false);
         }
         if offset < self.first_segment_base_offset() {
-            self.truncate_fully_and_start_at(offset, now_ms)?;
+            // A higher start offset would delete the records in the tier. A follower then restarts after them.
+            let start = if self.is_tiered() { self.log_start_offset.min(offset) } else { offset };
+            self.truncate_fully_and_start_at(start, now_ms)?;
             return Ok(true);
         }
         self.generation.advance();
@@ -67,6 +69,13 @@ impl Log {
 
     /// Removes all records, and restarts the log at `offset`.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
+        self.remove_all_records(now_ms)?;
+        self.producers.reset(&self.location, offset)?;
+        self.start_empty_at(offset, now_ms)
+    }
+
+    /// Leaves the log without a segment.
+    pub(super) fn remove_all_records(&mut self, now_ms: i64) -> Result<(), StorageError> {
         self.generation.advance();
         self.checkpoints.forget(&*self.location.disk, slice::from_ref(&self.partition))?;
         self.abort_cleaning();
@@ -77,15 +86,16 @@ impl Log {
         self.remove_orphans(|_| true)?;
         self.forget_interruptions_from(Offset::ZERO);
         self.losses = None;
-        self.remove_segments(0..self.segments.len(), now_ms)?;
-        self.segments.clear();
+        self.remove_segments(0..self.segments.len(), now_ms)
+    }
+
+    pub(super) fn start_empty_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
         let jitter_ms = self.options.random_jitter_ms();
         let segment = crate::segment::Segment::create(&self.location, offset, jitter_ms, None, now_ms)?;
         self.segments.push(segment);
         self.dir_changes += 1;
         // A segment that came back after a crash would meet the epochs of the new log.
         self.sync_dir()?;
-        self.producers.reset(&self.location, offset)?;
         self.unsynced_snapshots.clear();
         self.log_end_offset = offset;
         self.log_start_offset = offset;

@@ -4,7 +4,7 @@ use klamm_record::NO_SEQUENCE;
 use klamm_types::Offset;
 
 use super::{BatchMetadata, Producer, ProducerStateManager};
-use crate::disk::{Access, read_small};
+use crate::disk::{Access, read_small, replace_file};
 use crate::error::StorageError;
 use crate::log_files::{LogLocation, Suffix};
 use crate::producer_snapshot::{self, SnapshotEntry};
@@ -167,6 +167,24 @@ impl ProducerStateManager {
         }
         self.end_offset = offset;
         self.last_snapshot_offset = Offset::ZERO;
+        Ok(())
+    }
+
+    /// Like [`Self::reset`], but begins with the producers of a `snapshot` at `offset`, which it makes durable.
+    pub(crate) fn restore(
+        &mut self,
+        location: &LogLocation,
+        offset: Offset,
+        snapshot: Option<&[u8]>,
+    ) -> Result<(), StorageError> {
+        self.reset(location, offset)?;
+        let Some(bytes) = snapshot else { return Ok(()) };
+        let path = location.file(offset, Suffix::Snapshot);
+        let entries = producer_snapshot::parse(bytes).map_err(|why| StorageError::corrupt(&path, why))?;
+        replace_file(&*location.disk, &path, bytes).map_err(StorageError::io("write", &path))?;
+        entries.iter().for_each(|entry| self.load_entry(entry));
+        self.snapshots.insert(offset);
+        self.last_snapshot_offset = offset;
         Ok(())
     }
 }

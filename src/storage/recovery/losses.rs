@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use klamm_config::Tiering;
 use klamm_record::BATCH_HEADER_SIZE;
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -66,7 +67,8 @@ pub(crate) fn is_loss(
 pub(super) fn lost_start(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) -> Option<LostStart> {
     let location = loader.location;
     let checkpointed = loader.hints.log_start_offset;
-    let (_, first_epoch) = loaded.epochs.entries().first().filter(|_| loader.is_partition())?;
+    let is_all_local = loader.is_partition() && loader.options.tiering == Tiering::Off;
+    let (_, first_epoch) = loaded.epochs.entries().first().filter(|_| is_all_local)?;
     let lost = missing_at_start(loaded.log_start_offset, Some(*first_epoch), checkpointed)?;
     if files.deleted.first().is_some_and(|base| *base <= lost.start) {
         return None;
@@ -88,7 +90,8 @@ pub(super) fn sort_out_orphans(
     let LogLoader { location, options, hints, .. } = loader;
     // The cleaner removes a segment's files one by one.
     let may_be_cleaned = !hints.clean && (options.compact || hints.cleaner_point.is_some());
-    let start = loaded.losses.start.as_ref().map_or(loaded.log_start_offset, |lost| lost.offset);
+    let local_start = loaded.segments.first().map_or(Offset::ZERO, |it| it.base).max(loaded.log_start_offset);
+    let start = loaded.losses.start.as_ref().map_or(local_start, |lost| lost.offset);
     for &base in &files.orphans {
         let slot = loaded.segments.partition_point(|segment| segment.base <= base);
         let before = slot.checked_sub(1).map(|slot| &loaded.segments[slot]);

@@ -27,6 +27,7 @@ use std::ops::Range;
 
 pub(crate) use files::remove_indexes;
 use files::{Files, list_files, list_segments};
+use klamm_config::Tiering;
 use klamm_record::BatchRef;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 pub(crate) use losses::{KnownLosses, LostStart, is_loss};
@@ -123,13 +124,12 @@ pub(super) fn load(
         known => known,
     };
     let mut segments = list_segments(location, &files)?;
-    let first_base = segments.first().map_or(Offset::ZERO, |segment| segment.base);
-    let log_start_offset = first_base.max(hints.log_start_offset.unwrap_or_default());
+    let (epochs, is_readable) =
+        if files.has_epochs { LeaderEpochs::load(location)? } else { (LeaderEpochs::default(), true) };
+    let log_start_offset = start_of(&segments, &epochs, options, hints);
     if segments.is_empty() {
         segments.push(Segment::create(location, log_start_offset, 0, None, now_ms)?);
     }
-    let (epochs, is_readable) =
-        if files.has_epochs { LeaderEpochs::load(location)? } else { (LeaderEpochs::default(), true) };
     // After a clean shutdown, every log with a batch has a leader epoch.
     let are_lost = epochs.entries().is_empty() && hints.clean && hints.recovery_point > log_start_offset;
     let epochs_are_whole = is_readable && !are_lost;
@@ -175,6 +175,18 @@ pub(super) fn load(
         active.set_jitter_ms(options.random_jitter_ms());
     }
     Ok(loaded)
+}
+
+/// If the start of a tiered log is in doubt, it is too low: a higher one would delete records in the tier (KAFKA-15351).
+fn start_of(segments: &[Segment], epochs: &LeaderEpochs, options: &LogOptions, hints: &OpenHints) -> Offset {
+    let first_base = segments.first().map_or(Offset::ZERO, |segment| segment.base);
+    match (options.tiering, hints.log_start_offset) {
+        (Tiering::On, Some(checkpointed)) => checkpointed,
+        (Tiering::On, None) => {
+            epochs.entries().first().map_or(Offset::ZERO, |(_, start)| first_base.min(*start))
+        }
+        (_, checkpointed) => first_base.max(checkpointed.unwrap_or_default()),
+    }
 }
 
 struct LogLoader<'a> {
@@ -488,6 +500,10 @@ pub(super) fn close_stale_transactions(
 ) -> Result<(), StorageError> {
     let Some((first, mut unseen)) = producers.ongoing() else { return Ok(()) };
     let from = first.max(log_start_offset);
+    if segments.first().is_some_and(|local| from < local.base) {
+        // Its batches are in the tier, which is not compacted.
+        return Ok(());
+    }
     let end = producers.end_offset();
     visit_batches(location, segments, from..end, |_, scanned| {
         if let Some(header) = scanned.header.filter(|header| header.is_transactional())

@@ -213,6 +213,13 @@ impl Store {
         ));
     }
 
+    /// Gives all requests that are late their effect.
+    pub fn apply_late(&mut self) {
+        for (_, late) in std::mem::take(&mut self.late) {
+            self.apply(&late);
+        }
+    }
+
     /// Also returns whether the connection closes.
     fn handle(&mut self, request: Request) -> (Vec<u8>, bool) {
         for (others, late) in std::mem::take(&mut self.late) {

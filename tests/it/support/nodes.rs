@@ -37,6 +37,8 @@ pub struct Node {
 pub struct Nodes {
     pub controllers: Vec<u16>,
     pub nodes: Vec<Node>,
+    /// If it has variables, the nodes get no others.
+    pub environment: Vec<(&'static str, String)>,
     // After `nodes`, so that they are killed before it is removed.
     root: TempDir,
 }
@@ -60,7 +62,7 @@ impl Nodes {
     /// The ports of three controllers, and no node yet.
     pub fn none() -> Self {
         let controllers = (0..3).map(|_| free_port()).collect();
-        Self { root: tempfile::tempdir().unwrap(), controllers, nodes: Vec::new() }
+        Self { root: tempfile::tempdir().unwrap(), controllers, nodes: Vec::new(), environment: Vec::new() }
     }
 
     /// Starts those that do not run, and waits until all of them serve.
@@ -140,6 +142,9 @@ impl Nodes {
     fn spawn(&self, index: usize) -> Server {
         let node = &self.nodes[index];
         let mut command = klamm();
+        if !self.environment.is_empty() {
+            command.env_clear().envs(self.environment.clone());
+        }
         command.arg("serve").args(&node.arguments);
         if node.arguments.first().is_none_or(|first| first != "--config") {
             command

@@ -97,8 +97,8 @@ fn topics(subject: &Subject<'_>) -> Vec<Finding> {
         for (name, value) in settings {
             let successors = missing_successors(Scope::Topic, name, value, |key| settings.contains_key(key));
             let problem = match table::find(Scope::Topic, name).map(|key| key.check_supported(value)) {
-                Some(Err(_)) if name == "remote.storage.enable" => (
-                    format!("klamm has no tiered storage ({name}={value})"),
+                Some(_) if name == "remote.storage.enable" && value.trim().eq_ignore_ascii_case("true") => (
+                    format!("klamm cannot read Apache Kafka's tiered storage ({name}={value})"),
                     format!(
                         "copy their records into other topics, then delete them or set {name}=false and \
                         remote.log.delete.on.disable=true"

@@ -14,7 +14,7 @@ use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
 use klamm_storage::{Damage, DamageKind, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
-use super::{Choice, Contents, groups_by_topic};
+use super::{Choice, Contents, groups_by_topic, plain};
 use crate::copying::{time_text, unselected_topics};
 
 struct Reader<'a> {
@@ -69,7 +69,13 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     }
     let unselected = unselected_topics(run).filter(|(name, _)| choice.selection.includes(name));
     contents.warnings.extend(unselected.map(|(_, message)| format!("in run {}, {message}", run.number)));
-    for (name, listed) in &catalog.topics {
+    let tiered = directory.tier_topics().map_or(Vec::new(), |(_, topics)| topics);
+    if !tiered.is_empty() {
+        reader.add_tiered(&tiered, &mut contents)?;
+    }
+    for (name, listed) in
+        catalog.topics.iter().filter(|(name, _)| tiered.iter().all(|it| it.as_str() != *name))
+    {
         let name = TopicName::new(name)?;
         let was_deleted =
             listed.deleted_ms.zip(choice.until_ms).is_some_and(|(deleted, until)| deleted <= until);
@@ -139,6 +145,21 @@ fn lacking_state(
 }
 
 impl Reader<'_> {
+    /// The topics of the tier beside the backup, which has only their groups.
+    fn add_tiered(&self, names: &[TopicName], contents: &mut Contents) -> anyhow::Result<()> {
+        for view in self.directory.topics()? {
+            let name = TopicName::new(&view.topic)?;
+            if names.contains(&name) && self.choice.selection.includes(&name) {
+                let mut stored = plain::topic_of(self.directory, &name, &view)?;
+                stored.groups = self.groups.get(&name).cloned().unwrap_or_default();
+                stored.cut(self.choice.until_ms_of(&name))?;
+                plain::note_tier(self.directory, &mut stored, contents)?;
+                contents.topics.push(stored);
+            }
+        }
+        Ok(())
+    }
+
     /// The topic that had this name at the chosen time. If it was recreated since, that is a superseded log.
     fn topic_at_time(
         &self,

@@ -31,13 +31,23 @@ pub(super) fn read(
         groups_of(&stored).into_iter().partition::<Vec<_>, _>(|group| !group.offsets.is_empty());
     let mut groups = groups_by_topic(groups);
     let meta = DirectoryReader::open(ReadDisk::new(), directory.path())?.meta_properties()?;
-    let mut contents =
-        Contents { cluster_id: meta.and_then(|meta| meta.cluster_id), idle_groups, ..Contents::default() };
+    let tier_owner = directory.tier_topics().map(|(cluster_id, _)| cluster_id.to_owned());
+    let mut contents = Contents {
+        cluster_id: meta.and_then(|meta| meta.cluster_id).or(tier_owner),
+        idle_groups,
+        ..Contents::default()
+    };
     match directory.image() {
         Some(image) => add_access(&mut contents, image),
         None => contents.warnings.push(
             "the directory has no metadata log, so it has no settings, ACLs or quotas, and may lack partitions".to_owned(),
         ),
+    }
+    if directory.tier_topics().is_some() {
+        contents.warnings.push(
+            "the prefix has a tier but no backup, so it has no other topics, groups, schemas or ACLs"
+                .to_owned(),
+        );
     }
     if backup.is_some() && !klamm_storage::backup::is_complete(&*ReadDisk::new(), directory.path()) {
         let defect =
@@ -59,11 +69,7 @@ pub(super) fn read(
             topic.topic.replication_factor =
                 listed.map_or(topic.topic.replication_factor, |it| it.replication_factor);
             topic.cut(choice.until_ms_of(&name))?;
-            if directory.image().is_some_and(|image| image.is_tiered(name.as_str())) {
-                contents.warnings.push(format!(
-                    "the records of topic {name} that are only in remote storage are left out"
-                ));
-            }
+            note_tier(directory, &mut topic, &mut contents)?;
             let defects = listed.into_iter().flat_map(|listed| &listed.defects);
             contents
                 .defects
@@ -74,7 +80,39 @@ pub(super) fn read(
     Ok(contents)
 }
 
-fn topic_of(directory: &Directory, name: &TopicName, view: &TopicView) -> anyhow::Result<StoredTopic> {
+/// Says what a tiered topic lacks.
+pub(super) fn note_tier(
+    directory: &Directory,
+    stored: &mut StoredTopic,
+    contents: &mut Contents,
+) -> anyhow::Result<()> {
+    let name = stored.name().clone();
+    if let Some(manifest) = directory.tier_manifest(&TopicPartition::new(name.clone(), 0)) {
+        stored.topic.replication_factor = i16::try_from(manifest.topic.replication_factor)?;
+        contents.notes.push(format!(
+            "topic {name} comes from the tier, which lacks the records that were not uploaded yet; '--config \
+             remote.storage.enable=true' tiers it again"
+        ));
+        return Ok(());
+    }
+    for (_, log) in stored.partitions() {
+        if log.parts().map(|(reader, _)| reader.remote_offsets()).any(|it| it.is_ok_and(|it| !it.is_empty()))
+        {
+            let text = format!("the records of topic {name} that are only in remote storage are left out");
+            // klamm's own tier may be within reach next time.
+            let is_own = directory.named_tier().map_or(true, |tier| tier.is_some());
+            (if is_own { &mut contents.defects } else { &mut contents.warnings }).push(text);
+            break;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn topic_of(
+    directory: &Directory,
+    name: &TopicName,
+    view: &TopicView,
+) -> anyhow::Result<StoredTopic> {
     let id: Option<Uuid> = view.id.as_deref().map(str::parse).transpose()?;
     let count = view.partitions.last().map_or(0, |last| last.partition + 1);
     let log = |number| {

@@ -227,11 +227,7 @@ async fn settings_are_rejected_with_kafkas_codes() {
         ((TOPIC, "t", "retention.ms", SET, None), ErrorCode::InvalidRequest, "Null value"),
         ((TOPIC, "t", "retention.ms", APPEND, Some("1")), ErrorCode::InvalidConfig, "not LIST"),
         ((TOPIC, "t", "retention.ms", 9, Some("1")), ErrorCode::InvalidRequest, "operation"),
-        (
-            (TOPIC, "t", "remote.storage.enable", SET, Some("true")),
-            ErrorCode::InvalidConfig,
-            "tiered storage",
-        ),
+        ((TOPIC, "t", "remote.storage.enable", SET, Some("true")), ErrorCode::InvalidConfig, "has no tier"),
         ((BROKER, "", "num.partitions", SET, Some("1")), ErrorCode::InvalidRequest, "dynamically"),
         ((BROKER, "", "listeners", SET, Some("PLAINTEXT://:1")), ErrorCode::InvalidRequest, "dynamically"),
         ((BROKER, "", "ssl.client.auth", SET, Some("none")), ErrorCode::InvalidRequest, "listener prefix"),

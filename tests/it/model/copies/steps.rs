@@ -62,8 +62,10 @@ pub enum Step {
     },
     DeleteGroup,
     /// Later backups go into a bucket whose store fails at random. Only before the first backup.
+    /// With `tiers`, the source also keeps its events in a tier there.
     UseBucket {
         seed: u64,
+        tiers: bool,
     },
     Backup {
         prelude: Option<Prelude>,
@@ -141,7 +143,10 @@ impl<const HAS_BUCKET: bool> ReferenceStateMachine for Plan<HAS_BUCKET> {
             return defaults();
         }
         if plan.steps == 1 && HAS_BUCKET {
-            return any::<u64>().prop_map(|seed| Step::UseBucket { seed }).no_shrink().boxed();
+            return any::<(u64, bool)>()
+                .prop_map(|(seed, tiers)| Step::UseBucket { seed, tiers })
+                .no_shrink()
+                .boxed();
         }
         let key = || select(&KEYS[..]);
         let produce = (topic(), key(), any::<bool>(), any::<bool>()).prop_map(

@@ -36,6 +36,7 @@ pub struct World {
     has_gap: bool,
     /// The store that has the backup, with the seed of its faults.
     bucket: Option<(Bucket, u64)>,
+    has_tier: bool,
     has_standby: bool,
     next_number: usize,
 }
@@ -55,6 +56,7 @@ impl World {
             backed_up: None,
             has_gap: false,
             bucket: None,
+            has_tier: false,
             has_standby: false,
             next_number: 0,
         }
@@ -80,7 +82,7 @@ impl World {
             Step::Trim => self.trim(),
             Step::Consume { count } => self.consume(count),
             Step::DeleteGroup => self.delete_group(),
-            Step::UseBucket { seed } => self.use_bucket(seed),
+            Step::UseBucket { seed, tiers } => self.use_bucket(seed, tiers),
             Step::Backup { prelude, flags } => self.back_up(prelude, flags),
             Step::Restore { produces } => self.restore(produces),
             Step::ServeCopy => self.serve_copy(),
@@ -104,6 +106,11 @@ impl World {
     fn start_broker(&mut self, name: &str, defaults: &Settings) -> Checked {
         let mut pairs = broker_settings(defaults);
         pairs.extend(SHORT_PERIODS.iter().map(ToString::to_string));
+        if self.has_tier && name == "source" {
+            pairs.extend(
+                ["klamm.tier.url=s3://b/tier", "remote.log.manager.task.interval.ms=100"].map(str::to_owned),
+            );
+        }
         self.shell.start_broker(name, &format!("{name}.data"), &format!("--set {}", pairs.join(" --set ")))
     }
 
@@ -259,8 +266,8 @@ impl World {
         }
     }
 
-    fn use_bucket(&mut self, seed: u64) -> Checked {
-        if self.backed_up.is_some() {
+    fn use_bucket(&mut self, seed: u64, tiers: bool) -> Checked {
+        if self.backed_up.is_some() || self.has_open_transaction {
             return Ok(());
         }
         let bucket = Bucket::start();
@@ -268,7 +275,31 @@ impl World {
         self.shell.note("# Put the address and the keys of a store with a bucket b here:");
         self.shell.must(&format!("export {variables}; safe=s3://b/safe"))?;
         self.bucket = Some((bucket, seed));
+        if tiers && self.shared_source.is_none() {
+            self.has_tier = true;
+            self.shell.must("kill $source; wait $source")?;
+            self.start_broker("source", &self.source.defaults.clone())?;
+            self.klamm(&format!(
+                "configs set topic:events remote.storage.enable=true local.retention.ms=1 {SOURCE}"
+            ))?;
+        }
         Ok(())
+    }
+
+    /// Waits until the events are only in the tier, and reads them through the broker, its directory and the bucket.
+    fn check_tier(&mut self) -> Checked {
+        if !self.has_tier || self.has_open_transaction {
+            return Ok(());
+        }
+        let describe = format!("klamm topics describe events --json {SOURCE} {TIMEOUT}");
+        self.shell.must(&format!(r#"await $source '{describe} | grep -q size_bytes.:0,'"#))?;
+        for place in [SOURCE, "-d source.data", "-d s3://b/tier"] {
+            let output = self.shell.must(&format!("klamm consume events {LINES} {place}"))?;
+            self.source
+                .check_records(Topic::Events, &lines_of(&output))
+                .map_err(|kind| Violation::new(kind, &output))?;
+        }
+        self.shell.must("klamm verify s3://b/tier").map(drop)
     }
 
     fn run_prelude(&mut self, prelude: Prelude, line: &str) -> Checked {
@@ -313,6 +344,7 @@ impl World {
 
     fn back_up(&mut self, prelude: Option<Prelude>, flags: &str) -> Checked {
         let line = format!("backup $safe {}{flags} {SOURCE}", self.topics());
+        self.check_tier()?;
         prelude.map_or(Ok(()), |prelude| self.run_prelude(prelude, &line))?;
         if let Some((bucket, seed)) = &mut self.bucket {
             *seed = seed.wrapping_add(1);

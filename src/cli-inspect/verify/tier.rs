@@ -1,0 +1,58 @@
+//! Checks that the local logs of a broker's directory continue what its tier has. It reads only the manifests.
+
+use std::path::Path;
+
+use klamm_bucket::TierManifest;
+use klamm_cli_base::directory::Directory;
+use klamm_log_reader::DirectoryReader;
+use klamm_log_reader::LogReader;
+use klamm_log_reader::verify::{Finding, Remedy};
+use klamm_storage::RealDisk;
+use klamm_storage::tier_file::TIER_FILE;
+use klamm_types::Offset;
+
+/// Fails if the tier cannot be read.
+pub(super) fn check_seams(dir: &Path) -> anyhow::Result<Vec<Finding>> {
+    if !dir.join(TIER_FILE).is_file() {
+        return Ok(Vec::new());
+    }
+    // Damage to the metadata has findings of its own.
+    let Ok(directory) = Directory::open_quietly(dir) else { return Ok(Vec::new()) };
+    let partitions =
+        directory.own_partitions(|topic| directory.image().is_some_and(|it| it.is_tiered(topic)));
+    let files = DirectoryReader::open(RealDisk::new(), dir)?;
+    let mut findings = Vec::new();
+    for partition in partitions {
+        let (Some(log), Some(key)) = (files.log(&partition)?, directory.tier_key(&partition)) else {
+            continue;
+        };
+        let Some(tier) = directory.named_tier()? else { break };
+        // A broker deletes a segment after its upload, so the manifest is read last.
+        let log = log.of_topic(directory.cleanup_policy(&partition.topic), true);
+        let only_remote = log.remote_offsets()?;
+        let manifest =
+            tier.manifest(&key).map_err(|error| anyhow::anyhow!("{}: {error}", tier.url().display()))?;
+        let end =
+            manifest.as_ref().map_or(only_remote.start, |it| Offset(it.end_offset).max(only_remote.start));
+        let what = match manifest.map(|it| difference(&log, &it)).transpose()?.flatten() {
+            _ if end < only_remote.end => {
+                format!(
+                    "offsets {end} to {} are neither here nor in {}",
+                    only_remote.end + -1,
+                    tier.url().display()
+                )
+            }
+            Some(offset) => format!("{} has other records from offset {offset} on", tier.url().display()),
+            None => continue,
+        };
+        let remedy = Remedy::Manual("see 'A log that does not fit its tier' in the manual");
+        findings.push(Finding::damage(log.dir(), what, remedy));
+    }
+    Ok(findings)
+}
+
+/// A follower may be behind the tier.
+fn difference(log: &LogReader, manifest: &TierManifest) -> anyhow::Result<Option<Offset>> {
+    let start = log.remote_offsets()?.start;
+    Ok(manifest.first_other_epoch(&log.leader_epochs()?, start..log.log_end_offset()?))
+}

@@ -1,0 +1,74 @@
+//! When a topic may be tiered, and which nodes may join a cluster that has such a topic.
+
+use std::collections::BTreeMap;
+
+use klamm_config::{REMOTE_STORAGE_ENABLE, TIER_URL, Tiering, TopicConfig, check_end_of_tiering};
+use klamm_metadata::{Image, KLAMM_FEATURE, LEVEL_TIERING, Topic};
+use klamm_protocol::mirror::MirrorState;
+use klamm_protocol::{ApiError, ErrorCode};
+use klamm_types::TopicName;
+
+use super::decision::Context;
+
+/// Checks the `settings` that a new or existing topic is to have.
+pub(super) fn check_settings(
+    context: &Context<'_>,
+    name: &str,
+    settings: &BTreeMap<String, String>,
+) -> Result<(), ApiError> {
+    let image = context.image();
+    let reject = |why: String| ApiError::new(ErrorCode::InvalidConfig, why);
+    let was_tiered = image.is_tiered(name);
+    check_end_of_tiering(was_tiered, settings).map_err(|error| reject(error.to_string()))?;
+    if was_tiered
+        || !settings.contains_key(REMOTE_STORAGE_ENABLE)
+        || TopicConfig::resolve(context.config, settings).tier.tiering != Tiering::On
+    {
+        return Ok(());
+    }
+    let nodes = image.nodes_without_tiering(&context.quorum.voters).into_iter();
+    let others: Vec<String> = nodes.filter(|id| *id != context.node_id).map(|id| id.to_string()).collect();
+    let state = image.topic(name).map(|topic| topic.mirror_state());
+    let why = if context.config.tier.url.is_none() {
+        format!("the cluster has no tier; start every node with --tier s3://BUCKET/PREFIX ({TIER_URL})")
+    } else if !others.is_empty() {
+        format!(
+            "Apache Kafka or an older klamm runs on node {}; replace or unregister it first",
+            others.join(", ")
+        )
+    } else if TopicName::new(name).is_ok_and(|name| name.is_internal()) {
+        "it belongs to a coordinator".to_owned()
+    } else if state == Some(MirrorState::Mirror) {
+        "it is a mirror, whose records may be cut; promote it first".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(reject(format!("Topic {name} cannot have {REMOTE_STORAGE_ENABLE}=true: {why}.")))
+}
+
+/// Rejects a request that could remove records from the end of a log, where uploads would be.
+pub(super) fn check_not_tiered(image: &Image, topic: &Topic) -> Result<(), ApiError> {
+    if !image.is_tiered(topic.name.as_str()) {
+        return Ok(());
+    }
+    let message =
+        format!("Topic {} is tiered, so it cannot be cut or become a copy; delete it first.", topic.name);
+    Err(ApiError::new(ErrorCode::PolicyViolation, message))
+}
+
+/// Rejects a node that would take the records in the tier for deleted. `features` have their highest levels.
+pub(super) fn check_node<'a>(
+    image: &Image,
+    mut features: impl Iterator<Item = (&'a str, i16)>,
+) -> Result<(), ApiError> {
+    let is_able = features.any(|(name, level)| name == KLAMM_FEATURE.0 && level >= LEVEL_TIERING);
+    let Some(topic) = image.tiered_topics().next().filter(|_| !is_able && image.has_own_tiering()) else {
+        return Ok(());
+    };
+    let message = format!(
+        "Topic {topic} is in klamm's tier, which Apache Kafka and older versions of klamm cannot read."
+    );
+    // The response to a broker has no message.
+    tracing::warn!("rejected the registration of a node: {message}");
+    Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
+}

@@ -1,0 +1,254 @@
+//! Keeps the tiered partitions of a broker: the leader uploads and expires, and every replica deletes local segments.
+//!
+//! A partition has one [`Round`] at a time, on a blocking thread. The next is due when its log has changed, and otherwise after
+//! `remote.log.manager.task.interval.ms`.
+
+mod comparison;
+mod leader;
+mod round;
+mod sweep;
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use klamm_bucket::{PartitionKey, Tier};
+use klamm_config::{Tiering, TopicConfig};
+use klamm_replication::Partition;
+use klamm_types::{LeaderEpoch, Offset, Throttle, duration_of_ms, random};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tracing::{error, info, warn};
+
+use self::round::{Progress, Round};
+use self::sweep::Sweep;
+use crate::core::Core;
+use crate::core::remote::{TierError, key_of};
+
+/// How often the logs are looked at, which needs no request.
+const TICK: Duration = Duration::from_millis(200);
+/// With thousands of partitions, they are looked at less often.
+const TICK_PER_PARTITION: Duration = Duration::from_micros(200);
+const ROUNDS_MAX: usize = 16;
+/// Fewer than the rounds, so that an election does not wait for uploads. Each holds up to 32 MiB.
+const UPLOADS_MAX: usize = 3;
+
+/// What the rounds share.
+struct Shared {
+    core: Arc<Core>,
+    /// Tells this process from others that lead in the same epoch, such as one on a copy of the directory.
+    writer: String,
+    is_acquired: Mutex<bool>,
+    uploads: Semaphore,
+    throttle: Mutex<Throttle>,
+}
+
+impl Shared {
+    /// The tier, once it is known to be safe for this cluster's writes.
+    fn tier(&self) -> Result<&Arc<Tier>, TierError> {
+        let tier = self.core.remote.tier()?;
+        if !self.core.image().has_own_tiering() {
+            return Err(TierError::Mismatch("a broker runs Apache Kafka or an older klamm".to_owned()));
+        }
+        if !*self.is_acquired.lock() {
+            tier.acquire(&self.core.cluster_id)?;
+            *self.is_acquired.lock() = true;
+        }
+        Ok(tier)
+    }
+
+    /// How often garbage and deleted topics are looked for.
+    fn collection_interval(&self) -> Duration {
+        let config = &self.core.config().tier;
+        duration_of_ms(config.task_interval_ms.max(config.delete_delay_ms / 4))
+    }
+}
+
+/// A change of these makes a round due.
+#[derive(PartialEq)]
+struct Seen {
+    leader_epoch: LeaderEpoch,
+    offsets: [Offset; 2],
+    config: Arc<TopicConfig>,
+}
+
+/// The schedule of one partition.
+#[derive(Default)]
+struct Plan {
+    /// `None` while its round has it.
+    progress: Option<Progress>,
+    seen: Option<Seen>,
+    due_at: Duration,
+    /// Doubles while the partition fails, or waits for its log.
+    pause: Duration,
+    has_failed: bool,
+}
+
+struct Schedule {
+    shared: Arc<Shared>,
+    plans: HashMap<PartitionKey, Plan>,
+    /// The partitions that are due.
+    queue: VecDeque<(PartitionKey, Arc<Partition>)>,
+    rounds: JoinSet<Finished>,
+}
+
+struct Finished {
+    key: PartitionKey,
+    partition: Arc<Partition>,
+    progress: Progress,
+    /// See [`Round::run`].
+    outcome: Result<Option<Duration>, TierError>,
+}
+
+/// Runs until the broker begins to stop, and waits for the rounds that have begun. Only a broker with a tier of its own runs it.
+pub async fn run(core: Arc<Core>) {
+    let shared = Arc::new(Shared {
+        core: Arc::clone(&core),
+        writer: random::id().to_string(),
+        is_acquired: Mutex::new(false),
+        uploads: Semaphore::new(UPLOADS_MAX),
+        throttle: Mutex::default(),
+    });
+    let schedule = Schedule {
+        shared: Arc::clone(&shared),
+        plans: HashMap::new(),
+        queue: VecDeque::new(),
+        rounds: JoinSet::new(),
+    };
+    tokio::join!(schedule.run(), Sweep::run(shared));
+}
+
+impl Schedule {
+    async fn run(mut self) {
+        let core = Arc::clone(&self.shared.core);
+        let mut applied = core.partitions.applied();
+        let mut tick_at = self.look();
+        loop {
+            while self.rounds.len() < ROUNDS_MAX
+                && let Some((key, partition)) = self.queue.pop_front()
+            {
+                self.begin(key, partition);
+            }
+            tokio::select! {
+                () = core.clock.wait_until(tick_at), if !self.plans.is_empty() => tick_at = self.look(),
+                _ = applied.changed(), if self.plans.is_empty() => tick_at = self.look(),
+                Some(done) = self.rounds.join_next() => match done {
+                    Ok(finished) => self.finish(finished),
+                    Err(error) => error!("a task of the tier has failed, and its partition is left as it is: {error}"),
+                },
+                () = core.stopping() => break,
+            }
+        }
+        core.remote.tier().iter().for_each(|tier| tier.close());
+        while self.rounds.join_next().await.is_some() {}
+    }
+
+    /// Queues the partitions that are due, and returns when to look again.
+    fn look(&mut self) -> Duration {
+        let core = &self.shared.core;
+        let now = core.clock.elapsed();
+        core.remote.fetch_rate.store(core.config().tier.fetch_bytes_per_second_max, Ordering::Relaxed);
+        let mut partitions = core.partitions.all();
+        let pause = TICK.max(TICK_PER_PARTITION.mul_f64(partitions.len() as f64));
+        partitions.retain(|it| {
+            it.check_online().is_ok() && (it.config().tier.tiering == Tiering::On || it.awaits_tier())
+        });
+        let partitions: HashMap<_, _> = partitions.into_iter().map(|it| (key_of(&it), it)).collect();
+        self.plans.retain(|key, plan| plan.progress.is_none() || partitions.contains_key(key));
+        core.remote.retain(|key| partitions.contains_key(key));
+        let mut due = Vec::new();
+        for (key, partition) in partitions {
+            let new = || Plan { progress: Some(Progress::default()), ..Plan::default() };
+            let plan = self.plans.entry(key.clone()).or_insert_with(new);
+            let seen = Seen::of(&partition);
+            let is_new_epoch = plan.seen.as_ref().is_none_or(|it| it.leader_epoch != seen.leader_epoch);
+            let is_changed = plan.seen.as_ref() != Some(&seen) || core.remote.known(&key).restart.is_some();
+            if plan.progress.is_some()
+                && (is_new_epoch || (is_changed && !plan.has_failed) || plan.due_at <= now)
+            {
+                due.push(((!partition.awaits_tier(), plan.due_at), key, partition));
+            }
+        }
+        due.sort_by_key(|(urgency, ..)| *urgency);
+        self.queue = due.into_iter().map(|(_, key, partition)| (key, partition)).collect();
+        now + pause
+    }
+
+    fn begin(&mut self, key: PartitionKey, partition: Arc<Partition>) {
+        let Some(plan) = self.plans.get_mut(&key) else { return };
+        let Some(mut progress) = plan.progress.take() else { return };
+        let seen = Some(Seen::of(&partition));
+        if plan.seen != seen && !plan.has_failed {
+            plan.pause = Duration::ZERO;
+        }
+        plan.seen = seen;
+        let shared = Arc::clone(&self.shared);
+        self.rounds.spawn_blocking(move || {
+            let outcome = Round::new(&shared, &key, &partition).run(&mut progress);
+            if let Err(TierError::Partition(error)) = &outcome {
+                shared.core.note_failure(&partition, error);
+            }
+            Finished { key, partition, progress, outcome }
+        });
+    }
+
+    fn finish(&mut self, Finished { key, partition, progress, outcome }: Finished) {
+        let core = &self.shared.core;
+        let Some(plan) = self.plans.get_mut(&key) else { return };
+        let interval = duration_of_ms(core.config().tier.task_interval_ms);
+        plan.progress = Some(progress);
+        plan.has_failed = outcome.is_err();
+        let pause = match &outcome {
+            Ok(Some(pause)) => *pause,
+            _ => {
+                plan.pause = (plan.pause * 2).max(TICK).min(interval);
+                plan.pause
+            }
+        };
+        plan.due_at = core.clock.elapsed() + pause.min(interval);
+        if pause.is_zero() {
+            self.queue.push_back((key.clone(), partition));
+        }
+        let error = outcome.err().filter(TierError::is_notable).map(|error| error.to_string());
+        if error.is_some() {
+            core.remote.counts.copy_errors.fetch_add(1, Ordering::Relaxed);
+        } else if plan.has_failed {
+            return;
+        }
+        let before = core.remote.update(&key, |known| std::mem::replace(&mut known.error, error.clone()));
+        match error {
+            Some(error) if before.as_ref() != Some(&error) => {
+                warn!(partition = %key.partition, "tiering has stopped, and local segments are kept: {error}");
+            }
+            None if before.is_some() => info!(partition = %key.partition, "tiering continues"),
+            _ => {}
+        }
+    }
+}
+
+impl Seen {
+    fn of(partition: &Partition) -> Self {
+        Self {
+            leader_epoch: partition.leader_epoch(),
+            offsets: partition.peek_log(|log| [log.log_start_offset(), log.active_segment_base_offset()]),
+            config: partition.config(),
+        }
+    }
+}
+
+impl TierError {
+    /// Whether it is more than a change of leaders, or the end of the broker.
+    fn is_notable(&self) -> bool {
+        use klamm_bucket::BucketError::{Interrupted, Superseded};
+        use klamm_replication::PartitionError::{Read, Storage};
+        match self {
+            Self::Bucket(Interrupted | Superseded) => false,
+            Self::Partition(error) => {
+                matches!(error, Storage(_) | Read(klamm_storage::ReadError::Storage(_)))
+            }
+            _ => true,
+        }
+    }
+}

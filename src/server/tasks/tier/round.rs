@@ -1,0 +1,170 @@
+//! One round of a tiered partition, and the steps that leaders and followers have in common.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_bucket::{PartitionKey, PartitionWriter, TierManifest};
+use klamm_config::TopicConfig;
+use klamm_replication::{Partition, PartitionError};
+use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::source::SegmentSource as _;
+use klamm_storage::{Log, RemotePart};
+use klamm_types::{LeaderEpoch, Offset, duration_of_ms};
+use tracing::{debug, info};
+
+use super::Shared;
+use super::comparison::{first_difference, last_complete};
+use crate::core::Core;
+use crate::core::remote::TierError;
+
+/// What is kept from one round to the next.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// The last epoch in which this process has claimed the manifest.
+    pub(super) claimed_in: Option<LeaderEpoch>,
+    /// Dropped at any error.
+    pub(super) writer: Option<PartitionWriter>,
+    /// When garbage was last collected, unless some may have been left since.
+    pub(super) collected_at: Option<Duration>,
+    rolled_at: Option<Duration>,
+}
+
+pub(super) struct Round<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) core: &'a Core,
+    pub(super) key: &'a PartitionKey,
+    pub(super) partition: &'a Partition,
+    pub(super) epoch: LeaderEpoch,
+    pub(super) config: Arc<TopicConfig>,
+}
+
+impl<'a> Round<'a> {
+    pub(super) fn new(shared: &'a Shared, key: &'a PartitionKey, partition: &'a Partition) -> Self {
+        let (epoch, config) = (partition.leader_epoch(), partition.config());
+        Self { shared, core: &shared.core, key, partition, epoch, config }
+    }
+
+    /// Fails if the leader epoch has changed since the round began.
+    pub(super) fn with_log<T>(
+        &self,
+        work: impl FnOnce(&mut Log) -> Result<T, PartitionError>,
+    ) -> Result<T, TierError> {
+        Ok(self.partition.with_log(self.epoch.0, work)?)
+    }
+
+    /// Returns the pause until the next round, or `None` if it waits for a flush, a commit or the leader's upload.
+    pub(super) fn run(&self, progress: &mut Progress) -> Result<Option<Duration>, TierError> {
+        if self.partition.awaits_tier() {
+            self.assume_leadership(progress)?;
+        }
+        self.roll(progress)?;
+        let restart = self.core.remote.update(self.key, |known| known.restart.take());
+        if let Some((_, local_start)) = restart.filter(|(epoch, _)| *epoch == self.epoch) {
+            self.restart_follower(local_start)?;
+        }
+        let pause = if self.partition.is_leader() {
+            self.lead(progress)?
+        } else {
+            progress.writer = None;
+            Some(Duration::MAX)
+        };
+        let has_deleted_all = self.delete_local()?;
+        Ok(pause.filter(|pause| has_deleted_all || pause.is_zero()))
+    }
+
+    /// At most once in an interval, or records with old timestamps would get a segment each.
+    fn roll(&self, progress: &mut Progress) -> Result<(), TierError> {
+        let (now, tier) = (self.core.clock.elapsed(), &self.config.tier);
+        let interval = duration_of_ms(self.core.config().tier.task_interval_ms);
+        if tier.copies
+            && progress.rolled_at.is_none_or(|at| now >= at + interval)
+            && self.with_log(|log| Ok(log.roll_if_due(tier.local_retention, self.core.clock.now_ms())?))?
+        {
+            progress.rolled_at = Some(now);
+        }
+        Ok(())
+    }
+
+    fn restart_follower(&self, local_start: Offset) -> Result<(), TierError> {
+        let mut manifest = Arc::clone(self.core.remote.log(self.key, local_start)?.manifest());
+        let starts_at_end = self.core.config().tier.starts_followers_at_end;
+        if starts_at_end {
+            manifest = self.shared.tier()?.manifest(self.key)?.unwrap_or(manifest);
+        }
+        let first = manifest.segments.get(manifest.slot_of(local_start + -1)).filter(|_| !starts_at_end);
+        let end = Offset(first.map_or(manifest.end_offset, |segment| segment.end_offset));
+        // The fetcher may have asked again while the last restart was under way.
+        if self.with_log(|log| Ok(log.log_end_offset() < local_start))? {
+            self.restart_at(&manifest, end)?;
+        }
+        Ok(())
+    }
+
+    /// Empties the log, and continues at `end`, where a segment of `manifest` ends.
+    pub(super) fn restart_at(&self, manifest: &Arc<TierManifest>, end: Offset) -> Result<(), TierError> {
+        let remote = self.shared.tier()?.log(self.key, Arc::clone(manifest));
+        let snapshot = remote.read(&file_name(end, Suffix::Snapshot));
+        let snapshot =
+            snapshot.inspect_err(|_| self.core.remote.tier().iter().for_each(|it| it.forget_failures()))?;
+        let log_start_offset =
+            self.with_log(|log| Ok(log.log_start_offset()))?.max(Offset(manifest.start_offset)).min(end);
+        let part = RemotePart {
+            log_start_offset,
+            end_offset: end,
+            leader_epochs: manifest.leader_epochs(),
+            snapshot,
+        };
+        self.partition.restart_after(self.epoch, &part)?;
+        self.core.store_log_starts();
+        info!(partition = %self.key.partition, offset = %end, "the log continues after its records in the tier");
+        Ok(())
+    }
+
+    /// Deletes the segments beyond the local retention that the tier provably has. Returns whether that was all of them.
+    fn delete_local(&self) -> Result<bool, TierError> {
+        let now_ms = self.core.clock.now_ms();
+        let retention = self.config.tier.local_retention;
+        let look = |log: &mut Log| {
+            Ok((log.first_segment_base_offset(), log.locally_retained_from(retention, now_ms)?))
+        };
+        let (first, retained_from) = self.with_log(look)?;
+        if retained_from <= first || self.core.directories.holds_records() {
+            return Ok(true);
+        }
+        let is_outdated =
+            self.core.remote.known(self.key).manifest.is_none_or(|it| it.end_offset < retained_from.0);
+        if is_outdated && !self.partition.is_leader() {
+            self.shared.tier()?.manifest(self.key)?.inspect(|it| self.core.remote.remember(self.key, it));
+        }
+        let manifest = self.core.remote.known(self.key).manifest;
+        self.core.store_log_starts();
+        let (limit, deleted) = self.partition.with_log_exclusive(|log| {
+            let limit = uploaded_to(log, manifest.as_deref())?.min(retained_from);
+            Ok::<_, TierError>((limit, log.delete_local_before(limit, now_ms).map_err(PartitionError::from)?))
+        })?;
+        if deleted.segments > 0 {
+            self.core.directories.tick(now_ms);
+            debug!(partition = %self.key.partition, segments = deleted.segments, "deleted by local retention");
+        }
+        Ok(limit == retained_from)
+    }
+}
+
+/// The offset below which `log` has no record that is not in the tier.
+fn uploaded_to(log: &Log, manifest: Option<&TierManifest>) -> Result<Offset, TierError> {
+    let start = log.log_start_offset();
+    let Some(manifest) = manifest.filter(|it| it.start_offset <= start.0 && it.deleted_ms.is_none()) else {
+        return Ok(start);
+    };
+    match first_difference(log, manifest)? {
+        Some(offset) => Err(differing(offset)),
+        None => Ok(last_complete(log, manifest).map_or(start, |it| start.max(Offset(it.end_offset)))),
+    }
+}
+
+pub(super) fn differing(offset: Offset) -> TierError {
+    TierError::Mismatch(format!(
+        "the tier has other records at offset {offset} than this log, as after a start from an older copy of the disk; see \
+         'A log that does not fit its tier' in the manual"
+    ))
+}
