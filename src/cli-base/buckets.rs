@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 pub use klamm_bucket::PATIENCE;
 use klamm_bucket::{BucketError, MANIFEST_KEY, Patience, Traffic, is_bucket};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
@@ -54,11 +54,14 @@ pub fn reject_misspelled(dir: &Path) -> anyhow::Result<()> {
 
 /// Fails if `dir` has what came from a bucket, and is no log directory yet.
 pub fn reject_download(dir: &Path) -> anyhow::Result<()> {
+    // It may be a partition or a segment of that directory.
+    if let Some(root) = dir.ancestors().take(3).find(|root| root.join(UNFINISHED_RESTORE).is_dir()) {
+        let shown = if root == Path::new("") { Path::new(".") } else { root }.display();
+        bail!(
+            "the restore into {shown} has not finished: run 'klamm restore BUCKET -d {shown} --execute' again"
+        );
+    }
     let shown = dir.display();
-    ensure!(
-        !dir.join(UNFINISHED_RESTORE).is_dir(),
-        "the restore into {shown} has not finished: run 'klamm restore BUCKET -d {shown} --execute' again"
-    );
     ensure!(
         !dir.join(MANIFEST_KEY).is_file() || dir.join(META_PROPERTIES_FILE).exists(),
         "{shown} has the objects of a backup in a bucket, which klamm reads only from a store: upload them to one. \
@@ -92,6 +95,11 @@ pub fn report_failure(output: &mut Output) -> Option<Exit> {
         BucketError::Interrupted => Exit::Interrupted,
         _ => Exit::Failed,
     })
+}
+
+/// Whether `error` is one of this machine, such as a full disk, which no bucket has caused.
+pub fn is_local(error: &anyhow::Error) -> bool {
+    error.chain().filter_map(|it| it.downcast_ref::<std::io::Error>()).any(|it| it.raw_os_error().is_some())
 }
 
 /// A report, with the field `bucket` if one has been used.

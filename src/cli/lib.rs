@@ -217,6 +217,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Err(error) if StdoutClosed::is_in(&error) => Exit::Done.into(),
         // Whatever the command has concluded from files that it could not read, the bucket's failure is the cause.
         outcome => match (outcome, buckets::report_failure(&mut output)) {
+            (Err(error), _) if buckets::is_local(&error) => report_error(&error, &matches, &mut output),
             (_, Some(exit)) => exit.into(),
             (Ok(exit), None) => directory::with_findings(exit).into(),
             (Err(error), None) => report_error(&error, &matches, &mut output),

@@ -111,6 +111,8 @@ pub struct BucketDirectory {
     skips_damage: AtomicBool,
     /// Readers take some errors for an absent file, so the first one is kept for the exit code.
     failure: OnceLock<BucketError>,
+    /// Kept apart, because a salvage continues after it.
+    damage: OnceLock<BucketError>,
     stats: DiskStats,
 }
 
@@ -135,6 +137,7 @@ impl BucketDirectory {
             has_changed: AtomicBool::new(false),
             skips_damage: AtomicBool::new(false),
             failure: OnceLock::new(),
+            damage: OnceLock::new(),
             stats: DiskStats::default(),
         });
         directory.load_root(&directory.head.lock())?;
@@ -159,9 +162,9 @@ impl BucketDirectory {
         &self.path
     }
 
-    /// The first error that a read has met.
+    /// The first error that a read has met; damage only if there was no other.
     pub fn failure(&self) -> Option<&BucketError> {
-        self.failure.get()
+        self.failure.get().or(self.damage.get())
     }
 
     /// From now on, a block that is missing or changed reads as zeros, so that a salvage finds the batches around it.
@@ -175,7 +178,10 @@ impl BucketDirectory {
     }
 
     fn noted<T>(&self, result: Result<T, BucketError>) -> Result<T, BucketError> {
-        result.inspect_err(|error| drop(self.failure.set(error.clone())))
+        result.inspect_err(|error| {
+            let first = if error.is_damage() { &self.damage } else { &self.failure };
+            first.get_or_init(|| error.clone());
+        })
     }
 }
 

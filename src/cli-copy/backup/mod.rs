@@ -116,6 +116,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let patience = if args.follow { Duration::MAX } else { buckets::PATIENCE };
     buckets::set_patience(if timeout.is_given { timeout.time } else { patience }, buckets::PATIENCE);
     buckets::reject_misspelled(&args.backup)?;
+    buckets::reject_download(&args.backup)?;
     if args.release {
         return release::run(&args.backup, output);
     }

@@ -11,9 +11,10 @@ use klamm_cli_base::buckets::{UNFINISHED_RESTORE, WithTraffic, require_local};
 use klamm_cli_base::directory::require_log_directory;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE};
-use klamm_storage::disk::{Access, create_dir_durably};
-use klamm_storage::{Disk, RealDisk};
+use klamm_storage::disk::{Access, DirectoryEntry, create_dir_durably};
+use klamm_storage::{Disk, PartitionDir, RealDisk};
 use klamm_types::{ByteSize, Clock as _, SystemClock, plural};
 use serde_json::json;
 
@@ -40,6 +41,9 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
     }
     let (source, target) = (ReadDisk::new(), RealDisk::new());
     require_log_directory(&args.directory)?;
+    if !dir.join(UNFINISHED_RESTORE).is_dir() {
+        leftovers_in(&*target, dir, &[])?;
+    }
     if klamm_bucket::tier_in(&args.directory)?.is_some_and(|(.., logs)| !logs.is_empty()) && !args.partial {
         bail!(
             "{} has a tier, which is restored only into a cluster: use '-b'. With '--partial', a backup there is downloaded without it",
@@ -52,7 +56,6 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
         require_whole(args, output)?;
     }
     let entries = entries_of(&*source, &args.directory, Path::new(""))?;
-    require_new(&*target, dir, &entries)?;
     let files = entries.iter().filter(|entry| entry.bytes.is_some()).count();
     let bytes: u64 = entries.iter().filter_map(|entry| entry.bytes).sum();
     if args.execute {
@@ -104,24 +107,29 @@ fn cluster_flag(args: &Args) -> Option<&'static str> {
     flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
 }
 
-/// Fails unless `dir` is empty, or has only what an interrupted restore of these `entries` has left.
-fn require_new(disk: &dyn Disk, dir: &Path, entries: &[Entry]) -> anyhow::Result<()> {
-    let found = match disk.list(dir) {
+/// What an interrupted restore has left in `dir`, of these `entries` or of an earlier state of the backup. Fails at anything else.
+fn leftovers_in(disk: &dyn Disk, dir: &Path, entries: &[Entry]) -> anyhow::Result<Vec<DirectoryEntry>> {
+    let mut found = match disk.list(dir) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
         found => found.with_context(|| format!("cannot read {}", dir.display()))?,
     };
-    let mut allowed = HashSet::from([UNFINISHED_RESTORE, LOCK_FILE, "lost+found"].map(Path::new));
-    if found.iter().any(|entry| entry.name == UNFINISHED_RESTORE) {
-        allowed.extend(entries.iter().map(|entry| entry.path.as_path()));
-    }
-    if let Some(other) = found.iter().find(|entry| !allowed.contains(Path::new(&entry.name))) {
+    let is_interrupted = found.iter().any(|entry| entry.name == UNFINISHED_RESTORE);
+    found.retain(|entry| ![UNFINISHED_RESTORE, LOCK_FILE, "lost+found"].contains(&entry.name.as_str()));
+    let paths: HashSet<&Path> = entries.iter().map(|entry| entry.path.as_path()).collect();
+    let is_restored = |entry: &DirectoryEntry| {
+        let path = Path::new(&entry.name);
+        paths.contains(path)
+            || is_backup_file(&entry.name)
+            || (entry.is_dir && PartitionDir::parse(path).is_some())
+    };
+    if let Some(other) = found.iter().find(|entry| !is_interrupted || !is_restored(entry)) {
         bail!(
             "{} is not empty: it has {}; a restore with '-d' needs a new or empty directory",
             dir.display(),
             other.name
         );
     }
-    Ok(())
+    Ok(found)
 }
 
 /// A directory comes before its files.
@@ -151,7 +159,11 @@ fn copy_all(args: &Args, entries: &[Entry], dir: &Path, bar: &ProgressBar) -> an
     let cannot_write = || format!("cannot write to {}", dir.display());
     create_dir_durably(&*disk, dir).with_context(cannot_write)?;
     let _lock = disk.lock(&dir.join(LOCK_FILE))?;
-    require_new(&*disk, dir, entries)?;
+    for leftover in leftovers_in(&*disk, dir, entries)? {
+        let path = dir.join(&leftover.name);
+        if leftover.is_dir { disk.remove_dir(&path) } else { disk.remove_file(&path) }
+            .with_context(cannot_write)?;
+    }
     create_dir_durably(&*disk, &dir.join(UNFINISHED_RESTORE)).with_context(cannot_write)?;
     let clock = SystemClock::new();
     let began = clock.elapsed();
@@ -165,7 +177,7 @@ fn copy_all(args: &Args, entries: &[Entry], dir: &Path, bar: &ProgressBar) -> an
         let (from, to) = (args.directory.join(&entry.path), dir.join(&entry.path));
         match entry.bytes {
             Some(_) => copy_file(&from, &to, entry.modified_ms, &pace),
-            None => disk.remove_dir(&to).and_then(|()| disk.create_dir(&to)),
+            None => disk.create_dir(&to),
         }
         .with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))?;
     }

@@ -154,16 +154,41 @@ fn a_damaged_backup_is_downloaded_only_on_request_and_can_then_be_repaired() {
 }
 
 #[test]
+fn damage_that_a_download_skips_hides_no_other_failure() {
+    let scene = Scene::new();
+    for topic in ["a", "z"] {
+        scene.produce(topic, 0..1);
+    }
+    scene.back_up().succeeded();
+    let key = &scene.keys_with("/a-0.", ".json")[0];
+    scene.bucket.store.lock().objects.remove(key);
+    let dir = tempfile::tempdir().unwrap();
+    let restore = |dir: &std::path::Path| {
+        scene.run(&format!("restore s3://b/p -d {} --execute --partial", dir.display()))
+    };
+    std::fs::create_dir(dir.path().join("unfinished-restore")).unwrap();
+    // The lock cannot be created.
+    std::fs::create_dir(dir.path().join(".lock")).unwrap();
+    assert!(restore(dir.path()).failed(1).contains(".lock"));
+    scene.bucket.fail(|request| request.key.contains("/z-0.").then_some(Fault::Status(403, "AccessDenied")));
+    assert!(!restore(&dir.path().with_extension("new")).failed(1).contains("restored"));
+}
+
+#[test]
 fn an_unfinished_download_is_neither_served_nor_read() {
     let scene = Scene::backed_up();
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("unfinished-restore")).unwrap();
     std::fs::create_dir(dir.path().join("t-0")).unwrap();
     std::fs::write(dir.path().join("t-0/00000000000000000007.log"), "a part").unwrap();
+    // The backup no longer has these.
+    std::fs::create_dir(dir.path().join("deleted-0")).unwrap();
+    std::fs::write(dir.path().join("backup-run-0000000077.json"), "{").unwrap();
     let dir = dir.path().display();
-    for line in ["serve -d", "produce t -d", "count t -d", "verify"] {
+    for line in ["serve -d", "produce t -d", "count t -d", "verify", "backup --status", "backup --release"] {
         assert!(scene.run(&format!("{line} {dir}")).failed(1).contains("has not finished"), "{line}");
     }
+    assert!(scene.run(&format!("verify {dir}/t-0")).failed(1).contains("has not finished"));
     let restore = format!("restore s3://b/p -d {dir} --execute");
     std::fs::write(format!("{dir}/notes.txt"), "").unwrap();
     assert!(scene.run(&restore).failed(1).contains("it has notes.txt"));
