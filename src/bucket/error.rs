@@ -15,7 +15,8 @@ pub enum BucketError {
     #[error("{0}")]
     Rejected(String),
     #[error(
-        "the object {object} {what}; put it back from the bucket's earlier versions, or download the rest with 'klamm restore BUCKET -d DIR --partial'"
+        "the object {object} {what}; put it back from the bucket's earlier versions, or {}",
+        salvage_of(object)
     )]
     Damaged { object: String, what: String },
     #[error("another backup has begun to write there, so this one stops; run only one for a prefix")]
@@ -26,6 +27,14 @@ pub enum BucketError {
         "{0} is in a bucket, which only 'klamm backup' writes to; 'klamm restore {0} -d DIR --execute' makes a local copy"
     )]
     ReadOnly(String),
+}
+
+fn salvage_of(object: &str) -> &'static str {
+    if object.contains("/tiered/") {
+        "read the rest with 'klamm consume --skip-damaged -d BUCKET'"
+    } else {
+        "download the rest with 'klamm restore BUCKET -d DIR --partial'"
+    }
 }
 
 impl BucketError {

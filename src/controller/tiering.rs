@@ -43,7 +43,7 @@ pub(super) fn check_settings(
     } else {
         return Ok(());
     };
-    Err(reject(format!("Topic {name} cannot have {REMOTE_STORAGE_ENABLE}=true: {why}.")))
+    Err(reject(format!("{REMOTE_STORAGE_ENABLE}=true is not possible: {why}.")))
 }
 
 /// Rejects a request that could remove records from the end of a log, where uploads would be.

@@ -34,7 +34,9 @@ pub(super) fn check_seams(dir: &Path) -> anyhow::Result<Vec<Finding>> {
             tier.manifest(&key).map_err(|error| anyhow::anyhow!("{}: {error}", tier.url().display()))?;
         let end =
             manifest.as_ref().map_or(only_remote.start, |it| Offset(it.end_offset).max(only_remote.start));
-        let what = match manifest.map(|it| difference(&log, &it)).transpose()?.flatten() {
+        let topic = directory.image().and_then(|image| image.topic(partition.topic.as_str()));
+        let is_only_replica = topic.is_some_and(|it| it.partitions.values().all(|it| it.replicas.len() == 1));
+        let what = match manifest.map(|it| difference(&log, &it, is_only_replica)).transpose()?.flatten() {
             _ if end < only_remote.end => {
                 format!(
                     "offsets {end} to {} are neither here nor in {}",
@@ -42,7 +44,9 @@ pub(super) fn check_seams(dir: &Path) -> anyhow::Result<Vec<Finding>> {
                     tier.url().display()
                 )
             }
-            Some(offset) => format!("{} has other records from offset {offset} on", tier.url().display()),
+            Some(offset) => {
+                format!("{} has other records at offset {offset} than this log", tier.url().display())
+            }
             None => continue,
         };
         let remedy = Remedy::Manual("see 'A log that does not fit its tier' in the manual");
@@ -51,8 +55,22 @@ pub(super) fn check_seams(dir: &Path) -> anyhow::Result<Vec<Finding>> {
     Ok(findings)
 }
 
-/// A follower may be behind the tier.
-fn difference(log: &LogReader, manifest: &TierManifest) -> anyhow::Result<Option<Offset>> {
-    let start = log.remote_offsets()?.start;
-    Ok(manifest.first_other_epoch(&log.leader_epochs()?, start..log.log_end_offset()?))
+/// The first offset at which they are known to differ. A log may be behind the tier, unless it `is_only_replica`.
+fn difference(
+    log: &LogReader,
+    manifest: &TierManifest,
+    is_only_replica: bool,
+) -> anyhow::Result<Option<Offset>> {
+    let (start, end) = (log.remote_offsets()?.start, log.log_end_offset()?);
+    if let Some(offset) = manifest.first_other_epoch(&log.leader_epochs()?, start..end) {
+        return Ok(Some(offset));
+    }
+    // A node that starts from an older image of its disk uses the same leader epochs again.
+    if let Some(last) = manifest.segments[..manifest.slot_of(end)].last() {
+        let offset = Offset(last.end_offset - 1);
+        if last.last_crc.zip(log.crc_at(offset)?).is_some_and(|(remote, local)| remote != local) {
+            return Ok(Some(offset));
+        }
+    }
+    Ok((is_only_replica && end.0 < manifest.end_offset).then_some(end))
 }

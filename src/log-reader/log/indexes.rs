@@ -121,6 +121,14 @@ impl LogReader {
         }
     }
 
+    /// The checksum of the batch that has `offset`, if the log has it and no compaction can have changed it.
+    pub fn crc_at(&self, offset: Offset) -> Result<Option<u32>, StorageError> {
+        let is_compacted = self.compaction_state()?.is_none_or(|it| it.cleaner_point > Some(offset));
+        let segment = self.segments()?.into_iter().rfind(|it| it.base <= offset && !is_compacted);
+        let batch = segment.map(|it| self.header_at(&it, offset)).transpose()?.flatten();
+        Ok(batch.and_then(|batch| Some(batch.header?.crc)))
+    }
+
     /// The last indexed position in `file` of a complete batch that ends at or before `offset`, or 0.
     pub(super) fn position_at_or_before(
         &self,

@@ -44,6 +44,12 @@ pub enum StartError {
         /// In the configuration.
         requested: String,
     },
+    /// A misspelled address would divide the records between two tiers.
+    #[error(
+        "the directory has tiered topics in {found}, but {requested} is configured (--tier, klamm.tier.url). If that has \
+        all objects of the old address, delete {}", path.display()
+    )]
+    Tier { found: String, requested: String, path: std::path::PathBuf },
     /// A new directory is to join a cluster, and no id is available.
     #[error(
         "the directory is new, and no controller of controller.quorum.bootstrap.servers has a cluster id: give the id \

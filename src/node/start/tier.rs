@@ -19,18 +19,18 @@ pub(super) fn note(
     let directory = directories.at(&config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
     let disk = &*directory.context().disk;
     let noted = read_tier_url(disk, directory.path())?;
+    let path = directory.path().join(TIER_FILE);
     let topic = image.tiered_topics().next();
     match (&config.tier.url, &noted, topic) {
         (None, _, Some(topic)) if !config.is_command() => warn!(
             "topic {topic} is tiered, but the broker has no --tier ({TIER_URL}): it uploads and deletes nothing of such topics"
         ),
-        (Some(url), Some(noted), Some(_)) if url != noted => {
-            warn!("the tier was {noted}, and is {url} now: its objects must have been copied there");
+        (Some(url), Some(noted), Some(_)) if url.trim_end_matches('/') != noted.trim_end_matches('/') => {
+            return Err(StartError::Tier { found: noted.clone(), requested: url.clone(), path });
         }
         _ => {}
     }
     if let Some(url) = config.tier.url.as_ref().filter(|url| noted.as_ref() != Some(url)) {
-        let path = directory.path().join(TIER_FILE);
         replace_file(disk, &path, format!("{url}\n").as_bytes()).map_err(StorageError::io("write", &path))?;
     }
     Ok(config.tier.url.clone().or(noted.filter(|_| topic.is_some())))

@@ -57,7 +57,11 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
             controller.clone(),
             metadata_dir,
         ),
-        remote: RemoteLogs::new(options.tier_url.as_deref(), Arc::clone(clock)),
+        remote: RemoteLogs::new(
+            options.tier_url.as_deref(),
+            config.tier.url.is_none() && !config.is_command(),
+            Arc::clone(clock),
+        ),
         command_start: config.is_command().then(|| logs_at_start(&partitions)),
         partitions,
         directories: Arc::clone(directories),

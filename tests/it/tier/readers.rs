@@ -66,6 +66,10 @@ fn verify_finds_every_missing_object() {
     for key in scene.bucket.keys().into_iter().filter(|key| key.contains("/0000")) {
         let object = scene.bucket.store.lock().objects.remove(&key).unwrap();
         assert!(scene.offline("verify s3://b/p").failed(3).contains(&key), "{key}");
+        if key.ends_with(".log") {
+            let rest = scene.offline("consume t --skip-damaged -d s3://b/p");
+            assert!(rest.code == Some(3) && rest.out.lines().count() > 100, "{rest:?}");
+        }
         assert_ne!(scene.offline("count t --grep 0 -d DIR").code, Some(0), "{key}");
         scene.bucket.store.lock().objects.insert(key, object);
     }

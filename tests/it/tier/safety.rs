@@ -55,6 +55,7 @@ fn a_command_and_a_broker_without_the_flag_read_the_tier_and_delete_nothing() {
         "--set log.retention.check.interval.ms=10 --set log.initial.task.delay.ms=0",
     );
     scene.server.wait_for_log("has no --tier");
+    assert_eq!(scene.user().partition("t")["tier"]["error"], "the leader runs without --tier");
     scene.run("topics create plain --config retention.ms=1").succeeded();
     scene.user().produce("plain", 0..1);
     eventually_blocking("retention has run", || scene.user().partition("plain")["start_offset"] == 1);
@@ -75,6 +76,11 @@ fn a_start_from_an_older_copy_of_the_disk_neither_overwrites_nor_deletes() {
     fs::remove_dir_all(scene.dir()).unwrap();
     fs::rename(image, scene.dir()).unwrap();
     let objects = scene.bucket.store.lock().objects.clone();
+    let verify = |scene: &Scene, what: &str| {
+        let verified = scene.offline("verify DIR");
+        assert!(verified.code == Some(3) && verified.out.contains(what), "{verified:?}");
+    };
+    verify(&scene, "has other records at offset 200");
     // It passes the end of the tier unnoticed, in the same leader epoch.
     scene.bucket.fail(|_| Some(Fault::Status(403, "AccessDenied")));
     scene.start();
@@ -83,6 +89,7 @@ fn a_start_from_an_older_copy_of_the_disk_neither_overwrites_nor_deletes() {
     scene.server.wait_for_log("the tier has other records");
     assert_eq!(scene.run("consume t -e").succeeded(), lines(0..200) + &lines(1_000..1_100));
     scene.server.stop_with(Signal::SIGTERM).succeeded();
+    verify(&scene, "has other records at offset 249");
     let is_segment = |key: &&String| key.contains("/t-0.");
     assert!(scene.bucket.keys().iter().filter(is_segment).eq(objects.keys().filter(is_segment)));
     assert_eq!(scene.offline("consume t -e -d s3://b/p").succeeded(), lines(0..250));
@@ -98,6 +105,16 @@ fn another_cluster_and_a_store_without_conditions_get_no_writes() {
     let third = serve(&scene.bucket, &scene.home.path().join("third"), "--tier s3://b/q");
     third.wait_for_log("ignores conditional writes");
     assert_eq!(scene.bucket.keys(), keys);
+}
+
+#[test]
+fn a_misspelled_address_does_not_divide_the_records() {
+    let mut scene = Scene::filled("");
+    scene.server.stop_with(Signal::SIGTERM).succeeded();
+    let refused = scene.offline("serve -d DIR --listen 127.0.0.1:0 --tier s3://b/pp");
+    assert!(refused.failed(1).contains("has tiered topics in s3://b/p, but s3://b/pp"), "{refused:?}");
+    scene.server = serve(&scene.bucket, &scene.dir(), "--tier s3://b/p/");
+    assert_eq!(scene.run("consume t -e").succeeded(), lines(0..200));
 }
 
 #[test]

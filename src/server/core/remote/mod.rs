@@ -63,6 +63,8 @@ pub(crate) struct Known {
 pub(crate) struct RemoteLogs {
     /// Otherwise why there is none.
     tier: Result<Arc<Tier>, BucketError>,
+    /// The broker has no `--tier`, and knows the address only from its directory, if at all.
+    is_read_only: bool,
     clock: Arc<dyn Clock>,
     known: Mutex<HashMap<PartitionKey, Known>>,
     chunks: Mutex<reads::Chunks>,
@@ -81,10 +83,11 @@ pub(crate) fn key_of(partition: &Partition) -> PartitionKey {
 }
 
 impl RemoteLogs {
-    pub(crate) fn new(url: Option<&str>, clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(crate) fn new(url: Option<&str>, is_read_only: bool, clock: Arc<dyn Clock>) -> Arc<Self> {
         let none = || BucketError::Invalid("the broker has no tier; start it with --tier".to_owned());
         Arc::new(Self {
             tier: url.ok_or_else(none).and_then(|url| Tier::open(Path::new(url), Some(PATIENCE))),
+            is_read_only,
             clock,
             known: Mutex::default(),
             chunks: Mutex::default(),
@@ -131,7 +134,9 @@ impl RemoteLogs {
         Some(TierStatus {
             remote_bytes: known.manifest.map(|it| it.bytes().cast_signed()),
             upload_lag_bytes: partition.peek_log(sealed).unwrap_or(0).cast_signed(),
-            error: known.error,
+            error: known
+                .error
+                .or_else(|| self.is_read_only.then(|| "the leader runs without --tier".to_owned())),
         })
     }
 

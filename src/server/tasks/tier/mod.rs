@@ -156,7 +156,13 @@ impl Schedule {
             it.check_online().is_ok() && (it.config().tier.tiering == Tiering::On || it.awaits_tier())
         });
         let partitions: HashMap<_, _> = partitions.into_iter().map(|it| (key_of(&it), it)).collect();
+        let planned = self.plans.len();
         self.plans.retain(|key, plan| plan.progress.is_none() || partitions.contains_key(key));
+        if self.plans.len() < planned {
+            // A log that is no longer tiered starts at its first segment, and readers of the directory must know.
+            let core = Arc::clone(core);
+            tokio::task::spawn_blocking(move || core.store_log_starts());
+        }
         core.remote.retain(|key| partitions.contains_key(key));
         let mut due = Vec::new();
         for (key, partition) in partitions {
