@@ -659,9 +659,7 @@ log.retention.check.interval.ms=300000
             let error = file(&[(name, value)]).unwrap_err();
             assert!(error.contains("does not support"), "{name}: {error}");
         }
-        assert!(
-            file(&[("remote.log.storage.system.enable", "true")]).unwrap_err().contains("needs a bucket")
-        );
+        assert!(file(&[("remote.log.storage.system.enable", "true")]).unwrap_err().contains("--tier"));
         assert!(file(&[("ssl.client.auth", "none"), ("sasl.enabled.mechanisms", "GSSAPI")]).is_ok());
         assert!(file(&[("controller.quorum.voters", "1@localhost:9093"), ("node.id", "1")]).is_ok());
     }

@@ -70,6 +70,7 @@ const REPLACEMENTS: &[(&str, &str)] = &[
     ("create.topic.policy.class.name", "ACLs for the operation Create"),
     ("client.quota.callback.class", "quotas ('klamm quotas set')"),
     ("principal.builder.class", "ssl.principal.mapping.rules"),
+    ("remote.log.storage.system.enable", "klamm.tier.url (--tier s3://BUCKET/PREFIX)"),
     (
         "sasl.oauthbearer.jwt.validator.class",
         "sasl.oauthbearer.jwks.endpoint.url and the sasl.oauthbearer.expected.* keys",

@@ -44,10 +44,11 @@ impl TierConfig {
     pub(super) fn resolve(layers: &BrokerLayers) -> Result<Self, ConfigError> {
         let url = layers.text(TIER_URL)?;
         if url.is_none() && layers.boolean(SYSTEM_ENABLE)? {
-            return Err(ConfigError::Conflict(format!(
-                "{SYSTEM_ENABLE}=true needs a bucket: klamm runs no plugins for tiered storage, and takes {TIER_URL} \
-                 (--tier s3://BUCKET/PREFIX) instead"
-            )));
+            return Err(ConfigError::Unsupported {
+                name: SYSTEM_ENABLE.to_owned(),
+                value: "true".to_owned(),
+                part: "plugins for tiered storage".to_owned(),
+            });
         }
         Ok(Self {
             url,
