@@ -144,6 +144,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 
 /// Begins again if the bucket changes while it is being opened, as when the last request of a killed backup arrives late.
 async fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> anyhow::Result<Exit> {
+    // Objects of a few MiB would fragment the heap to twice its content.
+    klamm_storage::disk::return_allocations_from(1);
     let mut attempts = 0;
     loop {
         let bucket = klamm_bucket::open_for_writing(&args.backup)?;

@@ -487,14 +487,19 @@ pub fn raise_open_files_limit() -> Option<u64> {
 /// Makes glibc return large allocations to the system when they are freed. By default its mmap threshold adapts: after
 /// one request of 30 MB, the memory of every later one of that size stays resident.
 pub fn return_large_allocations() {
+    return_allocations_from(4);
+}
+
+/// Like [`return_large_allocations`], for those of so many MiB or more.
+#[cfg_attr(not(target_env = "gnu"), allow(unused_variables))]
+pub fn return_allocations_from(mebibytes: u8) {
     #[cfg(target_env = "gnu")]
     {
-        const FROM_BYTES: libc::c_int = 4 << 20;
         // SAFETY: `mallopt` takes two integers and only tunes the allocator, which does its own locking. A failure is
         // harmless.
         unsafe {
-            libc::mallopt(libc::M_MMAP_THRESHOLD, FROM_BYTES);
-            libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * FROM_BYTES);
+            libc::mallopt(libc::M_MMAP_THRESHOLD, libc::c_int::from(mebibytes) << 20);
+            libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
         }
     }
 }
