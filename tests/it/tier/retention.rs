@@ -1,5 +1,7 @@
 //! How records leave the tier.
 
+use nix::sys::signal::Signal;
+
 use super::{Scene, TIERED, garbage_of, lines, manifest_of};
 use crate::support::eventually_blocking;
 
@@ -49,6 +51,39 @@ fn retention_by_time_and_trims_empty_the_tier() {
 }
 
 #[test]
+fn kafka_16511_the_segments_of_earlier_leader_epochs_leave_the_tier() {
+    let mut scene = Scene::filled(NO_DELAY);
+    for first in [200, 250] {
+        scene.restart(Signal::SIGKILL);
+        scene.user().produce("t", first..first + 50);
+        scene.user().await_all_remote();
+    }
+    scene.run("offsets trim t:0=290 --execute").succeeded();
+    scene.restart(Signal::SIGKILL);
+    scene.await_collected(290);
+    let manifest = manifest_of(&scene.bucket, "t-0").unwrap();
+    assert!(manifest["segments"][0]["base_offset"].as_u64() >= Some(250), "{manifest}");
+    assert_eq!(scene.run("consume t -e").succeeded(), lines(290..300));
+}
+
+#[test]
+fn kafka_20979_a_wrong_time_index_expires_nothing() {
+    let mut scene = Scene::with(NO_DELAY);
+    scene.run("topics create t --config internal.segment.bytes=4096").succeeded();
+    scene.user().produce("t", 0..100);
+    scene.server.stop_with(Signal::SIGTERM).succeeded();
+    let entry_of_1970 = [&1_i64.to_be_bytes()[..], &[0; 4]].concat();
+    std::fs::write(scene.dir().join("t-0/00000000000000000000.timeindex"), entry_of_1970).unwrap();
+    scene.start();
+    scene.run(&format!("configs set topic:t {}", TIERED.replace("--config", ""))).succeeded();
+    scene.user().await_all_remote();
+    // Retention is applied before each upload.
+    scene.user().produce("t", 100..110);
+    scene.user().await_all_remote();
+    assert_eq!(scene.run("consume t -e").succeeded(), lines(0..110));
+}
+
+#[test]
 fn expired_objects_stay_for_their_readers() {
     let scene = Scene::filled("");
     let keys = scene.bucket.keys();
@@ -90,6 +125,7 @@ fn turning_tiering_off_gives_up_the_remote_records_and_it_can_be_turned_on_again
         .succeeded();
     scene.user().produce("t", 200..220);
     assert_eq!(scene.run("consume t -e").succeeded(), lines(200..220));
+    eventually_blocking("its files say so", || scene.offline("consume t -e -d DIR").code == Some(0));
     scene.await_collected(200);
     scene.run("configs set topic:t remote.storage.enable=true").succeeded();
     scene.user().await_all_remote();

@@ -50,6 +50,16 @@ fn redpanda_7819_aborted_records_stay_hidden_when_only_their_marker_is_local() {
     assert_eq!(scene.offline("consume t -e -d s3://b/p").succeeded(), lines(0..200));
 }
 
+#[test]
+fn kafka_16780_a_committed_read_needs_no_later_segment() {
+    let mut scene = Scene::filled("");
+    scene.server.stop_with(Signal::SIGTERM).succeeded();
+    let is_first = |key: &str| !key.contains("/0000") || key.contains("/00000000000000000000.");
+    scene.bucket.store.lock().objects.retain(|key, _| is_first(key));
+    scene.start();
+    assert_eq!(scene.run("consume t -c 1").succeeded(), lines(0..1));
+}
+
 #[tokio::test]
 async fn lookups_cover_both_tiers() {
     let scene = Scene::with("");
