@@ -201,12 +201,12 @@ class KlammBroker:
     name = "klamm"
     seconds_max = 20
 
-    def __init__(self, directory: str | Path, *args: Any, port: int = 0) -> None:
+    def __init__(self, directory: str | Path, *args: Any, port: int = 0, env: dict[str, str] | None = None) -> None:
         self.directory = Path(directory)
         with open(f"{directory}.out", "ab") as log:
             self.process = subprocess.Popen(
                 [klamm(), "serve", "-d", self.directory, "--listen", f"127.0.0.1:{port}", *args],
-                stdout=subprocess.PIPE, stderr=log, start_new_session=True, text=True)
+                stdout=subprocess.PIPE, stderr=log, start_new_session=True, text=True, env=env)
         line = read_line(self.process, self.seconds_max)
         if not line.startswith("ready "):
             self.kill()
@@ -235,14 +235,14 @@ class KlammBroker:
 
 
 class KafkaBroker:
-    """Apache Kafka on a directory: its logs are in DIR/1. `java` has options of the virtual machine."""
+    """Apache Kafka on a directory: its logs are in DIR/1. `java` has options of the virtual machine, `plugins` a class path."""
 
     name = "kafka"
 
-    def __init__(self, directory: str | Path, *args: Any, port: int = 0, java: str = "") -> None:
+    def __init__(self, directory: str | Path, *args: Any, port: int = 0, java: str = "", plugins: str = "") -> None:
         self.directory = Path(directory)
         self.log_dir = self.directory / "1"
-        env = {"KAFKA_HEAP": "-Xmx512m -Xms256m", "KAFKA_WAIT": "90", **os.environ}
+        env = {"KAFKA_HEAP": "-Xmx512m -Xms256m", "KAFKA_WAIT": "90", "KAFKA_PLUGINS": plugins, **os.environ}
         if java:
             env["JDK_JAVA_OPTIONS"] = java
         done = subprocess.run([KAFKA, "start", self.directory, "--port", str(port or free_ports(2)), *args],

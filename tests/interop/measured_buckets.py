@@ -1,7 +1,9 @@
 """What `measure --only buckets` measures on SeaweedFS, behind a proxy that delays each request: reading and backing up beside
-rclone, the requests of a look at a topic's end, and memory."""
+rclone, the requests of a look at a topic's end, and memory; and a broker with a tier."""
 
 import contextlib
+import json
+import re
 import shutil
 import statistics
 import subprocess
@@ -10,14 +12,18 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness import HERE, World, klamm, klamm_out
+from harness import HERE, KlammBroker, World, klamm, klamm_out, wait_until
 from measured_copies import fill, shell
+from nodes import command
 from stores import BUCKET, Proxy, SeaweedFs, installed
 
 DELAY_SECONDS = 0.03
 LINES = 1_500_000
 MANY_PARTITIONS = 1000
 KEYS = 1000
+SEGMENTS = ["--config", f"segment.bytes={16 << 20}"]
+TIERED = [*SEGMENTS, "--config", "remote.storage.enable=true"]
+SMALL_DISK_MIB = 200
 
 
 class Bench:
@@ -110,9 +116,9 @@ def requests(bench: Bench) -> Iterator[str]:
         klamm_out("produce", topic, "-K", ":", "-b", bench.source.bootstrap, given="".join(f"{key}:value\n" for key in range(KEYS)))
         bench.shell(bench.backup(topic))
         cells = []
-        for command in (f"tail {topic} -n 10 -e", f"get {topic} {KEYS // 2}"):
+        for words in (f"tail {topic} -n 10 -e", f"get {topic} {KEYS // 2}"):
             before = bench.proxy.requests
-            seconds, _ = bench.shell(f"klamm {command} -d {bench.store.url(topic)}")
+            seconds, _ = bench.shell(f"klamm {words} -d {bench.store.url(topic)}")
             cells.append(f"{bench.proxy.requests - before} requests, {seconds:.2f} s")
         yield f"| {LINES * times + KEYS:,} records, {bench.megabytes * times:,.0f} MB | {' | '.join(cells)} |"
         bench.purge(topic)
@@ -135,11 +141,70 @@ def memory(bench: Bench) -> Iterator[str]:
         bench.purge("many")
 
 
+def with_tier(bench: Bench, directory: Path) -> KlammBroker:
+    broker = KlammBroker(directory, "--tier", bench.store.url(directory.name), "--set", "remote.log.manager.task.interval.ms=1000",
+                         env=bench.machine.env)
+    bench.world.running.append(broker)
+    return broker
+
+
+def await_uploads(bootstrap: str, topic: str, local_bytes_max: float) -> None:
+    def is_done() -> bool:
+        (partition,) = json.loads(klamm_out("topics", "describe", topic, "--json", "-b", bootstrap))["partitions"]
+        return bool(partition["tier"]["upload_lag_bytes"] == 0 and partition["size_bytes"] <= local_bytes_max)
+
+    wait_until(f"{topic} is uploaded", is_done, 600)
+
+
+def tier_turn(bench: Bench, broker: KlammBroker, number: int) -> dict[str, float]:
+    at, found = f"-b {broker.bootstrap}", {}
+    kinds = [("plain", SEGMENTS), ("tiered", TIERED)]
+    for kind, flags in kinds[::-1] if number % 2 else kinds:
+        klamm_out("topics", "create", f"{kind}{number}", *flags, "-b", broker.bootstrap)
+        found[f"produce {kind}"] = bench.shell(f"kcat -P {at} -t {kind}{number} -l lines")[0]
+        if kind == "tiered":
+            await_uploads(broker.bootstrap, f"tiered{number}", float("inf"))
+        found[f"fetch {kind}"] = bench.shell(f"klamm consume {kind}{number} -e {at} > /dev/null")[0]
+    klamm_out("configs", "set", f"topic:tiered{number}", "local.retention.ms=1", "-b", broker.bootstrap)
+    await_uploads(broker.bootstrap, f"tiered{number}", 0)
+    found["remote tiered"] = bench.shell(f"klamm consume tiered{number} -e {at} > /dev/null")[0]
+    found["remote plain"] = bench.shell(f"rclone cat store:{BUCKET}/tier/tiered --include '/tiered{number}-*/*.log' > /dev/null")[0]
+    klamm_out("topics", "delete", f"plain{number}", "--execute", "-b", broker.bootstrap)
+    return found
+
+
+def tier(bench: Bench) -> Iterator[str]:
+    broker = with_tier(bench, bench.folder / "tier")
+    turns = [tier_turn(bench, broker, number) for number in range(bench.runs + 1)][1:]
+    yield f"\n| {bench.megabytes:.0f} MB | With a tier | Without one; `rclone cat` | Ratio |\n|---|---|---|---|"
+    for name in ("produce", "fetch", "remote"):
+        ours, theirs = (statistics.median(found[f"{name} {kind}"] for found in turns) for kind in ("tiered", "plain"))
+        yield f"| {name} | {ours:.2f} s | {theirs:.2f} s | {theirs / ours:.2f} |"
+
+
+def disk(bench: Bench) -> Iterator[str]:
+    """Needs the right to mount."""
+    place = bench.folder / "disk"
+    place.mkdir()
+    command("mount", "-t", "tmpfs", "-o", f"size={SMALL_DISK_MIB}m", "klamm-tier", place)
+    try:
+        broker = with_tier(bench, place / "small")
+        klamm_out("topics", "create", "large", *TIERED, "--config", "local.retention.bytes=1", "-b", broker.bootstrap)
+        yield f"\n| On a disk of {SMALL_DISK_MIB} MiB | Producing | Reading all | The broker's peak |\n|---|---|---|---|"
+        for before, times in ((0, 1), (1, 9)):
+            writing = bench.shell(f"for _ in $(seq {times - before}); do cat lines; done | kcat -P -b {broker.bootstrap} -t large -X enable.idempotence=true")[0]
+            reading = bench.shell(f"test $(klamm consume large -e -b {broker.bootstrap} | wc -l) = {LINES * times}")[0]
+            peak = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{broker.pid()}/status").read_text())[0]
+            yield f"| {bench.megabytes * times:,.0f} MB | {writing:.1f} s | {reading:.1f} s | {int(peak) / 1024:.0f} MiB |"
+    finally:
+        command("umount", "-l", place)
+
+
 def rows(world: World, runs: int, only: list[str]) -> Iterator[str]:
     """The tables that `only` names, or all, as lines."""
     bench = Bench(world, runs)
     yield f"Each request is delayed by {DELAY_SECONDS * 1000:.0f} ms. A ratio is rclone's time divided by klamm's."
     with contextlib.closing(bench.proxy):
-        for table in (speed, requests, memory):
+        for table in (speed, requests, memory, tier, disk):
             if not only or table.__name__ in only:
                 yield from table(bench)

@@ -139,7 +139,7 @@ class Node:
             self.process = subprocess.Popen(
                 [*cluster.network.inside(self.number), klamm(), "serve", "-d", self.directory, "--node", str(self.number), "--listen",
                  cluster.network.listener(self.number), "--quorum", cluster.quorum, *settings],
-                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, start_new_session=True, text=True)
+                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, start_new_session=True, text=True, env=cluster.env)
         self.ready = threading.Event()
         threading.Thread(target=self.await_ready, args=(self.process, self.ready), daemon=True).start()
 
@@ -218,6 +218,9 @@ class Node:
 
 class Cluster:
     """Voters 1 to `voters`, and brokers that only follow the quorum up to `count`."""
+
+    env: dict[str, str] | None = None
+    topic_flags: tuple[str, ...] = ()
 
     def __init__(self, folder, count=3, voters=3, settings=(), disk_mib=None, is_apart=True):
         self.folder = Path(folder)

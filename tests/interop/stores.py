@@ -73,11 +73,14 @@ class Store:
     def __init__(self, folder: Path) -> None:
         self.folder, self.port = folder, free_ports(8)
         self.numbers = itertools.count()
+        (folder / "data").mkdir(parents=True)
+        self.start()
+
+    def start(self) -> None:
         self.has_bucket = False
-        server = Machine(folder, {"AZURITE_ACCOUNTS": f"{ACCOUNT}:{SECRET}"})
-        (folder / "data").mkdir()
-        with open(folder / "out", "wb") as log:
-            self.process = subprocess.Popen([str(word) for word in self.command()], cwd=folder, env=server.env,
+        server = Machine(self.folder, {"AZURITE_ACCOUNTS": f"{ACCOUNT}:{SECRET}"})
+        with open(self.folder / "out", "ab") as log:
+            self.process = subprocess.Popen([str(word) for word in self.command()], cwd=self.folder, env=server.env,
                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def command(self) -> Sequence[object]:

@@ -460,7 +460,7 @@ def mixed_cluster(folder, count, settings, **options):
     return cluster
 
 
-def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster, make_storm=Storm):
+def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster, make_storm=Storm, more_findings=lambda _: []):
     """A whole run: a cluster, its clients, faults, and the judgement."""
     seed = int(os.environ.get("SEED", time.time_ns() % 1_000_000))
     print(f"        seed {seed}", flush=True)
@@ -473,8 +473,9 @@ def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster,
             if why:
                 print(f"SKIPPED  {missing}: this machine cannot make them: {why}", flush=True)
         cluster.start()
-        cluster.must("topics", "create", TOPIC, "-p", partitions, "-r", 3, "--config", "min.insync.replicas=2", "--config", "segment.bytes=1048576")
-        cluster.must("topics", "create", TRANSACTED, "-p", TRANSACTED_PARTITIONS, "-r", 3)
+        cluster.must("topics", "create", TOPIC, "-p", partitions, "-r", 3, "--config", "min.insync.replicas=2", *cluster.topic_flags,
+                     "--config", "segment.bytes=1048576")
+        cluster.must("topics", "create", TRANSACTED, "-p", TRANSACTED_PARTITIONS, "-r", 3, *cluster.topic_flags)
         clients = Clients(cluster, partitions)
         clients.start_all()
         wait_until("acknowledged records", lambda: clients.acknowledged() > 100, PATIENCE)
@@ -486,7 +487,7 @@ def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster,
         storm.say("all nodes are back, and all replicas in sync")
         mover.end()
         storm.say("the last partition has moved")
-        wrong = storm.wrong + conclude(cluster, clients, storm, mover)
+        wrong = storm.wrong + conclude(cluster, clients, storm, mover) + more_findings(cluster)
         if wrong:
             raise findings(wrong, seed)
     finally:
@@ -589,7 +590,7 @@ def replicas(cluster):
         if code != 0:
             found.append(f"node {node.number} ended with {code} after SIGTERM: {tail(node.out, 2_000)}")
     for node in cluster.nodes.values():
-        code, out, err = run_klamm("verify", node.directory, seconds=PATIENCE)
+        code, out, err = run_klamm("verify", node.directory, seconds=PATIENCE, env=cluster.env)
         if code != 0:
             found.append(f"verify of node {node.number}: exit {code}: {(out + err).decode(errors='replace')}")
     found += cluster.faults()
