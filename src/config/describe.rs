@@ -47,6 +47,8 @@ const SHOWN_ONLY_IF_SET: &[&str] = &[
     "follower.replication.throttled.rate",
     super::DELAY_ENABLE,
     "klamm.metrics.listener",
+    "klamm.tier.delete.delay.ms",
+    "klamm.tier.url",
     "leader.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
     "super.users",

@@ -11,7 +11,12 @@ use klamm_config::{Effect, Fallback, Importance, Scope, Update};
 const OF_AUTHORIZER: &[&str] = &["allow.everyone.if.no.acl.found", "super.users"];
 
 /// klamm's own, and one of Confluent's brokers.
-const OWN: &[&str] = &["klamm.metrics.listener", "confluent.schema.registry.url"];
+const OWN: &[&str] = &[
+    "klamm.metrics.listener",
+    "klamm.tier.delete.delay.ms",
+    "klamm.tier.url",
+    "confluent.schema.registry.url",
+];
 
 /// Two of Confluent's brokers, and klamm's own.
 const OF_TOPICS: &[&str] =

@@ -37,12 +37,13 @@ const COMBINED: [(&str, &str); 15] = [
 ];
 
 /// These are valid, or count, only together with other keys. Each has a test of its own.
-const WITH_OTHERS: [&str; 6] = [
+const WITH_OTHERS: [&str; 7] = [
     "broker.id",
     "compression.gzip.level",
     "compression.zstd.level",
     "node.id",
     "process.roles",
+    "remote.log.storage.system.enable",
     "security.inter.broker.protocol",
 ];
 
