@@ -127,7 +127,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.name.is_some() && !is_one_topic {
         return Err(usage("'--as' renames one topic: give exactly one TOPIC, without '*'"));
     }
-    let outcome = match args.connection.dir.as_ref().filter(|_| klamm_bucket::is_bucket(&args.directory)) {
+    let is_bucket = klamm_bucket::is_bucket(&args.directory);
+    if is_bucket {
+        // Cached blocks would fragment the heap.
+        klamm_storage::disk::return_allocations_from(1);
+    }
+    let outcome = match args.connection.dir.as_ref().filter(|_| is_bucket) {
         Some(dir) => download::run(args, dir, output),
         None => block_on(WORKER_THREADS, restore(args, output)),
     };
