@@ -239,7 +239,7 @@ impl Directory {
             && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_LOG).is_none())
             // A backup has the transactions of its source, without their coordinator.
             && !exists(&self.path().join(MARKER_FILE))
- && self.bucket_tier.is_none();
+            && self.bucket_tier.is_none();
         // A salvage continues after an open transaction.
         if never_had_transactions || self.salvage.is_some() {
             return Ok(end);

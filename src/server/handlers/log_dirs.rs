@@ -34,9 +34,9 @@ use crate::tasks::mover::Mover;
 
 type Partitions = BTreeMap<TopicName, Vec<DescribeLogDirsPartition>>;
 
-/// Describes every log directory, including failed ones.
 type Described = (TopicPartition, ReplicaLogDirs, Option<TierStatus>);
 
+/// Describes every log directory, including failed ones.
 pub fn describe_log_dirs(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeLogDirsRequest = call.decode()?;
     let requested = core.partitions.all().into_iter().filter(|partition| {
