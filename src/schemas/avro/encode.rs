@@ -25,8 +25,10 @@ const LISTED_MAX: usize = 50;
 
 /// How much a value changes when it is written and read again. Each kind outweighs any realistic count of the former.
 const RESPELLED: u64 = 1;
-const ROUNDED_TO_DOUBLE: u64 = 1 << 20;
-const ROUNDED_TO_FLOAT: u64 = 1 << 40;
+/// A float that is printed as it was written, but that other programs widen to another double.
+const WIDENED: u64 = 1 << 16;
+const ROUNDED_TO_DOUBLE: u64 = 1 << 32;
+const ROUNDED_TO_FLOAT: u64 = 1 << 48;
 
 /// Whether a union's value is `{"BRANCH":value}`.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -259,10 +261,8 @@ impl Writer<'_> {
             }
             self.changed(|| {
                 let shortest = if is_double { format!("{wide:e}") } else { format!("{narrow:e}") };
-                // Other programs widen a float, so it must also be the same as a double.
-                let is_same =
-                    Decimal::parse(&shortest) == value.as_decimal() && stored.to_bits() == wide.to_bits();
-                match (is_same, is_double) {
+                match (Decimal::parse(&shortest) == value.as_decimal(), is_double) {
+                    (true, _) if stored.to_bits() != wide.to_bits() => WIDENED,
                     (true, _) => u64::from(!text.contains(['.', 'e', 'E'])) * RESPELLED,
                     (false, true) => ROUNDED_TO_DOUBLE,
                     (false, false) => ROUNDED_TO_FLOAT,

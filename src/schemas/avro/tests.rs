@@ -153,6 +153,13 @@ fn a_union_takes_the_branch_that_keeps_the_value() {
     ] {
         assert_eq!(returned(schema, value, Form::Branches), format!(r#"{{"{branch}":{value}}}"#), "{schema}");
     }
+    let pair =
+        r#"{"type":"record","name":"P","fields":[{"name":"a","type":"float"},{"name":"b","type":"long"}]}"#;
+    let value = r#"{"a":0.1,"b":9223372036854775807}"#;
+    assert_eq!(
+        returned(&format!(r#"[{{"type":"map","values":"double"}},{pair}]"#), value, Form::Plain),
+        value
+    );
     assert_eq!(
         returned(r#"["float","double"]"#, "0.12345678901234567890", Form::Plain),
         "0.12345678901234568"
