@@ -154,6 +154,8 @@ enum Nothing {
     /// Where the first leader epoch began, in the checkpoint of a log whose first batches were cleaned away: any offset up to
     /// the first that is left will do.
     StartBeforeHole,
+    /// Where the first leader epoch of the metadata log began: no other file has the start offset of that log.
+    StartOfMetadata,
     /// Where cleaning goes on, in `cleaner-offset-checkpoint`: any offset of the log will do.
     CleanedUpTo,
     /// The leader epoch of a batch whose records were all deleted.
@@ -181,16 +183,17 @@ fn harmless_change(root: &Path, file: &Path, byte_position: usize, sound: &[u8])
     let line = text.get(line_start..)?.lines().next().unwrap_or_default();
     let directory = file.parent()?.file_name()?.to_str()?;
     let is_compacted = directory == "compacted-0" || directory.starts_with("__consumer_offsets");
+    let is_first_start =
+        || text.match_indices('\n').nth(2).is_some_and(|(end, _)| (6..=end).contains(&byte_position));
     match name {
         // A byte that is added or changed at the end of the line before may hide in a comment too.
         "meta.properties" if line.starts_with('#') || line.is_empty() => Some(Nothing::Comment),
         "meta.properties" if line.starts_with("cluster.id=") && byte_position >= line_start + 11 => {
             Some(Nothing::ClusterId)
         }
-        "leader-epoch-checkpoint"
-            if is_compacted && (6..=text.match_indices('\n').nth(2)?.0).contains(&byte_position) =>
-        {
-            Some(Nothing::StartBeforeHole)
+        "leader-epoch-checkpoint" if is_compacted && is_first_start() => Some(Nothing::StartBeforeHole),
+        "leader-epoch-checkpoint" if directory == "__cluster_metadata-0" && is_first_start() => {
+            Some(Nothing::StartOfMetadata)
         }
         "leader-epoch-checkpoint" => {
             let (epoch, start) = text.lines().last()?.split_once(' ')?;

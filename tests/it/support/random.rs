@@ -19,9 +19,9 @@ pub struct Random {
 }
 
 impl Random {
-    /// From `KLAMM_SEED`, else from the clock.
+    /// From `KLAMM_SEED`, else from the `SEED` of `.ci/run`, else from the clock.
     pub fn new() -> Self {
-        let seed = match std::env::var("KLAMM_SEED") {
+        let seed = match std::env::var("KLAMM_SEED").or_else(|_| std::env::var("SEED")) {
             Ok(text) => text.parse().expect("KLAMM_SEED is a number"),
             Err(_) => SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_nanos() as u64),
         };
