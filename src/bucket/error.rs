@@ -30,7 +30,7 @@ pub enum BucketError {
 }
 
 fn salvage_of(object: &str) -> &'static str {
-    if object.contains("/tiered/") {
+    if object.contains("/tiered/") && !object.contains("/copied/") {
         "read the rest with 'klamm consume --skip-damaged -d BUCKET'"
     } else {
         "download the rest with 'klamm restore BUCKET -d DIR --partial'"

@@ -27,6 +27,6 @@ pub use reading::{
 };
 pub use store::{OBJECT_BYTES, PATIENCE, Patience, Traffic, set_patience, traffic};
 pub use tier::{
-    PartitionKey, PartitionWriter, RemoteLog, RemoteSegment, SegmentUpload, TIER_FOLDER, Tier, TierManifest,
-    TieredTopic,
+    Claimant, Mismatch, PartitionKey, PartitionWriter, RemoteLog, RemoteSegment, ReplicaLog, SegmentUpload,
+    TIER_FOLDER, Tier, TierManifest, TieredTopic, Unwanted,
 };

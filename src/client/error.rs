@@ -64,6 +64,12 @@ impl fmt::Display for BrokerError {
 }
 
 impl BrokerError {
+    /// The error of a partition in a Fetch response, which has no message.
+    pub fn of_fetch(code: ErrorCode, about: String) -> Self {
+        let unreadable = "the broker cannot read the records from its disk or its tier, and has logged why";
+        Self { code, about, message: (code == ErrorCode::KafkaStorageError).then(|| unreadable.to_owned()) }
+    }
+
     /// `Ok` for code 0, otherwise the error.
     pub fn check(code: i16, about: impl FnOnce() -> String, message: Option<&str>) -> Result<(), Self> {
         match ErrorCode::from_wire(code) {

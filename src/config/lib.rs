@@ -87,7 +87,8 @@ pub use share::{
 pub use streams::{STREAMS_ASSIGNOR, StreamsGroupSettings, StreamsSettings};
 pub use throttled::ThrottledReplicas;
 pub use tier::{
-    AgeOrSize, REMOTE_STORAGE_ENABLE, TIER_URL, TierConfig, Tiering, TopicTier, check_end_of_tiering,
+    AgeOrSize, COPY_DISABLE, REMOTE_STORAGE_ENABLE, TIER_URL, TierConfig, Tiering, TopicTier,
+    check_end_of_tiering, is_true,
 };
 pub use tls::{
     ClientAuth, InvalidTlsSetting, KeyStore, ListenerTls, ServerVerification, Source, TlsSettings,

@@ -9,7 +9,7 @@ use super::layers::BrokerLayers;
 pub const TIER_URL: &str = "klamm.tier.url";
 pub const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
 const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
-const COPY_DISABLE: &str = "remote.log.copy.disable";
+pub const COPY_DISABLE: &str = "remote.log.copy.disable";
 const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
 /// A local retention with this value is the total retention.
 const SAME_AS_TOTAL: i64 = -2;
@@ -157,9 +157,14 @@ impl<F: Fn(&str) -> Value> Values<F> {
     }
 }
 
+/// Whether the text of a boolean setting turns it on.
+pub fn is_true(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("true")
+}
+
 /// Rejects the change of a topic's overrides that would silently give up the records in its tier.
 pub fn check_end_of_tiering(was_tiered: bool, after: &BTreeMap<String, String>) -> Result<(), ConfigError> {
-    let is_on = |name| after.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    let is_on = |name| after.get(name).is_some_and(|value| is_true(value));
     if was_tiered && !is_on(REMOTE_STORAGE_ENABLE) && !is_on(DELETE_ON_DISABLE) {
         return Err(ConfigError::Conflict(format!(
             "turning {REMOTE_STORAGE_ENABLE} off deletes the records that are only in the tier. To do that, also set \

@@ -1,7 +1,9 @@
 //! Supported features, registration and fencing records, and the leader elections after a standalone node restarts.
 
 use klamm_config::BrokerConfig;
-use klamm_metadata::{BrokerEndpoint, Image, KLAMM_FEATURE, MetadataRecord, PartitionRegistration};
+use klamm_metadata::{
+    BrokerEndpoint, Image, KLAMM_FEATURE, MetadataRecord, PartitionRegistration, tier_feature,
+};
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
@@ -41,6 +43,7 @@ pub(super) struct NodeIdentity {
     pub endpoints: Vec<BrokerEndpoint>,
     pub controller_endpoint: BrokerEndpoint,
     pub rack: Option<String>,
+    pub tier_url: Option<String>,
     /// The ids of its online directories.
     pub log_dirs: Vec<Uuid>,
     /// The broker epoch in `.kafka_cleanshutdown`, if all directories were shut down cleanly.
@@ -70,9 +73,9 @@ pub fn supported() -> impl Iterator<Item = (&'static str, i16, i16)> {
     FEATURES.iter().map(|&(name, min, max, _)| (name, min, max)).chain([KRAFT_FEATURE])
 }
 
-/// The features in this node's registrations: those that it supports, and the one that marks klamm.
-pub fn registered_features() -> impl Iterator<Item = (&'static str, i16, i16)> {
-    supported().chain([KLAMM_FEATURE])
+/// The features in this node's registrations: those that it supports, the one that marks klamm, and that of a broker's tier.
+pub fn registered_features(tier_url: Option<&str>) -> impl Iterator<Item = (&'static str, i16, i16)> {
+    supported().chain([KLAMM_FEATURE]).chain(tier_url.map(tier_feature))
 }
 
 pub(super) fn register_controller(node: &NodeIdentity) -> MetadataRecord {
@@ -93,7 +96,7 @@ pub(super) fn register_controller(node: &NodeIdentity) -> MetadataRecord {
             security_protocol: endpoint.security_protocol,
             ..ControllerEndpoint::default()
         }],
-        features: registered_features().map(feature).collect(),
+        features: registered_features(None).map(feature).collect(),
         ..RegisterControllerRecord::default()
     })
 }
@@ -118,7 +121,7 @@ pub(super) fn register_broker(node: &NodeIdentity, broker_epoch: i64) -> Metadat
         incarnation_id: node.incarnation_id,
         broker_epoch,
         end_points: node.endpoints.iter().map(endpoint).collect(),
-        features: registered_features().map(feature).collect(),
+        features: registered_features(node.tier_url.as_deref()).map(feature).collect(),
         rack: node.rack.as_deref().map(Str::from),
         fenced: true,
         log_dirs: node.log_dirs.clone(),

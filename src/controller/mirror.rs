@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use klamm_config::REMOTE_STORAGE_ENABLE;
+use klamm_config::{REMOTE_STORAGE_ENABLE, is_true};
 use klamm_metadata::{Image, KLAMM_FEATURE, MetadataRecord, PartitionRegistration, Topic};
 use klamm_protocol::messages::alter_mirror_topic_request::{AlterMirrorPartition, AlterMirrorTopicRequest};
 use klamm_protocol::messages::alter_mirror_topic_response::AlterMirrorTopicResponse;
@@ -196,10 +196,7 @@ fn create(context: &mut Context<'_>, request: &AlterMirrorTopicRequest) -> Recor
         let message = format!("Topic {} already has the ID {}.", other.name, other.id);
         return Err(ApiError::new(ErrorCode::TopicAlreadyExists, message));
     }
-    let tiers = request
-        .configs
-        .iter()
-        .any(|it| it.name == REMOTE_STORAGE_ENABLE && it.value.trim().eq_ignore_ascii_case("true"));
+    let tiers = request.configs.iter().any(|it| it.name == REMOTE_STORAGE_ENABLE && is_true(&it.value));
     if tiers && MirrorState::from_id(request.state) == Some(MirrorState::Mirror) {
         return Err(ApiError::new(
             ErrorCode::InvalidConfig,

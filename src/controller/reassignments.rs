@@ -23,6 +23,7 @@ use klamm_protocol::{ApiError, ErrorCode, Str};
 use super::decision::{Context, Decision, DecisionResponse};
 use super::partition_change::{Election, PartitionChange, is_elr_enabled, may_elect_uncleanly};
 use super::placement::check_replicas;
+use super::tiering::check_new_replicas;
 
 /// Each partition succeeds or fails independently.
 pub(super) fn alter(
@@ -74,6 +75,7 @@ fn alter_one(
         Some(target) => {
             check_replicas(context.image(), target)?;
             check_factor(partition, target, may_change_factor)?;
+            check_new_replicas(context.image(), &topic, &partition.replicas, target)?;
             set_target(partition, target, &mut change);
         }
     }

@@ -29,7 +29,9 @@ pub(super) fn check_settings(
     let nodes = image.nodes_without_tiering(&context.quorum.voters).into_iter();
     let others: Vec<String> = nodes.filter(|id| *id != context.node_id).map(|id| id.to_string()).collect();
     let state = image.topic(name).map(|topic| topic.mirror_state());
-    let why = if context.config.tier.url.is_none() {
+    let why = if context.config.is_command() {
+        "a command on a directory writes to no tier; use a broker that runs with --tier".to_owned()
+    } else if context.config.tier.url.is_none() {
         format!("the cluster has no tier; start every node with --tier s3://BUCKET/PREFIX ({TIER_URL})")
     } else if !others.is_empty() {
         format!(
@@ -54,6 +56,28 @@ pub(super) fn check_not_tiered(image: &Image, topic: &Topic) -> Result<(), ApiEr
     let message =
         format!("Topic {} is tiered, so it cannot be cut or become a copy; delete it first.", topic.name);
     Err(ApiError::new(ErrorCode::PolicyViolation, message))
+}
+
+/// Rejects a new replica of a tiered partition on a broker that could not start it from the tier.
+pub(super) fn check_new_replicas(
+    image: &Image,
+    topic: &Topic,
+    replicas: &[i32],
+    target: &[i32],
+) -> Result<(), ApiError> {
+    let tiers: Vec<i16> = replicas.iter().filter_map(|id| image.tier_of(*id)).collect();
+    let is_unfit =
+        |id: &&i32| !replicas.contains(id) && image.tier_of(**id).is_none_or(|it| !tiers.contains(&it));
+    match target.iter().find(is_unfit) {
+        Some(id) if !tiers.is_empty() && image.is_tiered(topic.name.as_str()) => Err(ApiError::new(
+            ErrorCode::InvalidReplicaAssignment,
+            format!(
+                "Topic {} is tiered; start broker {id} with the same --tier as its replicas.",
+                topic.name
+            ),
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Rejects a node that would take the records in the tier for deleted. `features` have their highest levels.

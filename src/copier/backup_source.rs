@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
-use klamm_config::REMOTE_STORAGE_ENABLE;
+use klamm_config::{COPY_DISABLE, REMOTE_STORAGE_ENABLE, is_true};
 use klamm_log_reader::backup::Catalog;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Boxed, TopicName, TopicPartition};
@@ -44,17 +44,18 @@ impl BackupSource {
     }
 
     fn leave_out_tiered(&self, description: &mut Description) {
-        let is_tiered = |topic: &mut Topic| {
-            topic.setting(REMOTE_STORAGE_ENABLE).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+        let is_uploaded = |topic: &mut Topic| {
+            let is_on = |key| topic.setting(key).is_some_and(is_true);
+            is_on(REMOTE_STORAGE_ENABLE) && !is_on(COPY_DISABLE)
         };
         if self.tier_owner.is_some() && self.tier_owner == description.cluster_id {
-            description.tiered =
-                description.topics.extract_if(.., is_tiered).map(|topic| topic.name).collect();
+            let tiered = description.topics.extract_if(.., is_uploaded);
+            description.tiered = tiered.map(|topic| (topic.name, topic.id.unwrap_or_default())).collect();
         }
         let why = "its tier is in the same prefix. That does not protect it from deletion, as a backup elsewhere would";
         description
             .skipped
-            .extend(description.tiered.iter().map(|it| SkippedItem::warning(SkippedKind::Topic, it, why)));
+            .extend(description.tiered.keys().map(|it| SkippedItem::warning(SkippedKind::Topic, it, why)));
     }
 
     async fn read_description(&self) -> Result<Description, CopyError> {

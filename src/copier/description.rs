@@ -19,7 +19,7 @@ pub struct Description {
     /// Sorted by name. Only groups with settings, or with offsets in `topics`, and only those offsets.
     pub groups: Vec<Group>,
     /// The topics that are left out because the target has them already. Their groups are not.
-    pub tiered: Vec<TopicName>,
+    pub tiered: BTreeMap<TopicName, Uuid>,
     /// `None` if they could not be read. Empty if the source has no authorizer.
     pub acls: Option<Vec<Acl>>,
     /// `None` if they could not be read.
@@ -108,7 +108,7 @@ const LOCAL_SETTINGS: [&str; 4] = [
     "min.insync.replicas",
     "unclean.leader.election.enable",
 ];
-const LOCAL_SETTING_PREFIXES: [&str; 2] = ["remote.", "local.retention."];
+pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
 
 impl Topic {
     pub fn topic_partitions(&self) -> impl Iterator<Item = (TopicPartition, Option<Bounds>)> {
@@ -140,7 +140,11 @@ impl Topic {
 }
 
 pub(crate) fn is_portable(key: &str) -> bool {
-    !LOCAL_SETTINGS.contains(&key) && !LOCAL_SETTING_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+    !LOCAL_SETTINGS.contains(&key) && !is_of_tier(key)
+}
+
+pub(crate) fn is_of_tier(key: &str) -> bool {
+    ["remote.", "local.retention."].iter().any(|prefix| key.starts_with(prefix))
 }
 
 /// The offsets of a partition that can be read.

@@ -235,7 +235,7 @@ impl Partitions {
         let mut applicable = description.clone();
         applicable.topics.retain(|topic| rejected.binary_search(&topic.name).is_err());
         for group in &mut applicable.groups {
-            let clamped = |offset: &GroupOffset| match description.tiered.contains(&offset.topic) {
+            let clamped = |offset: &GroupOffset| match description.tiered.contains_key(&offset.topic) {
                 true => Some(offset.clone()),
                 false => self.all.get(&offset.topic_partition())?.clamp(offset),
             };

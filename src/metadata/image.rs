@@ -200,7 +200,7 @@ impl Image {
     pub fn is_tiered(&self, topic: &str) -> bool {
         let settings = self.configs.get(&ConfigResource::topic(topic));
         let value = settings.and_then(|settings| settings.get(klamm_config::REMOTE_STORAGE_ENABLE));
-        value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        value.is_some_and(|value| klamm_config::is_true(value))
     }
 
     /// Successive images share the `Arc` while no quota changes.
@@ -258,6 +258,11 @@ impl Image {
 }
 
 impl Topic {
+    /// The metadata offset at which a copy was created, or else 0. It tells apart the copies that have one ID.
+    pub fn created_at(&self) -> i64 {
+        self.mirror().map_or(0, |mirror| mirror.created_at)
+    }
+
     /// Whether this is a copy that was created after `image`. A topic with its ID there has been deleted since.
     pub fn is_newer_than(&self, image: &Image) -> bool {
         self.mirror().is_some_and(|mirror| mirror.created_at >= image.end_offset().0)

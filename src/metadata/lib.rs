@@ -27,7 +27,7 @@ pub use client_metrics::{MetricsSubscription, RequestedMetrics};
 pub use cluster::{BrokerEndpoint, BrokerRegistration, VersionRange};
 pub use image::{ConfigResource, ConfigResourceType, Image, QuotaEntity};
 pub use mirror::Mirror;
-pub use programs::{KLAMM_FEATURE, LEVEL_TIERING};
+pub use programs::{KLAMM_FEATURE, LEVEL_TIERING, TIER_FEATURE, tier_feature};
 pub use record::{MetadataRecord, RecordError};
 pub use replay::{Replay, ReplayError, records_of_file};
 pub use topics::{LeaderRecoveryState, PartitionRegistration, ReplicaDirectory, Topic, Topics};

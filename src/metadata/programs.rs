@@ -12,8 +12,27 @@ use crate::Image;
 pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, LEVEL_TIERING);
 /// From this level on, a node knows klamm's tiered storage.
 pub const LEVEL_TIERING: i16 = 2;
+/// Only a broker with a tier has it. Its maximum level is a hash of the tier's address.
+pub const TIER_FEATURE: &str = "klamm.tier";
+
+/// The feature in the registration of a broker with this tier: name, minimum and maximum level.
+pub fn tier_feature(url: &str) -> (&'static str, i16, i16) {
+    let hash = crc32c::crc32c(url.trim_end_matches('/').as_bytes());
+    (TIER_FEATURE, 0, (hash >> 17) as i16)
+}
 
 impl Image {
+    /// The hash of a broker's tier; `None` if it has none.
+    pub fn tier_of(&self, broker_id: i32) -> Option<i16> {
+        Some(self.broker(broker_id)?.features.get(TIER_FEATURE)?.max)
+    }
+
+    /// A broker whose tier has another address than that of `broker_id`.
+    pub fn broker_with_other_tier(&self, broker_id: i32) -> Option<i32> {
+        let own = self.tier_of(broker_id)?;
+        self.brokers().keys().copied().find(|id| self.tier_of(*id).is_some_and(|other| other != own))
+    }
+
     /// Whether every registration of the node, as a broker and as a controller, has [`KLAMM_FEATURE`]. `None` if it has
     /// no registration: controllers register only from `metadata.version` 3.7.
     pub fn runs_klamm(&self, node_id: i32) -> Option<bool> {

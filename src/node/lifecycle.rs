@@ -42,6 +42,7 @@ pub(crate) struct Registration {
     /// Empty unless the node is a controller.
     pub controller_endpoints: Vec<BrokerEndpoint>,
     pub rack: Option<String>,
+    pub tier_url: Option<String>,
     pub log_dir_ids: Vec<Uuid>,
     /// The broker epoch of the last clean shutdown; -1 after an unclean one.
     pub previous_broker_epoch: i64,
@@ -67,7 +68,7 @@ impl Registration {
             cluster_id: self.cluster_id.as_str().into(),
             incarnation_id: self.incarnation_id,
             listeners: self.endpoints.iter().map(listener).collect(),
-            features: registered_features().map(feature).collect(),
+            features: registered_features(self.tier_url.as_deref()).map(feature).collect(),
             rack: self.rack.as_deref().map(Into::into),
             log_dirs: self.log_dir_ids.clone(),
             previous_broker_epoch: self.previous_broker_epoch,
@@ -93,7 +94,7 @@ impl Registration {
             controller_id: self.node_id,
             incarnation_id: self.incarnation_id,
             listeners: self.controller_endpoints.iter().map(listener).collect(),
-            features: registered_features().map(feature).collect(),
+            features: registered_features(None).map(feature).collect(),
             ..ControllerRegistrationRequest::default()
         }
     }

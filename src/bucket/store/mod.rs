@@ -121,15 +121,27 @@ impl Store {
     pub(crate) fn open(address: Address, own_limit: Option<Duration>) -> Result<Arc<Self>, BucketError> {
         let clock: Arc<dyn Clock> = SystemClock::new();
         let (objects, connector) = settings::connect(&address, &settings::Variables::of_process(), &clock)?;
-        Ok(Arc::new(Self {
-            address,
-            clock,
-            objects,
-            connector,
-            runtime: runtime()?,
-            own_limit,
-            is_closed: AtomicBool::new(false),
-        }))
+        Self::new(address, clock, objects, connector, own_limit)
+    }
+
+    pub(crate) fn simulated(
+        address: Address,
+        objects: Arc<dyn ObjectStore>,
+    ) -> Result<Arc<Self>, BucketError> {
+        let clock: Arc<dyn Clock> = SystemClock::new();
+        let unused = Connector::new(&address, None, false, &clock);
+        Self::new(address, clock, objects, unused, Some(Duration::ZERO))
+    }
+
+    fn new(
+        address: Address,
+        clock: Arc<dyn Clock>,
+        objects: Arc<dyn ObjectStore>,
+        connector: Connector,
+        own_limit: Option<Duration>,
+    ) -> Result<Arc<Self>, BucketError> {
+        let is_closed = AtomicBool::new(false);
+        Ok(Arc::new(Self { address, clock, objects, connector, runtime: runtime()?, own_limit, is_closed }))
     }
 
     pub(crate) fn close(&self) {

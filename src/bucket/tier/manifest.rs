@@ -32,6 +32,10 @@ pub struct PartitionKey {
 }
 
 impl PartitionKey {
+    pub fn new(partition: &TopicPartition, topic_id: Uuid, created_at: i64) -> Self {
+        Self { partition: partition.clone(), topic_id, created_at }
+    }
+
     pub(super) fn parse(name: &str) -> Option<Self> {
         let (name, created_at) = name.split_once('+').unwrap_or((name, "0"));
         let (partition, topic_id) = name.rsplit_once('.')?;
@@ -148,25 +152,6 @@ impl TierManifest {
 
     pub fn leader_epochs(&self) -> Vec<(LeaderEpoch, Offset)> {
         self.epochs.iter().map(|&(epoch, offset)| (LeaderEpoch(epoch), Offset(offset))).collect()
-    }
-
-    /// The first of a log's `offsets` that has another leader epoch here. Two logs with the same epoch at an offset agree up to it.
-    pub fn first_other_epoch(
-        &self,
-        epochs: &[(LeaderEpoch, Offset)],
-        offsets: Range<Offset>,
-    ) -> Option<Offset> {
-        let both = offsets.start.max(Offset(self.start_offset))..offsets.end.min(Offset(self.end_offset));
-        let own = self.leader_epochs();
-        // Batches of old formats have none.
-        let epoch_at = |epochs: &[(LeaderEpoch, Offset)], offset: Offset| {
-            epochs.partition_point(|(_, start)| *start <= offset).checked_sub(1).map(|index| epochs[index].0)
-        };
-        let differs = |offset: &Offset| {
-            epoch_at(epochs, *offset).zip(epoch_at(&own, *offset)).is_some_and(|(a, b)| a != b)
-        };
-        let changes = epochs.iter().chain(&own).map(|(_, start)| *start).chain([both.start]);
-        changes.filter(|offset| both.contains(offset)).filter(differs).min()
     }
 
     /// Retires the segments that end at or before `start`. If that is beyond the end, the next segment begins there.

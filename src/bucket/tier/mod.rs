@@ -2,6 +2,7 @@
 
 mod manifest;
 mod reader;
+mod rules;
 mod upload;
 mod writer;
 
@@ -11,15 +12,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use object_store::UpdateVersion;
+use object_store::{ObjectStore, UpdateVersion};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 pub use self::manifest::{PartitionKey, RemoteSegment, TIER_FOLDER, TierManifest, TieredTopic};
 pub(crate) use self::reader::RemoteFile;
 pub use self::reader::RemoteLog;
+pub use self::rules::{Claimant, Mismatch, ReplicaLog};
 pub use self::upload::SegmentUpload;
-pub use self::writer::PartitionWriter;
+pub use self::writer::{PartitionWriter, Unwanted};
 use crate::address::Address;
 use crate::cache::Cache;
 use crate::error::BucketError;
@@ -46,6 +48,11 @@ impl Tier {
     /// Sends no request. With a `patience`, requests are repeated that long, and signals do not end them.
     pub fn open(url: &Path, patience: Option<Duration>) -> Result<Arc<Self>, BucketError> {
         Ok(Self::in_store(Store::open(Address::parse(url)?, patience)?))
+    }
+
+    /// A tier in `objects` that repeats no request, for simulations.
+    pub fn simulated(url: &Path, objects: Arc<dyn ObjectStore>) -> Result<Arc<Self>, BucketError> {
+        Ok(Self::in_store(Store::simulated(Address::parse(url)?, objects)?))
     }
 
     pub(crate) fn in_store(store: Arc<Store>) -> Arc<Self> {

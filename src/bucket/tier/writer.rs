@@ -26,6 +26,14 @@ pub struct PartitionWriter {
     known: Option<(Arc<TierManifest>, UpdateVersion)>,
 }
 
+/// What a broker knows of a partition whose topic is deleted or no longer tiered.
+#[derive(Debug, Clone, Copy)]
+pub struct Unwanted {
+    pub is_deleted: bool,
+    /// The end of the metadata that says so.
+    pub metadata_offset: i64,
+}
+
 impl Tier {
     /// Reads the partition's manifest.
     pub fn writer(&self, key: &PartitionKey) -> Result<PartitionWriter, BucketError> {
@@ -77,8 +85,32 @@ impl PartitionWriter {
         Ok(manifest)
     }
 
+    /// Marks the partition, and removes its records once it has been marked for `delay_ms`. A leader that claims the manifest
+    /// meanwhile clears the mark. Returns whether this call has marked it.
+    pub fn sweep(mut self, unwanted: Unwanted, now_ms: i64, delay_ms: i64) -> Result<bool, BucketError> {
+        // A writer creates the manifest before any other object, so these are late uploads for a partition that was removed.
+        let Some(found) = self.manifest().cloned() else {
+            return if unwanted.is_deleted { self.remove(now_ms).map(|()| false) } else { Ok(false) };
+        };
+        // The broker may not know the topic yet.
+        if found.metadata_offset >= unwanted.metadata_offset {
+            return Ok(false);
+        }
+        if found.deleted_ms.is_none() {
+            self.replace(|manifest| manifest.deleted_ms = Some(now_ms))?;
+        }
+        let is_due = now_ms.saturating_sub(found.deleted_ms.unwrap_or(now_ms)) >= delay_ms;
+        if is_due && unwanted.is_deleted {
+            self.remove(now_ms)?;
+        } else if is_due && !(found.segments.is_empty() && found.retired.is_empty()) {
+            // The manifest stays: its deletion could arrive after the topic has been tiered again.
+            self.collect(TierManifest::clear)?;
+        }
+        Ok(found.deleted_ms.is_none())
+    }
+
     /// Deletes the partition with its manifest. Its topic must be deleted, so that no leader can come again.
-    pub fn remove(mut self, now_ms: i64) -> Result<(), BucketError> {
+    fn remove(mut self, now_ms: i64) -> Result<(), BucketError> {
         self.collect(|manifest| {
             manifest.deleted_ms.get_or_insert(now_ms);
             manifest.clear();
@@ -95,7 +127,7 @@ impl PartitionWriter {
 
 impl TierManifest {
     /// Gives up all records, without retiring their segments.
-    pub fn clear(&mut self) {
+    fn clear(&mut self) {
         self.advance_start(klamm_types::Offset(self.end_offset), 0);
         self.retired.clear();
     }

@@ -142,6 +142,22 @@ impl Directory {
         found
     }
 
+    /// A broker checkpoints its high watermarks every few seconds, so the last records of a replica may well be committed.
+    pub(crate) fn beyond_high_watermark(
+        &self,
+        partition: &TopicPartition,
+        log: &LogReader,
+    ) -> Option<Finding> {
+        self.high_watermarks.get(partition)?;
+        let (start, end) = (self.end_offset(partition, log).ok()?, log.log_end_offset().ok()?);
+        let text = format!(
+            "offsets {start} to {} are beyond the checkpointed high watermark, and are skipped; a broker, with -b, knows \
+             whether they are committed",
+            end + -1
+        );
+        (start < end).then(|| Finding::new(Severity::Warning, text))
+    }
+
     /// Without a checkpointed high watermark, no record of a replicated partition is known to be committed.
     pub(crate) fn unknown_high_watermark(
         &self,

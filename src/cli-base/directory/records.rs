@@ -172,6 +172,8 @@ impl PartitionReader {
         let log_end = self.directory.end_offset(&self.assignment.partition, &self.log);
         if self.assignment.end.is_none_or(|end| log_end.is_ok_and(|log_end| end >= log_end.0)) {
             self.note(damage);
+            let skipped = self.directory.beyond_high_watermark(&self.assignment.partition, &self.log);
+            self.notices.extend(skipped.filter(|_| self.assignment.end.is_some()));
         }
         self.notices.extend(std::mem::take(&mut self.skipped).summary());
     }

@@ -143,8 +143,7 @@ impl Directory {
     /// `None` if the metadata does not have the topic.
     pub fn tier_key(&self, partition: &TopicPartition) -> Option<PartitionKey> {
         let topic = self.image.as_ref()?.topic(partition.topic.as_str())?;
-        let created_at = topic.mirror().map_or(0, |mirror| mirror.created_at);
-        Some(PartitionKey { partition: partition.clone(), topic_id: topic.id, created_at })
+        Some(PartitionKey::new(partition, topic.id, topic.created_at()))
     }
 
     /// Adds the records in the tier to a `local` log, if they can be reached.

@@ -167,7 +167,7 @@ impl Plan {
             cluster: cluster.clone(),
             cluster_id: self.cluster_id.clone(),
             replication: Replication::of(cluster, self.options.replication_factor).await?,
-            settings: self.options.settings.clone(),
+            options: self.options.clone(),
             producing: ProducingTarget::new(cluster),
             until: self.until,
             backup_id: self.options.restore.directory_id,
@@ -201,14 +201,18 @@ impl Plan {
         for step in self.steps.iter_mut().filter(|step| step.action.writes_records()) {
             let own = step.present.as_ref().map(|present| present.settings.clone()).unwrap_or_default();
             let mut chosen = step.inspection.unsuspended(own.clone());
-            chosen.extend(self.options.settings.clone());
+            let given = self.options.settings_for(&step.stored.topic);
+            let left_out = self.options.settings.keys().filter(|key| !given.contains_key(*key));
+            self.notes.extend(retention::kept_compacted(step, left_out));
+            chosen.extend(given.clone());
             // A topic that the user has prepared keeps its settings, but those of a top-up may just be out of date.
             let findings =
                 if step.action == Action::TopUp { &mut self.rejections } else { &mut self.warnings };
-            findings.extend(retention::stricter_settings(step, &chosen, &self.options.settings));
+            findings.extend(retention::stricter_settings(step, &chosen, &given));
             step.settings.clone_from(&overridden);
             step.settings.extend(step.stored.topic.portable_settings());
             step.settings.extend(chosen.clone());
+            self.rejections.extend(retention::compacted_and_tiered(step));
             let may_lift = !chosen.contains_key(retention::RETENTION_MS);
             self.warnings.extend(retention::check(step, may_lift, now_ms)?);
             let has_no_records = step.stored.logs.iter().all(|log| log.offsets.is_empty());

@@ -1,5 +1,6 @@
 //! Restored records keep their timestamps, so a topic's retention may delete them as soon as the restore ends.
 
+use klamm_config::{REMOTE_STORAGE_ENABLE, is_true};
 use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::kafka_default;
 use klamm_types::{ByteSize, duration_of_ms, plural, print_duration};
@@ -73,6 +74,26 @@ pub(super) fn stricter_settings(step: &Step, present: &Settings, given: &Setting
         })
     };
     [CLEANUP_POLICY, RETENTION_MS, RETENTION_BYTES].into_iter().filter_map(stricter).collect()
+}
+
+/// A note if a compacted topic does not get some keys of `--config`.
+pub(super) fn kept_compacted<'a>(step: &Step, left_out: impl Iterator<Item = &'a String>) -> Option<String> {
+    let keys: Vec<&str> = left_out.map(String::as_str).collect();
+    (!keys.is_empty()).then(|| {
+        format!("topic {} stays compacted, so it does not get {}", step.stored.name(), keys.join(", "))
+    })
+}
+
+/// The target would reject the policy of such a topic, and then expire its records.
+pub(super) fn compacted_and_tiered(step: &Step) -> Option<String> {
+    let is_tiered = step.settings.get(REMOTE_STORAGE_ENABLE).is_some_and(|it| is_true(it));
+    (is_tiered && step.settings.get(CLEANUP_POLICY)?.contains("compact")).then(|| {
+        format!(
+            "topic {} is compacted, which a tiered topic cannot be; delete it in the target, or give up its compaction with \
+             '--config {CLEANUP_POLICY}=delete'",
+            step.stored.name()
+        )
+    })
 }
 
 /// A warning if the target has deleted records of an earlier restore, which this one does not bring back.

@@ -13,7 +13,7 @@ use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_copier::SCHEMAS_TOPIC;
 use klamm_copier::cluster_target::replication::Replication;
 use klamm_copier::cluster_target::settings::{Described, Settings};
-use klamm_copier::cluster_target::{Topics, cuts_to_reopen, is_copy_of};
+use klamm_copier::cluster_target::{TargetOptions, Topics, cuts_to_reopen, is_copy_of};
 use klamm_copier::directory_source::StoredTopic;
 use klamm_copier::producing_target::{Inspection, ProducingTarget, TargetState};
 use klamm_protocol::ErrorCode;
@@ -46,8 +46,7 @@ pub(super) struct TargetSnapshot {
     pub(super) cluster_id: Option<String>,
     pub(super) present: BTreeMap<TopicName, Present>,
     pub(super) replication: Replication,
-    /// Those of `--config`.
-    pub(super) settings: Settings,
+    pub(super) options: TargetOptions,
     pub(super) until: Option<Until>,
     pub(super) backup_id: Uuid,
     pub(super) verbatim: Option<Topics>,
@@ -170,7 +169,10 @@ impl TargetSnapshot {
             Some(topics) => {
                 topics.validate(topic, &topics.source_of(self.cluster_id.as_deref(), topic)).await
             }
-            None => self.producing.validate(&step.stored, step.replication_factor, &self.settings).await,
+            None => {
+                let settings = self.options.settings_for(topic);
+                self.producing.validate(&step.stored, step.replication_factor, &settings).await
+            }
         };
         match validated {
             Ok(()) => Ok(Ok(Action::Create)),
@@ -233,7 +235,7 @@ impl TargetSnapshot {
         });
         Ok(decision.map_err(|reason| match stored.name().as_str() {
             SCHEMAS_TOPIC => {
-                format!("{reason}; stop the target's schema registry and delete the topic, or use '--exclude {SCHEMAS_TOPIC}'")
+                format!("{reason}; '--exclude {SCHEMAS_TOPIC}' keeps the target's schemas. To replace them, stop its registry and delete the topic")
             }
             _ => format!("{reason}; delete it in the target, restore it under another name with '--as', or use '--exclude'"),
         }))

@@ -36,7 +36,10 @@ pub(super) fn conclude(
                 output.line(format_args!("{}: {finding}", finding.severity.name()))?;
             }
         }
-        if one.damage > 0 && is_bucket(&one.target) {
+        // A tier cannot be downloaded as a directory.
+        let is_tier =
+            || klamm_bucket::tier_in(&one.target).ok().flatten().is_some_and(|(it, ..)| it == one.target);
+        if one.damage > 0 && is_bucket(&one.target) && !is_tier() {
             output.info("nothing is repaired in a bucket; '--repair' works on a copy from 'klamm restore BUCKET -d DIR --partial'");
         }
         if one.hidden > 0 {

@@ -1,15 +1,16 @@
 //! Checks that the local logs of a broker's directory continue what its tier has. It reads only the manifests.
 
+use std::ops::Range;
 use std::path::Path;
 
-use klamm_bucket::TierManifest;
+use klamm_bucket::{ReplicaLog, TierManifest};
 use klamm_cli_base::directory::Directory;
 use klamm_log_reader::DirectoryReader;
 use klamm_log_reader::LogReader;
 use klamm_log_reader::verify::{Finding, Remedy};
-use klamm_storage::RealDisk;
 use klamm_storage::tier_file::TIER_FILE;
-use klamm_types::Offset;
+use klamm_storage::{RealDisk, StorageError};
+use klamm_types::{LeaderEpoch, Offset};
 
 /// Fails if the tier cannot be read.
 pub(super) fn check_seams(dir: &Path) -> anyhow::Result<Vec<Finding>> {
@@ -44,6 +45,9 @@ pub(super) fn check_seams(dir: &Path) -> anyhow::Result<Vec<Finding>> {
                     tier.url().display()
                 )
             }
+            Some(offset) if offset == log.log_end_offset()? => {
+                format!("{} has records from offset {offset} on, where this log ends", tier.url().display())
+            }
             Some(offset) => {
                 format!("{} has other records at offset {offset} than this log", tier.url().display())
             }
@@ -61,16 +65,32 @@ fn difference(
     manifest: &TierManifest,
     is_only_replica: bool,
 ) -> anyhow::Result<Option<Offset>> {
-    let (start, end) = (log.remote_offsets()?.start, log.log_end_offset()?);
-    if let Some(offset) = manifest.first_other_epoch(&log.leader_epochs()?, start..end) {
-        return Ok(Some(offset));
+    let (only_remote, end) = (log.remote_offsets()?, log.log_end_offset()?);
+    let files = LocalFiles { log, only_remote, end, epochs: log.leader_epochs()? };
+    Ok(manifest.first_difference(&files)?.or((is_only_replica && end.0 < manifest.end_offset).then_some(end)))
+}
+
+struct LocalFiles<'a> {
+    log: &'a LogReader,
+    only_remote: Range<Offset>,
+    end: Offset,
+    epochs: Vec<(LeaderEpoch, Offset)>,
+}
+
+impl ReplicaLog for LocalFiles<'_> {
+    fn offsets(&self) -> Range<Offset> {
+        self.only_remote.start..self.end
     }
-    // A node that starts from an older image of its disk uses the same leader epochs again.
-    if let Some(last) = manifest.segments[..manifest.slot_of(end)].last() {
-        let offset = Offset(last.end_offset - 1);
-        if last.last_crc.zip(log.crc_at(offset)?).is_some_and(|(remote, local)| remote != local) {
-            return Ok(Some(offset));
-        }
+
+    fn local_start(&self) -> Offset {
+        self.only_remote.end
     }
-    Ok((is_only_replica && end.0 < manifest.end_offset).then_some(end))
+
+    fn epochs(&self) -> &[(LeaderEpoch, Offset)] {
+        &self.epochs
+    }
+
+    fn has_other_batch(&self, end: Offset, crc: u32) -> Result<bool, StorageError> {
+        Ok(self.log.crc_at(end + -1)?.is_some_and(|local| local != crc))
+    }
 }

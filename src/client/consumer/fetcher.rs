@@ -211,8 +211,7 @@ async fn handle_partition(
         ErrorCode::None => {}
         code => return handle_error(context, state, code).await,
     }
-    state.failures = 0;
-    state.is_delayed = false;
+    state.note_response(has_records(&data));
     let now = context.cluster.options().clock.elapsed();
     if data.preferred_read_replica >= 0 {
         // The response has no records, only a redirect to a replica in the same rack.
@@ -274,7 +273,7 @@ async fn handle_partition(
 /// Handles the error code that a Fetch response has for one partition.
 async fn handle_error(
     context: &FetchContext,
-    state: PartitionState,
+    mut state: PartitionState,
     code: ErrorCode,
 ) -> Result<Next, ConsumerClosed> {
     match code {
@@ -291,8 +290,14 @@ async fn handle_error(
             fail(context, state, error).await
         }
         code if code.is_retriable() => {
-            let about = state.assignment.partition.to_string();
-            retry_elsewhere(context, state, &BrokerError { code, about, message: None }.into());
+            let (cluster, partition) = (&context.cluster, &state.assignment.partition);
+            let error = BrokerError::of_fetch(code, partition.to_string());
+            if code == ErrorCode::KafkaStorageError
+                && cluster.is_remote(partition, state.position).await.unwrap_or(false)
+            {
+                state.tier_failed_at.get_or_insert(cluster.clock().elapsed());
+            }
+            retry_elsewhere(context, state, &error.into());
             Ok(Next::Removed)
         }
         code => fail(context, state, ConsumeError::Rejected(code)).await,

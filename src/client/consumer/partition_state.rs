@@ -31,6 +31,8 @@ pub(super) struct PartitionState {
     /// Consecutive failures.
     pub(super) failures: u32,
     pub(super) last_failure: Option<ClientError>,
+    /// Since when the broker cannot read the position from its tier.
+    pub(super) tier_failed_at: Option<Duration>,
     /// Whether the partition has ever appeared in metadata.
     pub(super) was_found: bool,
     /// When the partition disappeared from metadata.
@@ -73,6 +75,7 @@ impl PartitionState {
             assignment,
             failures: 0,
             last_failure: None,
+            tier_failed_at: None,
             missing_since: None,
             is_delayed: false,
             resets_to_earliest: false,
@@ -111,6 +114,13 @@ impl PartitionState {
         if is_back || has_epoch_restarted { TopicMatch::Recreated } else { TopicMatch::Same }
     }
 
+    /// A response without an error ends the failures, except an empty one from a broker that is asking its tier again.
+    pub(super) fn note_response(&mut self, has_records: bool) {
+        if has_records || self.tier_failed_at.is_none() {
+            (self.failures, self.is_delayed, self.tier_failed_at) = (0, false, None);
+        }
+    }
+
     /// Updates the state from current metadata.
     pub(super) fn found(&mut self, topic_id: Uuid, leader_epoch: i32) {
         if !topic_id.is_zero() {
@@ -133,6 +143,7 @@ impl PartitionState {
         self.preferred_replica = None;
         self.failures = 0;
         self.last_failure = None;
+        self.tier_failed_at = None;
         self.empty_fetches = 0;
         self.resets_to_earliest = true;
     }

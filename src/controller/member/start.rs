@@ -186,6 +186,7 @@ impl Controller {
                 controller_endpoint: controller_endpoint(&options),
                 endpoints: options.endpoints,
                 rack: options.config.rack.clone(),
+                tier_url: options.config.tier.url.clone(),
                 log_dirs: options.log_dir_ids,
                 clean_broker_epoch: options.clean_broker_epoch,
             })?;

@@ -418,6 +418,7 @@ fn a_registration_request_and_a_standalone_node_write_the_same_record() {
     cluster.register(&request);
     let identity = NodeIdentity {
         node_id: 1,
+        tier_url: None,
         incarnation_id: Uuid([1; 16]),
         endpoints: vec![klamm_metadata::BrokerEndpoint {
             name: "PLAINTEXT".to_owned(),

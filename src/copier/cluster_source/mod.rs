@@ -107,7 +107,7 @@ impl ClusterSource {
         *self.groups.lock() = groups.iter().map(|group| group.name.clone()).collect();
         topics::add_bounds(&self.cluster, &mut topics).await;
         Ok(Description {
-            tiered: Vec::new(),
+            tiered: Default::default(),
             cluster_id: metadata.cluster_id.clone(),
             time_ms,
             topics,

@@ -31,9 +31,10 @@ use settings::Settings;
 use topics::Copy;
 pub use topics::{Topics, is_copy_of};
 
+use crate::description::{CLEANUP_POLICY, is_of_tier};
 use crate::{
     Checkpoint, CopyError, Cut, Description, Group, GroupOffset, PartitionError, Position, Prepared, Run,
-    SkippedItem, SkippedKind, Target,
+    SkippedItem, SkippedKind, Target, Topic,
 };
 
 /// The target expires the offsets of groups without members, even if they still have members in the source. And its brokers'
@@ -64,7 +65,7 @@ pub struct TargetOptions {
     pub access: Scope,
     /// Other topics are mirrored in the other direction.
     pub is_two_way: bool,
-    /// Topic settings that override the source's.
+    /// Topic settings that override the source's; see [`TargetOptions::settings_for`].
     pub settings: Settings,
     /// The names in the source of the topics that are copied under another name.
     pub source_names: BTreeMap<TopicName, TopicName>,
@@ -72,6 +73,21 @@ pub struct TargetOptions {
 }
 
 impl TargetOptions {
+    /// The overriding settings, without those that would let a compacted topic expire by accident. It cannot be tiered, and the
+    /// schemas come along with any topic.
+    pub fn settings_for(&self, topic: &Topic) -> Settings {
+        let compacts = |policy: &str| policy.contains("compact");
+        let was_compacted = topic.setting(CLEANUP_POLICY).is_some_and(compacts);
+        let mut settings = self.settings.clone();
+        if was_compacted && topic.name.as_str() == crate::SCHEMAS_TOPIC {
+            settings.remove(CLEANUP_POLICY);
+        }
+        if was_compacted && settings.get(CLEANUP_POLICY).is_none_or(|it| compacts(it)) {
+            settings.retain(|key, _| !is_of_tier(key));
+        }
+        settings
+    }
+
     pub fn mirror(replication_factor: Option<i16>, access: Scope) -> Self {
         Self {
             mode: Mode::Mirror,

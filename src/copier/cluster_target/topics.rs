@@ -61,7 +61,7 @@ impl Topics {
     /// Checks that the topic could be created.
     pub async fn validate(&self, topic: &Topic, source: &MirrorSource) -> Result<(), ClientError> {
         self.mirrors
-            .create(&self.new_topic(topic, source, self.options.settings.clone()), true)
+            .create(&self.new_topic(topic, source, self.options.settings_for(topic)), true)
             .await
             .map(drop)
     }
@@ -121,12 +121,12 @@ impl Topics {
 
     async fn create(&self, topic: &Topic, source: &MirrorSource) -> Result<Uuid, ClientError> {
         let mut configs = topic.portable_settings();
-        configs.extend(self.options.settings.clone());
+        configs.extend(self.options.settings_for(topic));
         match self.mirrors.create(&self.new_topic(topic, source, configs), false).await {
             // They are then applied one by one.
             Err(error) if settings::is_rejection(&error) => {
                 self.mirrors
-                    .create(&self.new_topic(topic, source, self.options.settings.clone()), false)
+                    .create(&self.new_topic(topic, source, self.options.settings_for(topic)), false)
                     .await
             }
             created => created,
@@ -280,7 +280,7 @@ impl Topics {
                 }
             }
         }
-        changes.extend(self.options.settings.iter().map(|(key, value)| (key.clone(), Some(value.clone()))));
+        changes.extend(self.options.settings_for(topic).into_iter().map(|(key, value)| (key, Some(value))));
         let changes = present.lacking(changes);
         let rejected = settings::change(&self.cluster, resource, &changes).await?;
         if rejected.is_empty() {

@@ -15,11 +15,10 @@ impl Groups {
     /// The groups of the last run, without the offsets of topics and records that were replaced since.
     pub(super) fn of(run: &Run, catalog: &Catalog) -> Self {
         let mut groups = Self(run.groups.clone());
-        let id_in = |catalog: &Catalog, name: &str| catalog.topics.get(name).map(|topic| topic.id);
-        groups.retain(|offset| id_in(&run.catalog, &offset.topic) == id_in(catalog, &offset.topic));
+        groups.retain(|offset| run.catalog.id_of(&offset.topic) == catalog.id_of(&offset.topic));
         let superseded_logs = catalog.topics.values().filter_map(|topic| topic.superseded.as_ref());
         for superseded in superseded_logs.filter(|superseded| superseded.last_run >= run.number) {
-            let is_of_topic = |cut: &&Cut| id_in(catalog, &superseded.topic) == Some(cut.topic_id);
+            let is_of_topic = |cut: &&Cut| catalog.id_of(&superseded.topic) == Some(cut.topic_id);
             for cut in superseded.cuts().filter(is_of_topic).filter(|cut| !cut.is_recopy) {
                 groups.clamp_named(&superseded.topic, cut.partition, cut.offset);
             }

@@ -29,6 +29,15 @@ impl Store {
                 ..lists::Topic::default()
             });
             follow(copy, topic);
+            catalog.tiered_topics.remove(topic.name.as_str());
+        }
+        catalog
+            .tiered_topics
+            .extend(description.tiered.iter().map(|(name, id)| (name.to_string(), id.to_string())));
+        for name in self.catalog.tiered_topics.keys().chain(catalog.tiered_topics.keys()) {
+            if self.catalog.id_of(name) != catalog.id_of(name) {
+                self.groups.forget_topic(name);
+            }
         }
         for (name, copy) in catalog.topics.iter_mut().filter(|(_, copy)| copy.superseded.is_none()) {
             if copy.deleted_ms.is_none() && self.is_deleted(name, description) {

@@ -19,9 +19,18 @@ pub struct Catalog {
     pub group_settings: BTreeMap<String, BTreeMap<String, String>>,
     pub acls: Vec<Acl>,
     pub quotas: Vec<Quota>,
+    /// The IDs of the topics whose records were left to the tier beside the backup, which has their groups.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tiered_topics: BTreeMap<String, String>,
 }
 
 impl Catalog {
+    /// The ID of the topic that the groups' offsets for this name belong to.
+    pub fn id_of(&self, name: &str) -> Option<Uuid> {
+        let tiered = self.tiered_topics.get(name).and_then(|id| id.parse().ok());
+        tiered.or_else(|| Some(self.topics.get(name)?.id))
+    }
+
     /// The cuts of a topic, each with its superseded log and that log's name.
     pub fn cuts_of(&self, topic_id: Uuid) -> impl Iterator<Item = (&str, &SupersededLog, &Cut)> {
         let logs = self.topics.iter().filter_map(|(name, topic)| Some((name, topic.superseded.as_ref()?)));

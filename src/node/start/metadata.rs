@@ -116,6 +116,7 @@ pub(super) fn registration(opened: &Opened) -> Registration {
         endpoints: opened.endpoints.clone(),
         controller_endpoints: if is_controller { controller_endpoints(config) } else { Vec::new() },
         rack: config.rack.clone(),
+        tier_url: config.tier.url.clone(),
         log_dir_ids: directories.log_dir_ids(),
         previous_broker_epoch: directories.clean_broker_epoch().unwrap_or(-1),
     }

@@ -77,6 +77,11 @@ impl Log {
         Ok(batch.filter(|batch| batch.last_offset == last).and_then(|batch| Some(batch.header?.crc)))
     }
 
+    /// Whether the batch before `end` may have been compacted before the topic was tiered, which each replica does by itself.
+    pub fn may_be_compacted_before(&self, end: Offset) -> bool {
+        self.cleaner_point().is_some_and(|point| point >= end)
+    }
+
     /// The producer snapshot at a segment boundary, unless it is missing or corrupt.
     pub fn snapshot_at(&self, offset: Offset) -> Result<Option<Vec<u8>>, StorageError> {
         let path = self.location.file(offset, Suffix::Snapshot);

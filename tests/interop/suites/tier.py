@@ -168,7 +168,7 @@ def lost_cluster_is_rebuilt(world: World, store: Store) -> None:
     client = Client(klamm_with_tier(world, machine, store.url("prod2")).bootstrap)
     to_new = ["--execute", "-b", client.bootstrap, "--timeout", "60s"]
     machine.out("restore", url, "events", *flags("--config", TIERED), *to_new)
-    machine.out("restore", url, "orders", *to_new)
+    machine.out("restore", url, "--acls", *to_new)
     client.await_all_remote("events")
     expect("the restored records", {topic: client.read(topic) for topic in expected}, expected)
     expect("the group's offsets", offsets_of_group(client.bootstrap), offsets)

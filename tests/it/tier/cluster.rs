@@ -104,6 +104,10 @@ fn a_followers_directory_is_read_although_its_first_segment_begins_inside_a_remo
     let dir = nodes.dir(4).display().to_string();
     assert_eq!(run(&mut bucket.command(&format!("consume t -e -c 20 -d {dir}"))).succeeded(), lines(0..20));
     run(&mut bucket.command(&format!("verify {dir}"))).succeeded();
+    fs::write(nodes.dir(4).join("replication-offset-checkpoint"), "0\n1\nt 0 20\n").unwrap();
+    let read = run(&mut bucket.command(&format!("consume t -e -d {dir}")));
+    assert!(read.err.contains("offsets 20 to 29 are beyond the checkpointed high watermark"), "{read:?}");
+    assert_eq!(read.succeeded(), lines(0..20));
 }
 
 #[test]
@@ -165,4 +169,19 @@ fn a_former_leader_that_wakes_up_changes_nothing() {
     eventually_blocking("it follows", || user.partition("t")["isr"].as_array().unwrap().len() == 2);
     assert_eq!(user.run("consume t -e").succeeded(), lines(0..200));
     assert_eq!(run(&mut bucket.command("consume t -e -d s3://b/p")).succeeded(), lines(0..200));
+}
+
+#[test]
+fn a_new_node_with_another_prefix_neither_takes_it_nor_gets_a_replica() {
+    let bucket = Bucket::start();
+    let mut nodes = start(&bucket);
+    let user = user(&bucket, &nodes);
+    user.run(&format!("topics create t --replica-assignment 4 {TIERED}")).succeeded();
+    user.produce("t", 0..100);
+    user.await_all_remote();
+    nodes.add(6, &["--tier", "s3://b/misspelled"]);
+    nodes.start_one(5);
+    eventually_blocking("it says why", || nodes.log(5).contains("has another --tier"));
+    assert!(!bucket.keys().iter().any(|key| key.starts_with("misspelled")));
+    assert!(user.run("reassign run t:0=6").failed(1).contains("start broker 6 with the same --tier"));
 }

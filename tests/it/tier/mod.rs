@@ -2,6 +2,7 @@
 
 mod cluster;
 mod readers;
+mod rebuilding;
 mod retention;
 mod safety;
 mod serving;

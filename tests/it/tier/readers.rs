@@ -1,10 +1,12 @@
-//! Commands that read a tier without a broker, and the restore of a lost cluster.
+//! Commands that read a tier without a broker, or through one that does not write to it.
+
+use std::process::Command;
 
 use nix::sys::signal::Signal;
 
-use super::{SERVE, Scene, TIERED, User, lines, serve};
+use super::{Scene, TIERED, User, lines, manifest_of, serve};
 use crate::support::bucket::Fault;
-use crate::support::{Process, eventually_blocking};
+use crate::support::{Process, eventually_blocking, run};
 
 #[test]
 fn a_directory_and_a_bucket_read_as_the_broker_does() {
@@ -76,36 +78,31 @@ fn verify_finds_every_missing_object() {
 }
 
 #[test]
-fn a_lost_cluster_is_restored_from_its_tier_and_its_backup() {
-    let mut scene = Scene::filled("");
-    scene.user().produce("plain", 0..10);
-    scene.run("consume t -g g -c 30").succeeded();
-    let backup = scene.run("backup s3://b/p");
-    assert!(backup.err.contains("its tier is in the same prefix"), "{backup:?}");
-    backup.succeeded();
-    assert!(!scene.bucket.keys().iter().any(|key| key.starts_with("p/copied/t-0")));
-    scene.server.stop_with(Signal::SIGKILL);
-    assert_eq!(scene.offline("count t plain -d s3://b/p").succeeded(), "210\n");
-    assert_eq!(scene.offline("verify s3://b/p --json").json().len(), 2);
-    let new = serve(&scene.bucket, &scene.home.path().join("new"), &SERVE.replace("b/p", "b/q"));
-    let user = User { bucket: &scene.bucket, bootstrap: new.address().to_owned() };
-    let restore =
-        "restore s3://b/p t --execute --config remote.storage.enable=true --config local.retention.ms=1";
-    user.run(restore).succeeded();
-    user.run("restore s3://b/p plain --execute").succeeded();
-    user.await_all_remote();
-    assert_eq!(user.run("consume t -g g -e").succeeded(), lines(30..200));
-    assert_eq!(user.run("consume plain -e").succeeded(), lines(0..10));
-    eventually_blocking("it has a tier of its own", || scene.offline("count t -d s3://b/q").out == "200\n");
+fn a_consumer_gives_up_in_front_of_a_missing_object_and_says_why() {
+    let scene = Scene::filled("");
+    let key = scene.bucket.keys().into_iter().rfind(|key| key.ends_with(".log")).unwrap();
+    scene.bucket.store.lock().objects.remove(&key);
+    let read = scene.run("consume t -e --timeout 3s");
+    assert!(
+        read.failed(1).contains("its disk or its tier") && read.out.starts_with(&lines(0..100)),
+        "{read:?}"
+    );
+    let verified = scene.offline("verify s3://b/p");
+    assert!(verified.out.contains("cannot be read") && !verified.err.contains("--partial"), "{verified:?}");
 }
 
 #[test]
-fn a_tier_alone_is_restored_without_groups() {
-    let scene = Scene::filled("");
-    let new = serve(&scene.bucket, &scene.home.path().join("new"), "");
-    let user = User { bucket: &scene.bucket, bootstrap: new.address().to_owned() };
-    let restored = user.run("restore s3://b/p --execute");
-    assert!(restored.err.contains("no backup"), "{restored:?}");
-    assert_eq!(user.run("consume t -e").succeeded(), lines(0..200));
-    assert!(scene.offline("restore s3://b/p -d DIR-copy --execute").failed(1).contains("has a tier"));
+fn a_served_copy_follows_the_start_of_the_tier() {
+    let mut scene = Scene::filled("");
+    scene.server.stop_with(Signal::SIGTERM);
+    let copy = scene.home.path().join("copy");
+    run(Command::new("cp").arg("-a").args([&scene.dir(), &copy])).succeeded();
+    scene.start();
+    scene.run("offsets trim t:0=150 --execute").succeeded();
+    eventually_blocking("the tier is trimmed", || {
+        manifest_of(&scene.bucket, "t-0").unwrap()["start_offset"] == 150
+    });
+    let served = serve(&scene.bucket, &copy, "");
+    let user = User { bucket: &scene.bucket, bootstrap: served.address().to_owned() };
+    assert_eq!(user.run("consume t -e -X auto.offset.reset=earliest").out, lines(150..200));
 }

@@ -80,7 +80,7 @@ fn a_start_from_an_older_copy_of_the_disk_neither_overwrites_nor_deletes() {
         let verified = scene.offline("verify DIR");
         assert!(verified.code == Some(3) && verified.out.contains(what), "{verified:?}");
     };
-    verify(&scene, "has other records at offset 200");
+    verify(&scene, "has records from offset 200 on, where this log ends");
     // It passes the end of the tier unnoticed, in the same leader epoch.
     scene.bucket.fail(|_| Some(Fault::Status(403, "AccessDenied")));
     scene.start();

@@ -97,7 +97,7 @@ fn topics(subject: &Subject<'_>) -> Vec<Finding> {
         for (name, value) in settings {
             let successors = missing_successors(Scope::Topic, name, value, |key| settings.contains_key(key));
             let problem = match table::find(Scope::Topic, name).map(|key| key.check_supported(value)) {
-                Some(_) if name == "remote.storage.enable" && value.trim().eq_ignore_ascii_case("true") => (
+                Some(_) if name == klamm_config::REMOTE_STORAGE_ENABLE && klamm_config::is_true(value) => (
                     format!("klamm cannot read Apache Kafka's tiered storage ({name}={value})"),
                     format!(
                         "copy their records into other topics, then delete them or set {name}=false and \

@@ -39,7 +39,13 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     let starts = files.checkpoint(LOG_START_OFFSET_FILE)?;
     let reader = Reader { directory, backup, choice, catalog, run, starts, groups: groups_of(run) };
     let is_note = |item: &String| ["user ", "users "].iter().any(|noun| item.starts_with(noun));
-    let (notes, warnings) = run.skipped.iter().cloned().partition::<Vec<_>, _>(is_note);
+    let tiered = directory.tier_topics().map_or(Vec::new(), |(_, topics)| topics);
+    let is_in_tier = |item: &&String| {
+        let name = item.strip_prefix("topic ").and_then(|rest| Some(rest.split_once(" is not copied")?.0));
+        tiered.iter().any(|it| Some(it.as_str()) == name)
+    };
+    let (notes, warnings) =
+        run.skipped.iter().filter(|it| !is_in_tier(it)).cloned().partition::<Vec<_>, _>(is_note);
     let in_backup = |items: Vec<String>| items.iter().map(|item| format!("in the backup, {item}")).collect();
     let idle = run.catalog.group_settings.iter().filter(|(name, _)| !run.groups.contains_key(*name));
     let mut contents = Contents {
@@ -69,7 +75,6 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     }
     let unselected = unselected_topics(run).filter(|(name, _)| choice.selection.includes(name));
     contents.warnings.extend(unselected.map(|(_, message)| format!("in run {}, {message}", run.number)));
-    let tiered = directory.tier_topics().map_or(Vec::new(), |(_, topics)| topics);
     if !tiered.is_empty() {
         reader.add_tiered(&tiered, &mut contents)?;
     }
@@ -151,7 +156,15 @@ impl Reader<'_> {
             let name = TopicName::new(&view.topic)?;
             if names.contains(&name) && self.choice.selection.includes(&name) {
                 let mut stored = plain::topic_of(self.directory, &name, &view)?;
-                stored.groups = self.groups.get(&name).cloned().unwrap_or_default();
+                let groups = self.groups.get(&name).cloned().unwrap_or_default();
+                if groups.is_empty() || self.run.catalog.id_of(name.as_str()) == stored.topic.id {
+                    stored.groups = groups;
+                } else {
+                    contents.warnings.push(format!(
+                        "topic {name} was created again after run {}, so the offsets of its groups are left out",
+                        self.run.number
+                    ));
+                }
                 stored.cut(self.choice.until_ms_of(&name))?;
                 plain::note_tier(self.directory, &mut stored, contents)?;
                 contents.topics.push(stored);

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use klamm_bucket::{BucketError, PartitionKey, RemoteLog, Tier, TierManifest};
+use klamm_bucket::{BucketError, Mismatch, PartitionKey, RemoteLog, Tier, TierManifest};
 use klamm_log_reader::LogReader;
 use klamm_protocol::tier::TierStatus;
 use klamm_protocol::{ApiError, ErrorCode};
@@ -37,8 +37,20 @@ pub(crate) enum TierError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// The tier and the log do not fit together, which needs an operator.
+    #[error(transparent)]
+    Mismatch(Mismatch),
+    /// The brokers do not all run this version with the same tier.
     #[error("{0}")]
-    Mismatch(String),
+    Cluster(String),
+}
+
+impl From<Mismatch> for TierError {
+    fn from(mismatch: Mismatch) -> Self {
+        match mismatch {
+            Mismatch::Unreadable(error) => Self::Partition(error.into()),
+            mismatch => Self::Mismatch(mismatch),
+        }
+    }
 }
 
 /// Counts since the start.
@@ -75,11 +87,7 @@ pub(crate) struct RemoteLogs {
 }
 
 pub(crate) fn key_of(partition: &Partition) -> PartitionKey {
-    PartitionKey {
-        partition: partition.id().clone(),
-        topic_id: partition.topic_id(),
-        created_at: partition.created_at(),
-    }
+    PartitionKey::new(partition.id(), partition.topic_id(), partition.created_at())
 }
 
 impl RemoteLogs {
@@ -131,9 +139,10 @@ impl RemoteLogs {
                     .saturating_sub(log.bytes_from(log.active_segment_base_offset()).ok()?),
             )
         };
+        let copies = partition.config().tier.copies;
         Some(TierStatus {
             remote_bytes: known.manifest.map(|it| it.bytes().cast_signed()),
-            upload_lag_bytes: partition.peek_log(sealed).unwrap_or(0).cast_signed(),
+            upload_lag_bytes: partition.peek_log(sealed).filter(|_| copies).unwrap_or(0).cast_signed(),
             error: known
                 .error
                 .or_else(|| self.is_read_only.then(|| "the leader runs without --tier".to_owned())),
@@ -156,7 +165,7 @@ impl RemoteLogs {
         let end = manifest.as_ref().map(|it| it.end_offset);
         match manifest.filter(|it| it.end_offset >= local_start.0) {
             Some(manifest) => Ok(tier.log(key, manifest)),
-            None => Err(lacking(tier, end, local_start)),
+            None => Err(Mismatch::Lacks { end, local_start }.into()),
         }
     }
 
@@ -176,6 +185,10 @@ impl RemoteLogs {
         };
         self.counts.fetch_errors.fetch_add(1, Ordering::Relaxed);
         self.tier.iter().for_each(|tier| tier.forget_failures());
+        if self.is_read_only {
+            // Its manifest may name segments that have expired since.
+            self.known.lock().remove(&key_of(partition));
+        }
         warn!(partition = %partition.id(), "cannot read from the tier: {error}");
         Err(ApiError::new(
             ErrorCode::KafkaStorageError,
@@ -228,15 +241,4 @@ impl RemoteLogs {
         })
         .await
     }
-}
-
-/// The tier ends at `end`, or has no manifest, although the local log begins later.
-pub(crate) fn lacking(tier: &Tier, end: Option<i64>, local_start: Offset) -> TierError {
-    let found =
-        end.map_or("has no manifest of the partition".to_owned(), |end| format!("ends at offset {end}"));
-    TierError::Mismatch(format!(
-        "the local log begins at offset {local_start}, but {} {found}. Check --tier and the bucket's earlier versions, or give \
-         up the missing records with 'klamm offsets trim'",
-        tier.url().display()
-    ))
 }

@@ -184,6 +184,11 @@ impl RemoteLogs {
         let remote = self.log(&key, local_start)?;
         let manifest = remote.manifest();
         let mut bytes = None;
+        if from.0 < manifest.start_offset && self.is_read_only {
+            // No round of the tier will tell this log that they have expired.
+            let start = Offset(manifest.start_offset).min(local_start);
+            partition.with_log(-1, |log| Ok(log.delete_records_before(start)?))?;
+        }
         if from.0 < manifest.start_offset || from >= local_start.min(limit) {
             return Ok((RemoteRecords::default(), from));
         }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use klamm_bucket::{BucketError, OBJECT_BYTES, PartitionWriter, SegmentUpload, TierManifest, TieredTopic};
+use klamm_bucket::{
+    BucketError, Claimant, Mismatch, OBJECT_BYTES, PartitionWriter, SegmentUpload, TierManifest, TieredTopic,
+};
 use klamm_config::Tiering;
 use klamm_metadata::ConfigResource;
 use klamm_protocol::mirror::MirrorState;
@@ -15,9 +17,8 @@ use klamm_types::Offset;
 use tracing::warn;
 
 use super::TICK;
-use super::comparison::{first_difference, is_compacted};
-use super::round::{Progress, Round, differing};
-use crate::core::remote::{TierError, lacking};
+use super::round::{Progress, Round};
+use crate::core::remote::TierError;
 
 /// Garbage is looked for this often even if nothing has expired: a request of a former writer may arrive at any time.
 const COLLECTION_INTERVAL_MAX: Duration = Duration::from_secs(6 * 3600);
@@ -36,7 +37,7 @@ impl Round<'_> {
             _ => Ok(()),
         };
         // No waiting would help, and the next step reports it again.
-        if matches!(compared, Ok(()) | Err(TierError::Mismatch(_))) {
+        if matches!(compared, Ok(()) | Err(TierError::Mismatch(_) | TierError::Cluster(_))) {
             self.partition.assume_leadership(self.epoch);
         }
         compared
@@ -44,23 +45,12 @@ impl Round<'_> {
 
     fn adopt_tier(&self, progress: &mut Progress) -> Result<(), TierError> {
         let writer = self.read_manifest(progress)?;
-        let Some(found) = writer.manifest().cloned() else { return self.claim(writer, progress).map(drop) };
-        let look = |log: &mut Log| {
-            let last_epoch = log.leader_epochs().epoch_of(log.log_end_offset() + -1);
-            Ok((first_difference(log, &found)?, log.log_end_offset(), last_epoch))
-        };
-        let (difference, end, last_epoch) = self.with_log(look)?;
-        let is_replaced = difference.is_some() || end.0 < found.end_offset;
-        let is_newer = last_epoch.is_some_and(|it| {
-            it.0 > found.leader_epoch || (it.0 == found.leader_epoch && difference.is_some())
-        });
-        if is_replaced && is_newer {
-            return Err(differing(difference.unwrap_or(end)));
-        }
+        let replaces = |log: &mut Log| Ok(writer.manifest().map_or(Ok(false), |found| found.replaces(log)));
+        let is_replaced = self.with_log(replaces)??;
         // From here on, no former leader can add a segment.
         let claim = self.claim(writer, progress)?;
         if is_replaced {
-            warn!(partition = %self.key.partition, %end, "the elected replica lacks records that are in the tier, and takes them over");
+            warn!(partition = %self.key.partition, "the elected replica lacks records that are in the tier, and takes them over");
             self.restart_at(&claim.manifest, Offset(claim.manifest.end_offset))?;
         }
         Ok(())
@@ -71,31 +61,19 @@ impl Round<'_> {
         let writer = self.shared.tier()?.writer(self.key)?;
         let Some(found) = writer.manifest() else { return Ok(writer) };
         self.core.remote.remember(self.key, found);
-        let is_rival = progress.claimed_in == Some(self.epoch) && found.writer != self.shared.writer;
-        if found.leader_epoch > self.epoch.0 || (found.leader_epoch == self.epoch.0 && is_rival) {
-            return Err(TierError::Mismatch(format!(
-                "another broker has written to the tier in leader epoch {}, and this one leads in epoch {}. If that lasts, \
-                 see 'A log that does not fit its tier' in the manual",
-                found.leader_epoch, self.epoch
-            )));
-        }
+        found.check_writer(self.claimant(), progress.claimed_in == Some(self.epoch))?;
         Ok(writer)
+    }
+
+    fn claimant(&self) -> Claimant<'_> {
+        Claimant { epoch: self.epoch, writer: &self.shared.writer }
     }
 
     fn claim(&self, mut writer: PartitionWriter, progress: &mut Progress) -> Result<Claim, TierError> {
         let is_new = writer.manifest().is_none();
         let start = self.with_log(|log| Ok(log.log_start_offset()))?;
         let (topic, metadata_offset) = self.topic()?;
-        let manifest = writer.replace(|manifest| {
-            if is_new {
-                manifest.advance_start(start, 0);
-            }
-            manifest.leader_epoch = self.epoch.0;
-            manifest.writer.clone_from(&self.shared.writer);
-            manifest.metadata_offset = metadata_offset;
-            manifest.topic = topic;
-            manifest.deleted_ms = None;
-        })?;
+        let manifest = writer.replace(|it| it.claim(self.claimant(), start, topic, metadata_offset))?;
         self.core.remote.remember(self.key, &manifest);
         progress.claimed_in = Some(self.epoch);
         // A former writer may have left an upload behind.
@@ -108,10 +86,17 @@ impl Round<'_> {
         let image = self.core.image();
         let topic = image.topic_by_id(self.key.topic_id).filter(|it| image.is_tiered(it.name.as_str()));
         let topic = topic.ok_or(PartitionError::Deleted)?;
+        // The cluster that a restore fills may have other defaults.
+        let inherited = [
+            ("max.message.bytes", self.config.max_message_bytes.to_string()),
+            ("retention.bytes", self.config.retention_bytes.map_or(-1, u64::cast_signed).to_string()),
+            ("retention.ms", self.config.retention_ms.unwrap_or(-1).to_string()),
+        ];
+        let own = (*image.configs(&ConfigResource::topic(topic.name.as_str()))).clone();
         let described = TieredTopic {
             partitions: topic.partitions.len(),
             replication_factor: topic.partitions.values().map(|it| it.replicas.len()).min().unwrap_or(1),
-            settings: (*image.configs(&ConfigResource::topic(topic.name.as_str()))).clone(),
+            settings: inherited.map(|(key, value)| (key.to_owned(), value)).into_iter().chain(own).collect(),
         };
         Ok((described, image.end_offset().0))
     }
@@ -125,19 +110,7 @@ impl Round<'_> {
             return Ok(Claim { writer, manifest });
         }
         let writer = self.read_manifest(progress)?;
-        let found = writer.manifest();
-        let look = |log: &mut Log| {
-            let difference = found.map(|it| first_difference(log, it)).transpose()?.flatten();
-            Ok((difference, log.log_start_offset()..log.local_log_start_offset(), log.log_end_offset()))
-        };
-        let (difference, only_remote, end) = self.with_log(look)?;
-        let tier_end = found.map(|it| it.end_offset);
-        if let Some(offset) = difference.or(Some(end).filter(|end| tier_end > Some(end.0))) {
-            return Err(differing(offset));
-        }
-        if !only_remote.is_empty() && tier_end < Some(only_remote.end.0) {
-            return Err(lacking(self.shared.tier()?, tier_end, only_remote.end));
-        }
+        self.with_log(|log| Ok(TierManifest::check_continued(writer.manifest().map(AsRef::as_ref), log)))??;
         self.claim(writer, progress)
     }
 
@@ -238,10 +211,10 @@ impl Round<'_> {
         let mut uploaded = upload.finish(from..segment.end_offset, segment.modified_ms, snapshot)?;
         if next > segment.end_offset || (uploaded.base_offset < from.0 && !claim.manifest.segments.is_empty())
         {
-            return Err(differing(from));
+            return Err(Mismatch::Differs(from).into());
         }
         let is_original =
-            next == segment.end_offset && !self.partition.peek_log(|log| is_compacted(log, next));
+            next == segment.end_offset && !self.partition.peek_log(|log| log.may_be_compacted_before(next));
         uploaded.last_crc = uploaded.last_crc.filter(|_| is_original);
         self.change(claim, |manifest| manifest.append(uploaded, &epochs))?;
         Ok(Some(Duration::ZERO))

@@ -3,7 +3,6 @@
 //! A partition has one [`Round`] at a time, on a blocking thread. The next is due when its log has changed, and otherwise after
 //! `remote.log.manager.task.interval.ms`.
 
-mod comparison;
 mod leader;
 mod round;
 mod sweep;
@@ -38,7 +37,7 @@ const UPLOADS_MAX: usize = 3;
 /// What the rounds share.
 struct Shared {
     core: Arc<Core>,
-    /// Tells this process from others that lead in the same epoch, such as one on a copy of the directory.
+    /// See [`klamm_bucket::Claimant::writer`].
     writer: String,
     is_acquired: Mutex<bool>,
     uploads: Semaphore,
@@ -49,10 +48,18 @@ impl Shared {
     /// The tier, once it is known to be safe for this cluster's writes.
     fn tier(&self) -> Result<&Arc<Tier>, TierError> {
         let tier = self.core.remote.tier()?;
-        if !self.core.image().has_own_tiering() {
-            return Err(TierError::Mismatch("a broker runs Apache Kafka or an older klamm".to_owned()));
+        let image = self.core.image();
+        if !image.has_own_tiering() {
+            return Err(TierError::Cluster("a broker runs Apache Kafka or an older klamm".to_owned()));
         }
         if !*self.is_acquired.lock() {
+            // A misspelled prefix is an empty one.
+            if let Some(other) = image.broker_with_other_tier(self.core.id.0)
+                && tier.cluster_id()?.is_none()
+            {
+                let why = format!("broker {other} has another --tier; give every node the same");
+                return Err(TierError::Cluster(why));
+            }
             tier.acquire(&self.core.cluster_id)?;
             *self.is_acquired.lock() = true;
         }

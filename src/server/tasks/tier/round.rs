@@ -13,7 +13,6 @@ use klamm_types::{LeaderEpoch, Offset, duration_of_ms};
 use tracing::{debug, info};
 
 use super::Shared;
-use super::comparison::{first_difference, last_complete};
 use crate::core::Core;
 use crate::core::remote::TierError;
 
@@ -91,8 +90,8 @@ impl<'a> Round<'a> {
         if starts_at_end {
             manifest = self.shared.tier()?.manifest(self.key)?.unwrap_or(manifest);
         }
-        let first = manifest.segments.get(manifest.slot_of(local_start + -1)).filter(|_| !starts_at_end);
-        let end = Offset(first.map_or(manifest.end_offset, |segment| segment.end_offset));
+        let end =
+            if starts_at_end { Offset(manifest.end_offset) } else { manifest.restart_offset(local_start) };
         // The fetcher may have asked again while the last restart was under way.
         if self.with_log(|log| Ok(log.log_end_offset() < local_start))? {
             self.restart_at(&manifest, end)?;
@@ -139,7 +138,8 @@ impl<'a> Round<'a> {
         let manifest = self.core.remote.known(self.key).manifest;
         self.core.store_log_starts();
         let (limit, deleted) = self.partition.with_log_exclusive(|log| {
-            let limit = uploaded_to(log, manifest.as_deref())?.min(retained_from);
+            let uploaded = manifest.map_or(Ok(log.log_start_offset()), |it| it.uploaded_to(log))?;
+            let limit = uploaded.min(retained_from);
             Ok::<_, TierError>((limit, log.delete_local_before(limit, now_ms).map_err(PartitionError::from)?))
         })?;
         if deleted.segments > 0 {
@@ -148,23 +148,4 @@ impl<'a> Round<'a> {
         }
         Ok(limit == retained_from)
     }
-}
-
-/// The offset below which `log` has no record that is not in the tier.
-fn uploaded_to(log: &Log, manifest: Option<&TierManifest>) -> Result<Offset, TierError> {
-    let start = log.log_start_offset();
-    let Some(manifest) = manifest.filter(|it| it.start_offset <= start.0 && it.deleted_ms.is_none()) else {
-        return Ok(start);
-    };
-    match first_difference(log, manifest)? {
-        Some(offset) => Err(differing(offset)),
-        None => Ok(last_complete(log, manifest).map_or(start, |it| start.max(Offset(it.end_offset)))),
-    }
-}
-
-pub(super) fn differing(offset: Offset) -> TierError {
-    TierError::Mismatch(format!(
-        "the tier has other records at offset {offset} than this log, as after a start from an older copy of the disk; see \
-         'A log that does not fit its tier' in the manual"
-    ))
 }

@@ -1,10 +1,10 @@
 //! Removes the partitions of topics that are deleted or no longer tiered. They are marked first, and go after
-//! `klamm.tier.delete.delay.ms`. A leader that claims the manifest meanwhile clears the mark.
+//! `klamm.tier.delete.delay.ms`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_bucket::{PartitionKey, TierManifest};
+use klamm_bucket::{PartitionKey, Unwanted};
 use klamm_metadata::Image;
 use klamm_types::{Uuid, duration_of_ms};
 use tokio::task::spawn_blocking;
@@ -72,38 +72,16 @@ impl Sweep {
     }
 
     fn exists(&self, key: &PartitionKey) -> bool {
-        self.image.topic_by_id(key.topic_id).is_some_and(|topic| {
-            topic.name == key.partition.topic
-                && topic.mirror().map_or(0, |it| it.created_at) == key.created_at
-        })
+        let topic = self.image.topic_by_id(key.topic_id);
+        topic.is_some_and(|it| it.name == key.partition.topic && it.created_at() == key.created_at)
     }
 
     fn remove(&self, key: &PartitionKey) -> Result<(), TierError> {
         let core = &self.shared.core;
-        let now_ms = core.clock.now_ms();
-        let mut writer = self.shared.tier()?.writer(key)?;
-        // A writer creates the manifest before any other object, so these are late uploads for a partition that was removed.
-        let Some(mut manifest) = writer.manifest().cloned() else {
-            return if self.exists(key) { Ok(()) } else { Ok(writer.remove(now_ms)?) };
-        };
-        if manifest.metadata_offset >= self.image.end_offset().0 {
-            return Ok(());
-        }
-        if manifest.deleted_ms.is_none() {
-            manifest = writer.replace(|manifest| manifest.deleted_ms = Some(now_ms))?;
+        let unwanted = Unwanted { is_deleted: !self.exists(key), metadata_offset: self.image.end_offset().0 };
+        let writer = self.shared.tier()?.writer(key)?;
+        if writer.sweep(unwanted, core.clock.now_ms(), core.config().tier.delete_delay_ms)? {
             info!(partition = %key.partition, "the topic is deleted or no longer tiered, so its records will leave the tier");
-        }
-        if manifest
-            .deleted_ms
-            .is_some_and(|it| now_ms.saturating_sub(it) < core.config().tier.delete_delay_ms)
-        {
-            return Ok(());
-        }
-        if !self.exists(key) {
-            writer.remove(now_ms)?;
-        } else if !manifest.segments.is_empty() || !manifest.retired.is_empty() {
-            // The manifest stays: its deletion could arrive after the topic has been tiered again.
-            writer.collect(TierManifest::clear)?;
         }
         Ok(())
     }
