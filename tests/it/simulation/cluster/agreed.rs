@@ -154,8 +154,9 @@ impl World {
         }
         for (index, now) in &topic.partitions {
             let then = earlier.and_then(|topic| topic.partitions.get(index));
-            let sound = check_partition(after, now)
-                .and_then(|()| then.map_or(Ok(()), |then| check_change(after, then, now)));
+            let sound = check_partition(after, now).and_then(|()| {
+                then.map_or(Ok(()), |then| check_change(after, then, now, self.elects_uncleanly()))
+            });
             if let Err(why) = sound {
                 self.broken(&format!("{TOPIC}-{index}: {why}: {then:?} -> {now:?}"));
             }
@@ -288,12 +289,14 @@ fn check_change(
     after: &Image,
     then: &PartitionRegistration,
     now: &PartitionRegistration,
+    elects_uncleanly: bool,
 ) -> Result<(), &'static str> {
     let may_lead = |id: &i32| {
         let last = &then.last_known_elr;
         // The change that completes a move may take the old leader away and the last new replica in.
         let moved = then.replicas != now.replicas && now.adding_replicas.is_empty();
-        then.isr.contains(id)
+        elects_uncleanly
+            || then.isr.contains(id)
             || then.eligible_leader_replicas.contains(id)
             || last.contains(id)
             || (moved && now.isr.contains(id) && now.leader_recovery_state == then.leader_recovery_state)

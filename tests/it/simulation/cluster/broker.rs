@@ -11,6 +11,7 @@ use klamm_protocol::messages::alter_partition_request::{
 };
 use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
 use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
+use klamm_replication::divergence::{Resume, resume};
 use klamm_replication::{AlterPartitionOutcome, BrokerStatus, CommittedIsr, IsrParams, ReplicaFetch};
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -18,6 +19,7 @@ use super::flaw::Flaw;
 use super::node::Life;
 use super::queue::Event;
 use super::replica::{Body, PendingFetch, Replica, Role};
+use super::tier::Tiering;
 use super::world::{LAG_MAX_MS, PARTITIONS, TOPIC, World};
 
 /// How long a fetch is waited for.
@@ -38,7 +40,7 @@ impl World {
     }
 
     fn must(&self, node: usize, partition: usize, outcome: Result<(), String>) {
-        if let Err(why) = outcome {
+        if let (Err(why), false) = (outcome, self.elects_uncleanly()) {
             self.broken(&format!("node {} of partition {partition}: {why}", node + 1));
         }
     }
@@ -165,7 +167,7 @@ impl World {
         } else if is_stray {
             *slot = None;
         }
-        let replica = slot.get_or_insert_with(|| Replica::new(topic));
+        let replica = slot.get_or_insert_with(|| Replica::new(topic, self.tiering != Tiering::Off));
         let epoch = replica.leader_epoch;
         let outcome = replica.assume(id, registered, now_ms, flaw);
         let is_new = replica.leader_epoch > epoch;
@@ -177,6 +179,17 @@ impl World {
         }
         self.advance(node, partition);
         self.check_replica(node, partition);
+    }
+
+    /// An elected replica has compared its log with the tier.
+    pub fn assume_leadership(&mut self, node: usize, partition: usize) {
+        let (now_ms, flaw) = (self.local_time(node), self.flaw);
+        let Some(replica) = &mut self.nodes[node].replicas[partition] else { return };
+        let Some(registered) = replica.election.take() else { return };
+        replica.lead(&registered, now_ms, flaw);
+        self.take_charge(node, partition, &registered);
+        self.wants(node, partition);
+        self.advance(node, partition);
     }
 
     fn take_charge(&mut self, node: usize, partition: usize, registered: &PartitionRegistration) {
@@ -223,7 +236,7 @@ impl World {
             replica: node as i32 + 1,
             broker_epoch: if flaw == Some(Flaw::IgnoresBrokerEpochs) { -1 } else { broker_epoch },
             fetch_offset: Offset(replica.end()),
-            log_start_offset: Offset(0),
+            log_start_offset: Offset(replica.start),
         };
         let last_epoch = replica.last_fetched_epoch(flaw);
         let pending = PendingFetch {
@@ -317,6 +330,12 @@ impl World {
             self.nodes[to].replicas[partition].as_ref().is_some_and(|replica| replica.fetching == number);
         if !waits {
             return;
+        }
+        let end = self.nodes[to].replicas[partition].as_ref().map_or(0, Replica::end);
+        if let Body::OutOfRange { start, end: leaders_end } = body
+            && let Resume::StartAt(start) = resume(Offset(start), Offset(leaders_end), Offset(end))
+        {
+            self.restart_replica(to, partition, start.0..start.0, &[]);
         }
         let Some(mut replica) = self.nodes[to].replicas[partition].take() else { return };
         replica.fetching = 0;

@@ -19,6 +19,7 @@ use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 use super::flaw::Flaw;
 use super::node::{Life, Node};
 use super::queue::Event;
+use super::tier::Tiering;
 use super::world::{PARTITIONS, TOPIC, World};
 use crate::simulation::quorum::log::Snapshot;
 
@@ -293,6 +294,9 @@ impl World {
             })
         };
         let term = self.in_office().and_then(|active| self.nodes[active].term.as_ref());
+        if self.elects_uncleanly() {
+            return true;
+        }
         self.min_isr > 1
             && self.cut.iter().all(|cut| *cut == 0)
             && term.is_some_and(|term| !term.is_waiting() && is_not_alone(term.image()))
@@ -354,7 +358,7 @@ impl World {
                 return;
             };
             self.create_topic(replicas);
-        } else if !self.is_calm && self.random.one_in(200) {
+        } else if !self.is_calm && self.random.one_in(if self.tiering == Tiering::Off { 200 } else { 80 }) {
             let request =
                 DeleteTopicsRequest { topic_names: vec![TOPIC.into()], ..DeleteTopicsRequest::default() };
             self.note(|| "the topic is deleted".to_owned());
@@ -368,17 +372,22 @@ impl World {
             broker_ids,
             ..CreatableReplicaAssignment::default()
         };
-        let min_isr = CreatableTopicConfig {
-            name: "min.insync.replicas".into(),
-            value: Some(self.min_isr.to_string().into()),
+        let config = |(name, value): (&str, String)| CreatableTopicConfig {
+            name: name.into(),
+            value: Some(value.into()),
             ..CreatableTopicConfig::default()
         };
+        let configs = [
+            ("min.insync.replicas", self.min_isr.to_string()),
+            ("remote.storage.enable", (self.tiering != Tiering::Off).to_string()),
+            ("unclean.leader.election.enable", self.elects_uncleanly().to_string()),
+        ];
         let topic = CreatableTopic {
             name: TOPIC.into(),
             num_partitions: -1,
             replication_factor: -1,
             assignments: (0..).zip(replicas).map(assignment).collect(),
-            configs: vec![min_isr],
+            configs: configs.map(config).into(),
             ..CreatableTopic::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };

@@ -41,6 +41,30 @@ pub enum Flaw {
     NeverResigns,
     /// A response is given before the quorum has agreed on it.
     AnswersBeforeAgreed,
+    /// The tier's manifest is replaced whatever its writer knew of it.
+    ReplacesUnconditionally,
+    /// The keys of a segment's objects have only its offset.
+    ReusesKeys,
+    /// A manifest names a segment whose upload has failed.
+    NamesUnfinishedUpload,
+    /// A segment whose manifest was not replaced is added to the next one.
+    KeepsUploadAfterError,
+    /// Two manifests with the same content have the same ETag.
+    KeepsManifestNumber,
+    /// Garbage is listed after the replacement that should fence its uploader.
+    ListsAfterReplacing,
+    /// A former leader claims the manifest back.
+    ClaimsInAnyEpoch,
+    /// A segment is uploaded before it is committed.
+    UploadsUncommitted,
+    /// Local retention does not wait for the tier.
+    DeletesBeforeUpload,
+    /// A replica deletes what the tier has offsets for, without comparing the records.
+    DeletesByOffsets,
+    /// After an unclean election, the leader does not look at the tier.
+    LeadsWithoutTier,
+    /// A broker takes a topic that it does not know yet for deleted.
+    SweepsByOldMetadata,
     /// A mistake in the quorum's own log.
     Quorum(QuorumFlaw),
 }

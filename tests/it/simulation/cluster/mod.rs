@@ -6,7 +6,7 @@
 //! does so in a run of many is repeated by itself.
 //!
 //! What the nodes decide is klamm's: the quorum's state machine, the controller's decisions on the image in their term,
-//! leaders and followers. What carries it, and the partitions' logs, are the simulator's.
+//! leaders and followers, and the rules and the writer of the tier. What carries it, and the partitions' logs, are the simulator's.
 
 mod agreed;
 mod broker;
@@ -16,6 +16,7 @@ mod node;
 mod queue;
 mod replica;
 mod run;
+mod tier;
 mod truth;
 mod world;
 
@@ -25,6 +26,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use faults::{CUT_NETWORK, CUT_POWER_AMONG_PAUSED, FAIL_DISK, KILL, MEND_NETWORK, MOVE, PAUSE, SLOW, STOP};
 use flaw::Flaw;
 use klamm_config::{BrokerConfig, Layers};
+use tier::Tiering;
 use world::World;
 
 use crate::simulation::planted_bugs::{assert_detected, outcome};
@@ -36,10 +38,13 @@ const SEEDS: u64 = 1_000;
 
 /// How many events a seed has where nothing else is said.
 const STEPS: u64 = 1_000;
+/// Enough for segments to be uploaded and to expire.
+const TIERED_STEPS: u64 = 12_000;
 
 /// How many seeds a mistake that is put back may take to be found, and how many events each has.
 const SEEDS_TO_FIND: u64 = 20_000;
 const STEPS_TO_FIND: u64 = 4_000;
+const SEEDS_TO_FIND_IN_TIER: u64 = 300;
 
 fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
@@ -50,6 +55,7 @@ fn config() -> Arc<BrokerConfig> {
     config.cluster.session_timeout_ms = world::SESSION_MS;
     config.cluster.rebalance_interval_ms = 4_000;
     config.cluster.unclean_election_interval_ms = 4_000;
+    config.tier.url = Some(tier::URL.to_owned());
     Arc::new(config)
 }
 
@@ -61,6 +67,8 @@ struct Sums {
     faults: AtomicU64,
     agreed: AtomicU64,
     excused: AtomicU64,
+    restarts: AtomicU64,
+    local_deletions: AtomicU64,
 }
 
 /// How a seed is run.
@@ -72,13 +80,16 @@ struct Run {
     is_pursued: bool,
     /// The only faults there are, or all of them.
     kinds: &'static [usize],
+    tiering: Tiering,
 }
 
 fn one(seed: u64, config: &Arc<BrokerConfig>, run: Run, is_traced: bool) -> World {
-    let Run { steps, flaw, is_pursued, kinds } = run;
+    let Run { steps, flaw, is_pursued, kinds, tiering } = run;
     let mut world = World::new(seed, config, flaw, is_traced);
     world.is_pursued = is_pursued;
     world.kinds = kinds;
+    world.tiering = tiering;
+    (0..world.nodes.len()).for_each(|node| world.start_tier_task(node));
     world.run_and_recover(steps);
     world
 }
@@ -103,6 +114,8 @@ fn runs(seeds: std::ops::Range<u64>, how: Run) -> Sums {
             sums.acknowledged.fetch_add(world.acknowledged, Ordering::Relaxed);
             sums.faults.fetch_add(world.faults, Ordering::Relaxed);
             sums.excused.fetch_add(u64::from(world.is_excused), Ordering::Relaxed);
+            sums.restarts.fetch_add(world.restarts, Ordering::Relaxed);
+            sums.local_deletions.fetch_add(world.local_deletions, Ordering::Relaxed);
             sums.agreed.fetch_add(world.agreed.len() as u64, Ordering::Relaxed);
         }
     };
@@ -175,7 +188,8 @@ fn a_cut_link_carries_nothing_and_a_slow_node_is_late() {
 }
 
 fn run_all(seeds: u64, steps: u64, is_pursued: bool, kinds: &'static [usize]) {
-    let how = Run { steps: number("KLAMM_STEPS", steps), flaw: None, is_pursued, kinds };
+    let how =
+        Run { steps: number("KLAMM_STEPS", steps), flaw: None, is_pursued, kinds, tiering: Tiering::Off };
     if let Ok(seed) = std::env::var("KLAMM_SEED") {
         one(seed.parse().unwrap(), &config(), how, true);
         return;
@@ -202,18 +216,68 @@ fn detect(flaw: Flaw, invariant: &str) {
     );
     // It takes three changes of the leader within one fetch.
     let steps = if matches!(flaw, Flaw::AsksOnce) { 10_000 } else { STEPS_TO_FIND };
-    let how = Run { steps: number("KLAMM_STEPS", steps), flaw: Some(flaw), is_pursued, kinds: &[] };
+    let how = Run {
+        steps: number("KLAMM_STEPS", steps),
+        flaw: Some(flaw),
+        is_pursued,
+        kinds: &[],
+        tiering: Tiering::Off,
+    };
     let config = config();
     assert_detected(flaw, invariant, SEEDS_TO_FIND, |seed| one(seed, &config, how, false));
 }
 
+fn run_tiered(tiering: Tiering) {
+    let how = Run {
+        steps: number("KLAMM_STEPS", TIERED_STEPS),
+        flaw: None,
+        is_pursued: false,
+        kinds: &[],
+        tiering,
+    };
+    if let Ok(seed) = std::env::var("KLAMM_SEED") {
+        one(seed.parse().unwrap(), &config(), how, true);
+        return;
+    }
+    let seeds = number("KLAMM_SEEDS", sampled(6, 300));
+    let sums = runs(0..seeds, how);
+    let [faults, restarts, deletions, excused] =
+        [sums.faults, sums.restarts, sums.local_deletions, sums.excused].map(AtomicU64::into_inner);
+    eprintln!(
+        "{seeds} seeds, {faults} faults, {deletions} local deletions, {restarts} restarts, {excused} ended early"
+    );
+    assert!(
+        restarts > seeds / 2 && deletions > seeds,
+        "a simulation that does not use the tier shows nothing"
+    );
+}
+
+#[test]
+fn a_tiered_cluster_loses_nothing_and_leaves_no_garbage() {
+    run_tiered(Tiering::On);
+}
+
+#[test]
+fn unclean_elections_lose_nothing_that_the_tier_has() {
+    run_tiered(Tiering::WithUncleanElections);
+}
+
+fn detect_in_tier(flaw: Flaw, invariant: &str) {
+    let is_unclean = matches!(flaw, Flaw::DeletesByOffsets | Flaw::LeadsWithoutTier);
+    let tiering = if is_unclean { Tiering::WithUncleanElections } else { Tiering::On };
+    let how = Run { steps: TIERED_STEPS, flaw: Some(flaw), is_pursued: false, kinds: &[], tiering };
+    let config = config();
+    assert_detected(flaw, invariant, SEEDS_TO_FIND_IN_TIER, |seed| one(seed, &config, how, false));
+}
+
 macro_rules! found {
-    ($($(#[$attribute:meta])* $name:ident: $flaw:expr, $invariant:literal;)*) => {
-        $(#[test] $(#[$attribute])* fn $name() { detect($flaw, $invariant); })*
+    ($detect:ident: $($(#[$attribute:meta])* $name:ident: $flaw:expr, $invariant:literal;)*) => {
+        $(#[test] $(#[$attribute])* fn $name() { $detect($flaw, $invariant); })*
     };
 }
 
 found! {
+    detect:
     kafka_1211_kip_101_truncation_to_the_high_watermark_is_found: Flaw::TruncatesToHighWatermark, "were committed";
     kip_320_a_leader_that_serves_other_epochs_is_found: Flaw::IgnoresLeaderEpochs, "were committed";
     kafka_19522_a_fenced_last_known_leader_is_found: Flaw::ElectsFenced, "the leader is fenced";
@@ -228,6 +292,7 @@ found! {
 
 // `cargo test --release --test it simulation::cluster -- --ignored --nocapture` says how many seeds each takes.
 found! {
+    detect:
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
     kafka_6361_kip_279_a_single_look_for_the_divergence_is_found: Flaw::AsksOnce, "were committed";
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
@@ -248,4 +313,23 @@ found! {
     kafka_14616_a_stray_replica_of_a_deleted_topic_is_found: Flaw::KeepsStrays, "were committed";
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
     kafka_15489_a_controller_that_never_resigns_is_found: Flaw::NeverResigns, "goes on leading";
+}
+
+found! {
+    detect_in_tier:
+    a_manifest_that_is_replaced_without_a_condition_is_found: Flaw::ReplacesUnconditionally, "the tier has lost records";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    a_key_that_is_used_twice_is_found: Flaw::ReusesKeys, "which has changed";
+    a_manifest_that_does_not_wait_for_its_objects_is_found: Flaw::NamesUnfinishedUpload, "which is missing";
+    an_upload_that_is_kept_after_an_error_is_found: Flaw::KeepsUploadAfterError, "which is missing";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    a_manifest_whose_number_does_not_rise_is_found: Flaw::KeepsManifestNumber, "which is missing";
+    garbage_that_is_listed_after_the_replacement_is_found: Flaw::ListsAfterReplacing, "which is missing";
+    a_former_leader_that_claims_the_tier_is_found: Flaw::ClaimsInAnyEpoch, "a former leader has replaced the manifest";
+    an_upload_of_uncommitted_records_is_found: Flaw::UploadsUncommitted, "were not committed";
+    a_local_deletion_before_the_upload_is_found: Flaw::DeletesBeforeUpload, "that the tier does not have";
+    #[ignore = "takes many seeds: .ci/run --whole runs it"]
+    a_local_deletion_by_offsets_alone_is_found: Flaw::DeletesByOffsets, "that the tier does not have";
+    an_unclean_leader_that_ignores_the_tier_is_found: Flaw::LeadsWithoutTier, "does not fit its tier";
+    a_sweep_by_old_metadata_is_found: Flaw::SweepsByOldMetadata, "is marked as deleted";
 }

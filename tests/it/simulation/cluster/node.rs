@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 use klamm_controller::Term;
 use klamm_controller::quorum::Quorum;
@@ -13,6 +13,7 @@ use klamm_replication::{BrokerStatus, IsrProposal};
 use klamm_types::{Offset, Uuid};
 
 use super::replica::Replica;
+use super::tier::Call;
 use crate::simulation::quorum::log::{Directory, MemoryLog};
 
 /// Who asked the active controller, and is answered once it is agreed on.
@@ -77,6 +78,8 @@ pub struct Node {
     /// Partitions, by bit, that have something to propose.
     pub proposing: u32,
     pub proposed: Vec<(usize, IsrProposal)>,
+    /// From its tier's task, if it has one.
+    pub tier_calls: Option<mpsc::Receiver<Call>>,
 }
 
 impl Node {
@@ -111,6 +114,7 @@ impl Node {
             isr_number: 0,
             proposing: 0,
             proposed: Vec::new(),
+            tier_calls: None,
         }
     }
 
@@ -133,7 +137,7 @@ impl Node {
             max_supported_version: max,
             ..Feature::default()
         };
-        let features = klamm_controller::supported_features().map(feature);
+        let features = klamm_controller::registered_features(Some(super::tier::URL)).map(feature);
         BrokerRegistrationRequest {
             broker_id: id,
             cluster_id: cluster_id.into(),

@@ -7,6 +7,7 @@ use klamm_controller::quorum::{CallFailure, Request, Response};
 use klamm_controller::{ControllerOperation, Reply};
 
 use super::replica::{Body, PendingFetch};
+use super::tier::{Answer, Value, Work};
 
 /// Something that happens at a node, or to the world.
 pub enum Event {
@@ -56,6 +57,12 @@ pub enum Event {
     Swap { partition: usize, between: (i32, i32), left: u32 },
     /// Logs are flushed and checkpoints written.
     Flush { node: usize, life: u32 },
+    /// The tier's task goes on after a pause.
+    TierCall { node: usize, life: u32, work: Work, answer: Answer },
+    /// A request arrives at the store. Its caller, by node and life, may have given up.
+    Request { work: Work, caller: Option<(usize, u32, Answer)> },
+    /// The store's response arrives, or the request fails.
+    TierAnswer { node: usize, life: u32, answer: Answer, value: Option<Value> },
     /// Somebody administrates.
     Admin,
     /// Something goes wrong.

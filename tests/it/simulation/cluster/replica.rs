@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use klamm_metadata::PartitionRegistration;
+use klamm_metadata::{LeaderRecoveryState, PartitionRegistration};
 use klamm_replication::divergence::{Relation, Resume, relation, resume, truncation_point};
 use klamm_replication::{BrokerStatus, CommittedIsr, IsrParams, Leader, LogOffsets, ReplicaFetch};
 use klamm_storage::{EpochEnd, LeaderEpochs};
@@ -45,17 +45,37 @@ pub struct PendingFetch {
 /// What a leader answers.
 #[derive(Clone, Copy, Debug)]
 pub enum Body {
-    Records { from: i64, end: i64, high_watermark: i64 },
+    Records {
+        from: i64,
+        end: i64,
+        high_watermark: i64,
+        log_start: i64,
+    },
+    /// The records are only in the tier.
+    Moved {
+        local_start: i64,
+    },
     Diverging(EpochEnd),
-    OutOfRange { start: i64, end: i64 },
+    OutOfRange {
+        start: i64,
+        end: i64,
+    },
     Rejected,
 }
 
 pub struct Replica {
     /// Which topic of that name.
     pub topic: usize,
+    /// From offset 0 on. Those before `local_start` are not on its disk, and serve only the checks.
     pub records: Vec<Record>,
-    epochs: LeaderEpochs,
+    pub start: i64,
+    pub local_start: i64,
+    pub is_tiered: bool,
+    /// Set while it is elected, and waits for the tier.
+    pub election: Option<Box<PartitionRegistration>>,
+    /// Its leader's local start offset, if it must start again from the tier.
+    pub restart: Option<i64>,
+    pub epochs: LeaderEpochs,
     pub flushed: usize,
     pub high_watermark: i64,
     /// The high watermark that is on disk.
@@ -78,10 +98,15 @@ pub fn chain(before: u64, epoch: i32, value: u64) -> u64 {
 }
 
 impl Replica {
-    pub fn new(topic: usize) -> Self {
+    pub fn new(topic: usize, is_tiered: bool) -> Self {
         Self {
             topic,
             records: Vec::new(),
+            start: 0,
+            local_start: 0,
+            is_tiered,
+            election: None,
+            restart: None,
             epochs: LeaderEpochs::default(),
             flushed: 0,
             high_watermark: 0,
@@ -109,7 +134,7 @@ impl Replica {
 
     pub fn offsets(&self) -> LogOffsets {
         let end = Offset(self.end());
-        LogOffsets { start: Offset(0), end, held: end, high_watermark: Offset(self.high_watermark) }
+        LogOffsets { start: Offset(self.start), end, held: end, high_watermark: Offset(self.high_watermark) }
     }
 
     fn assign(&mut self, epoch: i32, start: i64) {
@@ -137,12 +162,40 @@ impl Replica {
     }
 
     fn cut(&mut self, end: usize) {
+        if (end as i64) < self.local_start {
+            let start = end.min(self.start as usize);
+            return self.restart_after(self.records[..start].to_vec(), start as i64, &[]);
+        }
         self.records.truncate(end);
         let end = self.records.len() as i64;
         self.flushed = self.flushed.min(self.records.len());
         self.epochs.truncate_from_end(Offset(end));
         self.high_watermark = self.high_watermark.min(end);
         self.checkpoint = self.checkpoint.min(end);
+    }
+
+    /// Empties the log, and continues after `records`, which the tier has from `start` on.
+    pub fn restart_after(&mut self, records: Vec<Record>, start: i64, epochs: &[(LeaderEpoch, Offset)]) {
+        self.flushed = records.len();
+        self.records = records;
+        let end = self.end();
+        (self.start, self.local_start, self.high_watermark, self.checkpoint) = (start, end, end, end);
+        self.set_epochs(&epochs[..epochs.partition_point(|(_, offset)| offset.0 < end)]);
+    }
+
+    /// Keeps those from the log start offset on.
+    fn set_epochs(&mut self, epochs: &[(LeaderEpoch, Offset)]) {
+        let holder = epochs.partition_point(|(_, offset)| offset.0 <= self.start).saturating_sub(1);
+        self.epochs = LeaderEpochs::default();
+        epochs[holder..].iter().for_each(|(epoch, offset)| self.assign(epoch.0, offset.0.max(self.start)));
+    }
+
+    pub fn advance_start(&mut self, start: i64) {
+        let start = start.min(self.high_watermark).min(self.flushed as i64);
+        if start > self.start {
+            (self.start, self.local_start) = (start, self.local_start.max(start));
+            self.set_epochs(self.epochs.clone().entries());
+        }
     }
 
     /// Takes the role that the metadata gives; `true` where it leads from here on.
@@ -157,6 +210,7 @@ impl Replica {
             if let Role::Leader(leader) = &mut self.role {
                 leader.follow(partition, now_ms);
             }
+            self.election.iter_mut().for_each(|election| **election = partition.clone());
             return Ok(false);
         }
         self.leader_epoch = partition.leader_epoch;
@@ -164,16 +218,16 @@ impl Replica {
         self.has_requested = false;
         self.turn += 1;
         self.fetching = 0;
+        self.restart = None;
+        let is_unclean =
+            partition.leader == node && partition.leader_recovery_state == LeaderRecoveryState::Recovering;
+        self.election = (is_unclean && self.is_tiered).then(|| Box::new(partition.clone()));
+        if self.election.is_some() {
+            self.role = Role::None;
+            return Ok(false);
+        }
         if partition.leader == node {
-            let start = self.end();
-            if flaw != Some(Flaw::NotesNoEpochStart) {
-                self.assign(partition.leader_epoch, start);
-            }
-            let leader = Leader::new(node, partition, Offset(start), now_ms);
-            if leader.is_alone() {
-                self.high_watermark = start;
-            }
-            self.role = Role::Leader(Box::new(leader));
+            self.lead(partition, now_ms, flaw);
             return Ok(true);
         }
         self.role = Role::Follower { leader: partition.leader, epoch: partition.leader_epoch };
@@ -181,6 +235,18 @@ impl Replica {
             self.truncate(self.high_watermark)?;
         }
         Ok(false)
+    }
+
+    pub fn lead(&mut self, partition: &PartitionRegistration, now_ms: i64, flaw: Option<Flaw>) {
+        let start = self.end();
+        if flaw != Some(Flaw::NotesNoEpochStart) {
+            self.assign(partition.leader_epoch, start);
+        }
+        let leader = Leader::new(partition.leader, partition, Offset(start), now_ms);
+        if leader.is_alone() {
+            self.high_watermark = start;
+        }
+        self.role = Role::Leader(Box::new(leader));
     }
 
     /// The epoch that a fetch says its last record is of.
@@ -209,7 +275,7 @@ impl Replica {
         if pending.topic != self.topic || !(is_same_epoch || flaw == Some(Flaw::IgnoresLeaderEpochs)) {
             return Body::Rejected;
         }
-        let out_of_range = Body::OutOfRange { start: 0, end: offsets.end.0 };
+        let out_of_range = Body::OutOfRange { start: self.start, end: offsets.end.0 };
         if pending.last_epoch >= 0 && flaw != Some(Flaw::IgnoresLeaderEpochs) {
             match relation((fetch.fetch_offset, LeaderEpoch(pending.last_epoch)), known, offsets.start) {
                 Relation::Prefix => {}
@@ -217,15 +283,18 @@ impl Replica {
                 Relation::OutOfRange => return out_of_range,
             }
         }
-        if fetch.fetch_offset > offsets.end {
+        if !(offsets.start..=offsets.end).contains(&fetch.fetch_offset) {
             return out_of_range;
+        }
+        if fetch.fetch_offset.0 < self.local_start {
+            return Body::Moved { local_start: self.local_start };
         }
         if leader.update_follower_fetch_state(fetch, &offsets, now_ms, statuses).is_err() {
             return Body::Rejected;
         }
         let from = fetch.fetch_offset.0;
         let end = offsets.end.0.min(from + pending.records_max);
-        Body::Records { from, end, high_watermark: self.high_watermark }
+        Body::Records { from, end, high_watermark: self.high_watermark, log_start: self.start }
     }
 
     /// Moves the high watermark of a leader; where it was.
@@ -263,6 +332,7 @@ impl Replica {
         let Role::Follower { epoch, .. } = self.role else { return Ok(()) };
         match body {
             Body::Rejected => {}
+            Body::Moved { local_start } => self.restart = Some(local_start),
             Body::Diverging(leaders) => {
                 self.has_requested = true;
                 let own = self.end_of(leaders.epoch);
@@ -275,7 +345,7 @@ impl Replica {
                     self.truncate(end.0)?;
                 }
             }
-            Body::Records { from, end, high_watermark } => {
+            Body::Records { from, end, high_watermark, log_start } => {
                 self.has_requested = true;
                 if from != self.end() {
                     return Ok(());
@@ -290,6 +360,7 @@ impl Replica {
                     self.append(record.epoch, if is_whole { record.value } else { u64::MAX }, is_whole);
                 }
                 self.high_watermark = self.high_watermark.max(high_watermark.min(self.end()));
+                self.advance_start(log_start);
             }
         }
         Ok(())
@@ -303,8 +374,8 @@ impl Replica {
             self.checkpoint = self.high_watermark;
         }
         self.cut(keep);
-        self.high_watermark = self.checkpoint;
-        self.role = Role::None;
+        self.high_watermark = self.checkpoint.max(self.local_start);
+        (self.role, self.election) = (Role::None, None);
         self.leader_epoch = -1;
         self.in_flight.clear();
         self.fetching = 0;
@@ -313,7 +384,7 @@ impl Replica {
             // What is in the batches is known again; an epoch in which nothing was written is not.
             self.epochs = LeaderEpochs::default();
             if flaw != Some(Flaw::LosesEpochs) {
-                for offset in 0..self.records.len() {
+                for offset in self.start as usize..self.records.len() {
                     self.assign(self.records[offset].epoch, offset as i64);
                 }
             }

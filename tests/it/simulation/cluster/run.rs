@@ -17,7 +17,9 @@ impl World {
         }
         self.calm_down();
         let last = self.steps + RECOVERY_STEPS;
-        while !(self.is_excused || self.steps.is_multiple_of(64) && self.is_healthy()) {
+        while !(self.is_excused
+            || self.steps.is_multiple_of(64) && self.is_healthy() && self.is_tier_healthy())
+        {
             if self.steps > last {
                 self.broken(&format!("the replicas do not come together: {}", self.summary()));
             }
@@ -64,7 +66,7 @@ impl World {
                     Role::Leader(leader) => format!("leads {}", leader.epoch()),
                     Role::Follower { leader, epoch } => format!("follows {leader} in {epoch}"),
                 };
-                (it.end(), it.high_watermark, role)
+                (it.local_start..it.end(), it.high_watermark, role)
             })
         };
         let nodes: Vec<_> = self
@@ -161,6 +163,9 @@ impl World {
             Event::Pursue { node } => self.pursue(node),
             Event::Swap { partition, between, left } => self.swap(partition, between, left),
             Event::Flush { node, life } => self.flush(node, life),
+            Event::TierCall { node, work, answer, .. } => self.run_call(node, work, answer),
+            Event::Request { work, caller } => self.apply_request(work, caller),
+            Event::TierAnswer { node, answer, value, .. } => self.answer_call(node, answer, value),
             Event::Admin => self.admin(),
             Event::Fault => self.fault(),
         }
@@ -234,6 +239,8 @@ impl Event {
             | Self::Propose { node, life, .. }
             | Self::Turn { node, life, .. }
             | Self::Judge { node, life, .. }
+            | Self::TierCall { node, life, .. }
+            | Self::TierAnswer { node, life, .. }
             | Self::Flush { node, life } => Location::Process(*node, *life),
             Self::Reply { to, life, .. } | Self::Fetched { to, life, .. } => Location::Process(*to, *life),
             Self::Fetch { to, .. } | Self::ControllerOperation { to, .. } => Location::Node(*to),
@@ -243,6 +250,7 @@ impl Event {
             | Self::Swap { .. }
             | Self::Lost { .. }
             | Self::Produce { .. }
+            | Self::Request { .. }
             | Self::Admin
             | Self::Fault => Location::World,
         }

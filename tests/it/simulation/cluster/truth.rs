@@ -111,7 +111,8 @@ impl Truth {
 impl World {
     /// Holds a replica against the truth after its high watermark may have moved.
     pub fn check_replica(&mut self, node: usize, partition: usize) {
-        let Some(replica) = &self.nodes[node].replicas[partition] else { return };
+        let replica = self.nodes[node].replicas[partition].as_ref();
+        let Some(replica) = replica.filter(|_| !self.elects_uncleanly()) else { return };
         let truth = &mut self.truths[replica.topic].1[partition];
         let known = truth.committed.len();
         let mut outcome = truth.commit(replica);

@@ -18,6 +18,7 @@ use super::agreed::Agreed;
 use super::flaw::Flaw;
 use super::node::{Life, Node, Waiter};
 use super::queue::{Event, Queue};
+use super::tier::{Bucket, Tiering};
 use super::truth::Truth;
 use crate::simulation::quorum::log::{Directory, MemoryLog, Snapshot};
 use crate::support::random::Random;
@@ -63,6 +64,11 @@ pub struct World {
     pub is_pursued: bool,
     /// What alone goes wrong, by the numbers in `faults`; everything where there is none.
     pub kinds: &'static [usize],
+    pub tiering: Tiering,
+    pub bucket: Bucket,
+    /// How often a replica has started again after the tier, and how often one has deleted local segments.
+    pub restarts: u64,
+    pub local_deletions: u64,
     /// Messages of the quorum are encoded and decoded on their way.
     pub is_encoded: bool,
     pub steps: u64,
@@ -135,6 +141,10 @@ impl World {
             is_excused: false,
             is_pursued: false,
             kinds: &[],
+            tiering: Tiering::Off,
+            bucket: Bucket::default(),
+            restarts: 0,
+            local_deletions: 0,
             is_encoded: seed.is_multiple_of(16),
             steps: 0,
             faults: 0,
@@ -212,6 +222,7 @@ impl World {
             self.push(after, Event::Beat { node, life });
             self.push(after + LAG_MAX_MS / 2, Event::Look { node, life });
             self.push(after + 40, Event::Flush { node, life });
+            self.start_tier_task(node);
             self.settle(node);
         }
     }
