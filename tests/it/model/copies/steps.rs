@@ -30,6 +30,23 @@ pub enum Prelude {
     Follower,
 }
 
+/// What happens to a source with a tier, before all readers are compared with the model.
+#[derive(Clone, Copy, Debug)]
+pub enum TierEvent {
+    Nothing,
+    Kill,
+    /// The store rejects all requests while a record is produced and the broker is killed.
+    Outage,
+    /// Another tiered topic is deleted, and leaves the bucket.
+    Sweep,
+    /// Tiering is turned off, and on again; with `waits`, only after the tier has been emptied.
+    TurnOff {
+        waits: bool,
+    },
+    /// The tier alone is restored into a new broker.
+    Rebuild,
+}
+
 #[derive(Clone, Debug)]
 pub enum Step {
     /// The brokers' defaults in the source, and in all targets. Only as the first step.
@@ -67,6 +84,7 @@ pub enum Step {
         seed: u64,
         tiers: bool,
     },
+    Tier(TierEvent),
     Backup {
         prelude: Option<Prelude>,
         flags: &'static str,
@@ -89,6 +107,7 @@ pub struct Plan<const HAS_BUCKET: bool> {
     steps: usize,
     is_open: bool,
     has_group: bool,
+    has_tier: bool,
     is_copied: bool,
     /// A transaction or a key that a copy has was ended or deleted since.
     is_outdated: bool,
@@ -127,6 +146,13 @@ fn backup() -> BoxedStrategy<Step> {
     (option::weighted(0.7, prelude), select(&["", "", "", " --keep 1ms", " --cut"][..]))
         .prop_map(|(prelude, flags)| Step::Backup { prelude, flags })
         .boxed()
+}
+
+fn tier_event() -> BoxedStrategy<Step> {
+    use TierEvent::{Kill, Nothing, Outage, Rebuild, Sweep, TurnOff};
+    let events =
+        vec![Nothing, Kill, Outage, Sweep, TurnOff { waits: false }, TurnOff { waits: true }, Rebuild];
+    select(events).prop_map(Step::Tier).boxed()
 }
 
 impl<const HAS_BUCKET: bool> ReferenceStateMachine for Plan<HAS_BUCKET> {
@@ -170,6 +196,7 @@ impl<const HAS_BUCKET: bool> ReferenceStateMachine for Plan<HAS_BUCKET> {
             ),
             (!plan.is_open, if plan.is_outdated { 12 } else { 1 }, Just(Step::Compact).boxed()),
             (plan.steps > 2, 1, Just(Step::Trim).boxed()),
+            (plan.has_tier && plan.steps > 3 && !plan.is_open, 8, tier_event()),
             (
                 plan.steps > 1,
                 if plan.has_group { 1 } else { 4 },
@@ -190,6 +217,7 @@ impl<const HAS_BUCKET: bool> ReferenceStateMachine for Plan<HAS_BUCKET> {
     fn apply(mut plan: Self, step: &Step) -> Self {
         plan.steps += 1;
         match step {
+            Step::UseBucket { tiers, .. } => plan.has_tier = *tiers,
             Step::Begin { .. } => plan.is_open = true,
             Step::End { .. } | Step::DeleteKey { .. } => {
                 plan.is_open &= !matches!(step, Step::End { .. });

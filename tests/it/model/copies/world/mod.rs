@@ -1,5 +1,7 @@
 //! Runs the steps of a history of copies. The shell's `$source_address`, `$standby_address` and `$spare_address` are the brokers.
 
+mod tier;
+
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -83,6 +85,7 @@ impl World {
             Step::Consume { count } => self.consume(count),
             Step::DeleteGroup => self.delete_group(),
             Step::UseBucket { seed, tiers } => self.use_bucket(seed, tiers),
+            Step::Tier(event) => self.change_tier(event),
             Step::Backup { prelude, flags } => self.back_up(prelude, flags),
             Step::Restore { produces } => self.restore(produces),
             Step::ServeCopy => self.serve_copy(),
@@ -107,9 +110,7 @@ impl World {
         let mut pairs = broker_settings(defaults);
         pairs.extend(SHORT_PERIODS.iter().map(ToString::to_string));
         if self.has_tier && name == "source" {
-            pairs.extend(
-                ["klamm.tier.url=s3://b/tier", "remote.log.manager.task.interval.ms=100"].map(str::to_owned),
-            );
+            pairs.extend(tier::BROKER_SETTINGS.map(str::to_owned));
         }
         self.shell.start_broker(name, &format!("{name}.data"), &format!("--set {}", pairs.join(" --set ")))
     }
@@ -279,27 +280,9 @@ impl World {
             self.has_tier = true;
             self.shell.must("kill $source; wait $source")?;
             self.start_broker("source", &self.source.defaults.clone())?;
-            self.klamm(&format!(
-                "configs set topic:events remote.storage.enable=true local.retention.ms=1 {SOURCE}"
-            ))?;
+            self.turn_tiering_on()?;
         }
         Ok(())
-    }
-
-    /// Waits until the events are only in the tier, and reads them through the broker, its directory and the bucket.
-    fn check_tier(&mut self) -> Checked {
-        if !self.has_tier || self.has_open_transaction {
-            return Ok(());
-        }
-        let describe = format!("klamm topics describe events --json {SOURCE} {TIMEOUT}");
-        self.shell.must(&format!(r#"await $source '{describe} | grep -q size_bytes.:0,'"#))?;
-        for place in [SOURCE, "-d source.data", "-d s3://b/tier"] {
-            let output = self.shell.must(&format!("klamm consume events {LINES} {place}"))?;
-            self.source
-                .check_records(Topic::Events, &lines_of(&output))
-                .map_err(|kind| Violation::new(kind, &output))?;
-        }
-        self.shell.must("klamm verify s3://b/tier").map(drop)
     }
 
     fn run_prelude(&mut self, prelude: Prelude, line: &str) -> Checked {
@@ -361,13 +344,13 @@ impl World {
             let name = self.name(topic);
             let output = self.shell.must(&format!("klamm consume {name} {LINES} -d $safe"))?;
             source.check_records(topic, &lines_of(&output)).map_err(|kind| Violation::new(kind, &output))?;
-            self.check_other_readers(&name, &lines_of(&output))?;
+            self.check_other_readers(&name, &lines_of(&output), "-d $safe")?;
         }
         Ok(())
     }
 
-    /// They must agree with the `lines` that `consume` has read from the backup.
-    fn check_other_readers(&mut self, topic: &str, lines: &[Line]) -> Checked {
+    /// They must agree with the `lines` that `consume` has read from `place`.
+    fn check_other_readers(&mut self, topic: &str, lines: &[Line], place: &str) -> Checked {
         let mut expected = vec![
             (format!("count {topic}"), format!("{}\n", lines.len())),
             (
@@ -379,9 +362,9 @@ impl World {
         expected
             .extend(newest.map(|line| (format!("get {topic} {}", line.key), format!("{}\n", line.value))));
         for (command, text) in expected {
-            let output = self.shell.must(&format!("klamm {command} -d $safe"))?;
+            let output = self.shell.must(&format!("klamm {command} {place}"))?;
             if output.stdout != text {
-                return Err(Violation::new("a reader of the backup disagrees with consume", &output));
+                return Err(Violation::new("a reader disagrees with consume", &output));
             }
         }
         Ok(())
@@ -473,6 +456,10 @@ impl World {
     fn check(&mut self, broker: &str, expected: &Source, has_group: bool) -> Checked {
         self.await_retention(broker)?;
         self.check_contents(broker, expected, has_group)?;
+        self.check_settings(broker, expected)
+    }
+
+    fn check_settings(&mut self, broker: &str, expected: &Source) -> Checked {
         for key in ["retention.ms", "retention.bytes", "cleanup.policy"] {
             let described = self.klamm(&format!(
                 "configs get topic:{} {key} --json -b ${broker}_address",
