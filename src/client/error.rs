@@ -64,8 +64,8 @@ impl fmt::Display for BrokerError {
 }
 
 impl BrokerError {
-    /// The error of a partition in a Fetch response, which has no message.
-    pub fn of_fetch(code: ErrorCode, about: String) -> Self {
+    /// The error of a partition in a Fetch or ListOffsets response, which has no message.
+    pub fn of_read(code: ErrorCode, about: String) -> Self {
         let unreadable = "the broker cannot read the records from its disk or its tier, and has logged why";
         Self { code, about, message: (code == ErrorCode::KafkaStorageError).then(|| unreadable.to_owned()) }
     }

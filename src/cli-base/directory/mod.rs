@@ -43,6 +43,7 @@ pub use metadata::read_image;
 pub use records::{PartitionReader, added_readers, note_whole_topics};
 pub use salvage::is_log_path;
 pub use stream::copy_of_stream;
+pub use tier::first_difference;
 
 use crate::configs::{ConfigApi, ConfigView, Entity, SynonymView, views_of_quotas};
 use crate::output::Output;
@@ -80,6 +81,11 @@ impl Directory {
     /// Like [`Self::open`], but reports no damage.
     pub fn open_quietly(dir: &Path) -> anyhow::Result<Self> {
         Ok(Self::load(dir)?.0)
+    }
+
+    /// Like [`Self::open_quietly`], but leaves out a tier in the same prefix.
+    pub fn open_without_tier(dir: &Path) -> anyhow::Result<Self> {
+        Ok(Self::load_files(dir)?.0)
     }
 
     /// A directory of which nothing is known yet.

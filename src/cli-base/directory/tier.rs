@@ -5,13 +5,15 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use klamm_bucket::{PartitionKey, ReadDisk, RemoteLog, Tier, TierManifest};
+use klamm_bucket::{PartitionKey, ReadDisk, RemoteLog, ReplicaLog, Tier, TierManifest};
+use klamm_log_reader::backup::Backup;
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResourceType, Image, MetadataRecord};
 use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_storage::StorageError;
 use klamm_storage::source::PartitionFiles;
 use klamm_storage::tier_file::read_tier_url;
 use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition};
@@ -119,12 +121,25 @@ impl Directory {
         };
         let Some(remote) = tier.logs.get(partition) else { return Ok(own) };
         if let Some(own) = own
-            && own.topic_id()? == Some(remote.key().topic_id)
-            && own.log_end_offset()?.0 > remote.manifest().end_offset
+            && self.continues(&own, remote)?
         {
             return Ok(Some(own));
         }
         Ok(tier.reader.log(partition)?)
+    }
+
+    /// Whether the backup's `copy` has more of the same log than the tier.
+    fn continues(&self, copy: &LogReader, remote: &RemoteLog) -> anyhow::Result<bool> {
+        let (key, manifest) = (remote.key(), remote.manifest());
+        if copy.topic_id()? != Some(key.topic_id)
+            || copy.log_end_offset()?.0 <= manifest.end_offset
+            || first_difference(manifest, copy)?.is_some()
+        {
+            return Ok(false);
+        }
+        // A restore may have set the topic back under the same ID, and no run has compared the copy with it since.
+        let backup = if key.created_at == 0 { None } else { Backup::open(ReadDisk::new(), self.path())? };
+        Ok(backup.is_none_or(|it| !it.catalog.tiered_topics.contains_key(key.partition.topic.as_str())))
     }
 
     /// `None` unless the directory names one. Fails if its settings are wrong.
@@ -182,5 +197,36 @@ impl Directory {
             ),
         };
         (!offsets.is_empty()).then(|| Finding::new(Severity::Failure, text))
+    }
+}
+
+/// The first offset at which a tier is known to have other records than the files of `log`.
+pub fn first_difference(manifest: &TierManifest, log: &LogReader) -> Result<Option<Offset>, StorageError> {
+    let (only_remote, end) = (log.remote_offsets()?, log.log_end_offset()?);
+    manifest.first_difference(&LocalFiles { log, only_remote, end, epochs: log.leader_epochs()? })
+}
+
+struct LocalFiles<'a> {
+    log: &'a LogReader,
+    only_remote: Range<Offset>,
+    end: Offset,
+    epochs: Vec<(LeaderEpoch, Offset)>,
+}
+
+impl ReplicaLog for LocalFiles<'_> {
+    fn offsets(&self) -> Range<Offset> {
+        self.only_remote.start..self.end
+    }
+
+    fn local_start(&self) -> Offset {
+        self.only_remote.end
+    }
+
+    fn epochs(&self) -> &[(LeaderEpoch, Offset)] {
+        &self.epochs
+    }
+
+    fn has_other_batch(&self, end: Offset, crc: u32) -> Result<bool, StorageError> {
+        Ok(self.log.crc_at(end + -1)?.is_some_and(|local| local != crc))
     }
 }

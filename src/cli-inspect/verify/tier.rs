@@ -1,16 +1,15 @@
 //! Checks that the local logs of a broker's directory continue what its tier has. It reads only the manifests.
 
-use std::ops::Range;
 use std::path::Path;
 
-use klamm_bucket::{ReplicaLog, TierManifest};
-use klamm_cli_base::directory::Directory;
+use klamm_bucket::TierManifest;
+use klamm_cli_base::directory::{Directory, first_difference};
 use klamm_log_reader::DirectoryReader;
 use klamm_log_reader::LogReader;
 use klamm_log_reader::verify::{Finding, Remedy};
+use klamm_storage::RealDisk;
 use klamm_storage::tier_file::TIER_FILE;
-use klamm_storage::{RealDisk, StorageError};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::Offset;
 
 /// Fails if the tier cannot be read.
 pub(super) fn check_seams(dir: &Path) -> anyhow::Result<Vec<Finding>> {
@@ -65,32 +64,6 @@ fn difference(
     manifest: &TierManifest,
     is_only_replica: bool,
 ) -> anyhow::Result<Option<Offset>> {
-    let (only_remote, end) = (log.remote_offsets()?, log.log_end_offset()?);
-    let files = LocalFiles { log, only_remote, end, epochs: log.leader_epochs()? };
-    Ok(manifest.first_difference(&files)?.or((is_only_replica && end.0 < manifest.end_offset).then_some(end)))
-}
-
-struct LocalFiles<'a> {
-    log: &'a LogReader,
-    only_remote: Range<Offset>,
-    end: Offset,
-    epochs: Vec<(LeaderEpoch, Offset)>,
-}
-
-impl ReplicaLog for LocalFiles<'_> {
-    fn offsets(&self) -> Range<Offset> {
-        self.only_remote.start..self.end
-    }
-
-    fn local_start(&self) -> Offset {
-        self.only_remote.end
-    }
-
-    fn epochs(&self) -> &[(LeaderEpoch, Offset)] {
-        &self.epochs
-    }
-
-    fn has_other_batch(&self, end: Offset, crc: u32) -> Result<bool, StorageError> {
-        Ok(self.log.crc_at(end + -1)?.is_some_and(|local| local != crc))
-    }
+    let end = log.log_end_offset()?;
+    Ok(first_difference(manifest, log)?.or((is_only_replica && end.0 < manifest.end_offset).then_some(end)))
 }

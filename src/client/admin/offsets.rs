@@ -269,7 +269,12 @@ fn offsets_of(response: &ListOffsetsResponse) -> Offsets {
                 timestamp_ms: known(one.timestamp),
                 leader_epoch: known(one.leader_epoch).map(LeaderEpoch),
             };
-            offsets.extend(result_of(&topic.name, one.partition_index, one.error_code, found));
+            let explained = |error| match error {
+                ClientError::Broker(error) => BrokerError::of_read(error.code, error.about).into(),
+                error => error,
+            };
+            let result = result_of(&topic.name, one.partition_index, one.error_code, found);
+            offsets.extend(result.map(|(partition, found)| (partition, found.map_err(explained))));
         }
     }
     offsets

@@ -291,11 +291,14 @@ async fn handle_error(
         }
         code if code.is_retriable() => {
             let (cluster, partition) = (&context.cluster, &state.assignment.partition);
-            let error = BrokerError::of_fetch(code, partition.to_string());
+            let error = BrokerError::of_read(code, partition.to_string());
             if code == ErrorCode::KafkaStorageError
                 && cluster.is_remote(partition, state.position).await.unwrap_or(false)
             {
                 state.tier_failed_at.get_or_insert(cluster.clock().elapsed());
+                if !std::mem::replace(&mut state.is_delayed, true) {
+                    emit(context, ConsumerEvent::Delayed(partition.clone(), error.clone().into())).await?;
+                }
             }
             retry_elsewhere(context, state, &error.into());
             Ok(Next::Removed)

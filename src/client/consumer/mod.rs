@@ -73,7 +73,8 @@ pub enum ConsumerEvent {
         /// The new topic id; zero if the cluster has no topic ids.
         topic_id: Uuid,
     },
-    /// A partition is temporarily unreadable and is being retried. Sent only with [`ConsumerOptions::retries_forever`].
+    /// A partition is temporarily unreadable and is being retried. Sent with [`ConsumerOptions::retries_forever`], and
+    /// when the broker cannot read its tier.
     Delayed(TopicPartition, ClientError),
     /// An open transaction has long hidden the records from this offset on.
     Blocked(TopicPartition, i64),

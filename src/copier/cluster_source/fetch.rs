@@ -270,7 +270,7 @@ impl ClusterSource {
                 "the source cannot read its batch at offset {} (CORRUPT_MESSAGE); check its log with 'klamm verify'",
                 cursor.offset
             )),
-            code => ClientError::from(BrokerError::of_fetch(code, "the source".to_owned())).into(),
+            code => ClientError::from(BrokerError::of_read(code, "the source".to_owned())).into(),
         }
     }
 }

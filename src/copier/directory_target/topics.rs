@@ -15,6 +15,11 @@ impl Store {
         for topic in &description.topics {
             self.make_way_for(topic)?;
         }
+        for (name, id) in &description.tiered {
+            if self.catalog.topics.get(name.as_str()).is_some_and(|copy| source_id(copy) != Some(*id)) {
+                self.set_aside(name.as_str())?;
+            }
+        }
         let mut catalog = self.catalog.clone();
         for topic in &description.topics {
             let copy = catalog.topics.entry(topic.name.to_string()).or_insert_with(|| lists::Topic {

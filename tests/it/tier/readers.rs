@@ -87,6 +87,7 @@ fn a_consumer_gives_up_in_front_of_a_missing_object_and_says_why() {
         read.failed(1).contains("its disk or its tier") && read.out.starts_with(&lines(0..100)),
         "{read:?}"
     );
+    assert!(read.err.contains("retrying"), "{read:?}");
     let verified = scene.offline("verify s3://b/p");
     assert!(verified.out.contains("cannot be read") && !verified.err.contains("--partial"), "{verified:?}");
 }

@@ -101,3 +101,50 @@ fn a_topic_that_was_created_again_does_not_get_the_groups_of_the_earlier_one() {
         assert_eq!(user.run("consume t -g g -e -X auto.offset.reset=earliest").succeeded(), lines(500..600));
     }
 }
+
+#[test]
+fn a_topic_that_was_set_back_and_tiered_does_not_get_the_longer_log_of_the_backup() {
+    let scene = Scene::with("");
+    for numbers in [0..10, 100..150] {
+        scene.user().produce("t", numbers);
+        scene.run("backup s3://b/p").succeeded();
+    }
+    scene.run("topics delete t --execute").succeeded();
+    scene.run(&format!("restore s3://b/p t --run 1 --execute {TIER_AGAIN}")).succeeded();
+    scene.user().await_all_remote();
+    scene.run("backup s3://b/p").succeeded();
+    assert_eq!(scene.offline("consume t -e -d s3://b/p").succeeded(), lines(0..10));
+    scene.user().produce("t", 10..20);
+    scene.user().await_all_remote();
+    let (_new, user) = new_cluster(&scene);
+    user.run("restore s3://b/p --execute").succeeded();
+    assert_eq!(user.run("consume t -e").succeeded(), lines(0..20));
+}
+
+#[test]
+fn the_copy_of_an_earlier_topic_is_restored_by_its_run_its_time_and_its_name() {
+    let scene = Scene::with("");
+    scene.user().produce("t --timestamp -2h", 0..10);
+    scene.run("backup s3://b/p").succeeded();
+    scene.run("topics delete t --execute").succeeded();
+    scene.run(&format!("topics create t {TIERED}")).succeeded();
+    scene.user().produce("t", 100..150);
+    scene.user().await_all_remote();
+    let (_new, user) = new_cluster(&scene);
+    let restore = |arguments: &str| {
+        let restored = user.run(&format!("restore s3://b/p {arguments} --as restored --execute"));
+        restored.succeeded();
+        let records = user.run("consume restored -e").succeeded().to_owned();
+        user.run("topics delete restored --execute").succeeded();
+        (records, restored.err)
+    };
+    for _ in 0..2 {
+        assert_eq!(restore("t --run 1").0, lines(0..10));
+        assert_eq!(restore("t --until -1h").0, lines(0..10));
+        assert_eq!(restore("t").0, lines(100..150));
+        scene.run("backup s3://b/p").succeeded();
+    }
+    assert_eq!(restore("old.1.t").0, lines(0..10));
+    let (records, messages) = restore("t --run 2");
+    assert!(records == lines(100..150) && messages.contains("'--run' does not limit"), "{messages}");
+}

@@ -1,5 +1,7 @@
 //! The topics and groups of a backup: all that it has now, or what one of its runs had.
 
+mod tiered;
+
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
@@ -14,7 +16,7 @@ use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
 use klamm_storage::{Damage, DamageKind, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
-use super::{Choice, Contents, groups_by_topic, plain};
+use super::{Choice, Contents, groups_by_topic};
 use crate::copying::{time_text, unselected_topics};
 
 struct Reader<'a> {
@@ -37,16 +39,19 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     let catalog = chosen.as_ref().map_or(&backup.catalog, |run| &run.catalog);
     let files = DirectoryReader::open(ReadDisk::new(), directory.path())?;
     let starts = files.checkpoint(LOG_START_OFFSET_FILE)?;
-    let reader = Reader { directory, backup, choice, catalog, run, starts, groups: groups_of(run) };
-    let is_note = |item: &String| ["user ", "users "].iter().any(|noun| item.starts_with(noun));
-    let tiered = directory.tier_topics().map_or(Vec::new(), |(_, topics)| topics);
-    let is_in_tier = |item: &&String| {
-        let name = item.strip_prefix("topic ").and_then(|rest| Some(rest.split_once(" is not copied")?.0));
-        tiered.iter().any(|it| Some(it.as_str()) == name)
+    let copied =
+        directory.tier_topics().map(|_| Directory::open_without_tier(directory.path())).transpose()?;
+    let reader = Reader {
+        directory: copied.as_ref().unwrap_or(directory),
+        backup,
+        choice,
+        catalog,
+        run,
+        starts,
+        groups: groups_of(run),
     };
-    let (notes, warnings) =
-        run.skipped.iter().filter(|it| !is_in_tier(it)).cloned().partition::<Vec<_>, _>(is_note);
-    let in_backup = |items: Vec<String>| items.iter().map(|item| format!("in the backup, {item}")).collect();
+    let tiered = directory.tier_topics().map_or(Vec::new(), |(_, topics)| topics);
+    let (notes, warnings) = omissions_of(run, &tiered);
     let idle = run.catalog.group_settings.iter().filter(|(name, _)| !run.groups.contains_key(*name));
     let mut contents = Contents {
         cluster_id: Some(backup.marker.source_cluster_id.clone()),
@@ -63,8 +68,8 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
                 ..Group::default()
             })
             .collect(),
-        notes: in_backup(notes),
-        warnings: in_backup(warnings),
+        notes,
+        warnings,
     };
     if run.number == 0 {
         let defect = "no run of the backup has ended, so it has no groups and may lack records";
@@ -75,18 +80,16 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     }
     let unselected = unselected_topics(run).filter(|(name, _)| choice.selection.includes(name));
     contents.warnings.extend(unselected.map(|(_, message)| format!("in run {}, {message}", run.number)));
-    if !tiered.is_empty() {
-        reader.add_tiered(&tiered, &mut contents)?;
-    }
-    for (name, listed) in
-        catalog.topics.iter().filter(|(name, _)| tiered.iter().all(|it| it.as_str() != *name))
-    {
+    let from_tier = reader.add_tiered(directory, &tiered, &mut contents)?;
+    for (name, listed) in catalog.topics.iter().filter(|(name, _)| !from_tier.contains(name)) {
         let name = TopicName::new(name)?;
         let was_deleted =
             listed.deleted_ms.zip(choice.until_ms).is_some_and(|(deleted, until)| deleted <= until);
         let is_current = listed.superseded.is_none() && !was_deleted;
         if choice.selection.includes(&name) && (is_current || choice.is_named(&name)) {
-            let stored = reader.topic_at_time(&name, listed, &mut contents)?;
+            let stored = reader.topic(&name, listed)?;
+            contents.warnings.extend(reader.expired(&stored));
+            let stored = reader.topic_at_time(stored, &mut contents)?;
             reader.check_finished(&stored, &mut contents);
             contents.defects.extend(reader.losses(&stored)?);
             if let Some(deleted_ms) = listed.deleted_ms.filter(|_| !choice.is_named(&name)) {
@@ -99,6 +102,16 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         }
     }
     Ok(contents)
+}
+
+/// The notes and the warnings about what a run has left out, without the `tiered` topics.
+fn omissions_of(run: &Run, tiered: &[TopicName]) -> (Vec<String>, Vec<String>) {
+    let is_note = |item: &&String| ["user ", "users "].iter().any(|noun| item.starts_with(noun));
+    let is_in_tier =
+        |item: &String| tiered.iter().any(|it| item.starts_with(&format!("topic {it} is not copied")));
+    let (notes, warnings) = run.skipped.iter().filter(|item| !is_in_tier(item)).partition(is_note);
+    let in_backup = |items: Vec<&String>| items.iter().map(|item| format!("in the backup, {item}")).collect();
+    (in_backup(notes), in_backup(warnings))
 }
 
 fn kept_run(backup: &Backup, number: u64) -> anyhow::Result<Run> {
@@ -150,40 +163,11 @@ fn lacking_state(
 }
 
 impl Reader<'_> {
-    /// The topics of the tier beside the backup, which has only their groups.
-    fn add_tiered(&self, names: &[TopicName], contents: &mut Contents) -> anyhow::Result<()> {
-        for view in self.directory.topics()? {
-            let name = TopicName::new(&view.topic)?;
-            if names.contains(&name) && self.choice.selection.includes(&name) {
-                let mut stored = plain::topic_of(self.directory, &name, &view)?;
-                let groups = self.groups.get(&name).cloned().unwrap_or_default();
-                if groups.is_empty() || self.run.catalog.id_of(name.as_str()) == stored.topic.id {
-                    stored.groups = groups;
-                } else {
-                    contents.warnings.push(format!(
-                        "topic {name} was created again after run {}, so the offsets of its groups are left out",
-                        self.run.number
-                    ));
-                }
-                stored.cut(self.choice.until_ms_of(&name))?;
-                plain::note_tier(self.directory, &mut stored, contents)?;
-                contents.topics.push(stored);
-            }
-        }
-        Ok(())
-    }
-
     /// The topic that had this name at the chosen time. If it was recreated since, that is a superseded log.
-    fn topic_at_time(
-        &self,
-        name: &TopicName,
-        listed: &lists::Topic,
-        contents: &mut Contents,
-    ) -> anyhow::Result<StoredTopic> {
+    fn topic_at_time(&self, mut stored: StoredTopic, contents: &mut Contents) -> anyhow::Result<StoredTopic> {
         let Contents { warnings, defects, .. } = contents;
+        let name = &stored.name().clone();
         let until_ms = self.choice.until_ms_of(name);
-        let mut stored = self.topic(name, listed)?;
-        warnings.extend(self.expired(&stored));
         stored.cut(until_ms)?;
         let superseded_logs = self
             .catalog
