@@ -61,7 +61,7 @@ fn compacted_topics_stay_compacted_when_the_others_are_tiered_again() {
     restored.succeeded();
     user.await_all_remote();
     for topic in ["_schemas", "table"] {
-        let settings = user.run(&format!("topics describe {topic}")).succeeded().to_owned();
+        let settings = user.run(&format!("topics describe {topic}")).succeeded();
         assert!(settings.contains("cleanup.policy=compact") && !settings.contains("remote"), "{settings}");
     }
     user.run(&format!("topics create prepared {TIER_AGAIN}")).succeeded();
@@ -134,7 +134,7 @@ fn the_copy_of_an_earlier_topic_is_restored_by_its_run_its_time_and_its_name() {
     let restore = |arguments: &str| {
         let restored = user.run(&format!("restore s3://b/p {arguments} --as restored --execute"));
         restored.succeeded();
-        let records = user.run("consume restored -e").succeeded().to_owned();
+        let records = user.run("consume restored -e").succeeded();
         user.run("topics delete restored --execute").succeeded();
         (records, restored.err)
     };

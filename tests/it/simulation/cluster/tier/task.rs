@@ -159,11 +159,9 @@ impl Round<'_> {
 
     fn run(mut self, progress: &mut Progress) {
         if let Err(Stop::Mismatch(mismatch)) = self.steps(progress) {
-            drop(
-                self.with_world(move |world, node, partition| {
-                    world.check_mismatch(node, partition, &mismatch)
-                }),
-            );
+            drop(self.with_world(move |world, node, partition| {
+                world.check_mismatch(node, partition, &mismatch);
+            }));
         }
     }
 
