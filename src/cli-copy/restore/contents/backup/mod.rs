@@ -52,7 +52,6 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     };
     let tiered = directory.tier_topics().map_or(Vec::new(), |(_, topics)| topics);
     let (notes, warnings) = omissions_of(run, &tiered);
-    let idle = run.catalog.group_settings.iter().filter(|(name, _)| !run.groups.contains_key(*name));
     let mut contents = Contents {
         cluster_id: Some(backup.marker.source_cluster_id.clone()),
         run: (run.number > 0).then_some((run.number, run.time_ms)),
@@ -61,13 +60,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         quotas: catalog.quotas.clone(),
         backup_id: files.meta_properties()?.and_then(|meta| meta.directory_id).unwrap_or_default(),
         defects: Vec::new(),
-        idle_groups: idle
-            .map(|(name, settings)| Group {
-                name: name.clone(),
-                settings: settings.clone(),
-                ..Group::default()
-            })
-            .collect(),
+        idle_groups: idle_groups_of(run),
         notes,
         warnings,
     };
@@ -102,6 +95,13 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         }
     }
     Ok(contents)
+}
+
+/// The groups that have only settings.
+fn idle_groups_of(run: &Run) -> Vec<Group> {
+    let idle = run.catalog.group_settings.iter().filter(|(name, _)| !run.groups.contains_key(*name));
+    idle.map(|(name, settings)| Group { name: name.clone(), settings: settings.clone(), ..Group::default() })
+        .collect()
 }
 
 /// The notes and the warnings about what a run has left out, without the `tiered` topics.
