@@ -148,7 +148,9 @@ impl Directory {
         partition: &TopicPartition,
         log: &LogReader,
     ) -> Option<Finding> {
-        self.high_watermarks.get(partition)?;
+        if !self.is_replicated(partition) || !self.high_watermarks.contains_key(partition) {
+            return None;
+        }
         let (start, end) = (self.end_offset(partition, log).ok()?, log.log_end_offset().ok()?);
         let text = format!(
             "offsets {start} to {} are beyond the checkpointed high watermark, and are skipped; a broker, with -b, knows \
