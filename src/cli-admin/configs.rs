@@ -8,7 +8,7 @@ use clap::Subcommand;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::configs::{ConfigApi, ConfigView, Entity, alter, parse_change, views_of_quotas};
 use klamm_cli_base::denial::explain;
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::no_such_topic;
@@ -139,7 +139,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let configs = Directory::open(&dir)?.configs(&args.entity)?;
+            let configs = klamm_cli_base::configs::configs_in(&open_directory(&dir)?, &args.entity)?;
             print(args, configs, output)
         }
         Target::Cluster(_) => block_on(0, async {

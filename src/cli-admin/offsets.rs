@@ -7,13 +7,14 @@ use clap::Subcommand;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
 use klamm_cli_base::times::{parse_local, parse_utc};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
 use klamm_client::{ClientError, Cluster, IsolationLevel};
+use klamm_directory::Directory;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, Offset, SystemClock, TopicPartition, UnitError};
 use serde_json::json;
@@ -167,10 +168,10 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let directory = Directory::open(&dir)?;
+            let directory = open_directory(&dir)?;
             let (partitions, complete) =
                 expand(&args.partitions, |topic| directory.partitions_of(topic), output);
-            directory.warn_of_remote(&partitions, output)?;
+            directory.warn_of_remote(&partitions)?;
             directory.report_damage_in_logs(&partitions);
             for whole in args.partitions.iter().filter(|named| named.is_whole()) {
                 directory.report_partitions_elsewhere(whole.topic.as_str());
@@ -322,7 +323,7 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let plan = match args.connection.target()? {
         // A dry run needs neither a broker nor the directory lock.
-        Target::Dir(dir) => plan_in(args, &Directory::open(&dir)?, output)?,
+        Target::Dir(dir) => plan_in(args, &open_directory(&dir)?, output)?,
         Target::Cluster(_) => {
             let mut planned = Plan::default();
             let exit = block_on(0, async {

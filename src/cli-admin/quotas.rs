@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use clap::Subcommand;
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::admin::{QuotaEntity, Quotas};
@@ -172,7 +172,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::List(args) => match args.connection.target()? {
             Target::Dir(dir) => {
-                let all = Directory::open(&dir)?.quotas()?;
+                let all = open_directory(&dir)?.quotas()?;
                 let is_selected =
                     |(entity, _): &(QuotaEntity, _)| args.entity.as_ref().is_none_or(|part| entity.has(part));
                 print(&args, &all.into_iter().filter(is_selected).collect::<Vec<_>>(), output)

@@ -9,10 +9,10 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, Command};
 use klamm_client::{Backoff, Bootstrap, ClientConfig, ClientError, ClientOptions, Cluster};
+use klamm_directory::require_log_directory;
 use klamm_types::parse_duration;
 
 use crate::client_settings::{Properties, RegistryProperties, variable};
-use crate::directory::require_log_directory;
 use crate::embedded::Embedded;
 use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::java_options::JavaOptions;

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 
+pub use klamm_directory::in_one_line;
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -103,19 +104,6 @@ impl StdoutClosed {
                     .is_some_and(|inner| inner.is::<Self>())
         })
     }
-}
-
-/// Formats an error with its causes, omitting those that the text already contains.
-pub fn in_one_line(error: &anyhow::Error) -> String {
-    error.chain().map(ToString::to_string).fold(String::new(), |line, cause| {
-        if line.is_empty() {
-            cause
-        } else if line.contains(&cause) {
-            line
-        } else {
-            format!("{line}: {cause}")
-        }
-    })
 }
 
 /// Runs `work` on a new runtime. On SIGINT the future is dropped and the result is [`Exit::Interrupted`]; the binary

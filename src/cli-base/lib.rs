@@ -1,5 +1,4 @@
-//! Code shared by the commands: connection arguments, output, exit codes, record formats, and reading a cluster or a
-//! log directory.
+//! Code shared by the commands: connection arguments, output, exit codes, record formats, and requests to a cluster.
 
 pub mod args;
 pub mod buckets;
@@ -24,10 +23,8 @@ pub mod providers;
 pub mod render;
 pub mod runtime;
 pub mod schemas;
-pub mod suggestions;
 mod target_flag;
 pub mod text_file;
 pub mod times;
-pub mod topic_defaults;
 pub mod topics;
 pub mod transactions;

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
+pub use klamm_directory::suggestions::no_such_topic;
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition};
 
@@ -46,10 +47,6 @@ impl FromStr for Partitions {
         };
         Ok(Self { topic, ranges })
     }
-}
-
-pub fn no_such_topic(name: &str) -> String {
-    format!("topic {name} does not exist; 'klamm topics list' shows the existing topics")
 }
 
 /// The error for a topic that the client is not authorized to describe.

@@ -2,7 +2,7 @@
 
 use crate::args::{Connection, Target};
 use crate::client_settings::variable;
-use crate::suggestions::{directory_flag, shell_word};
+use klamm_directory::suggestions::{directory_flag, shell_word};
 
 impl Connection {
     /// The flags that select the same cluster or directory for another command, with a leading space. A directory is

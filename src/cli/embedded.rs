@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-use klamm_cli_base::directory::reject_partition_directory;
 use klamm_cli_base::embedded::{Embedded, StartOptions};
+use klamm_directory::reject_partition_directory;
 use klamm_node::embedded::{EmbeddedBroker, release_directories_on_suspension};
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, SOCKET_FILE};
 use klamm_types::Boxed;

@@ -277,6 +277,9 @@ fn report_error(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output
     if let Some(Usage(message)) = error.downcast_ref::<Usage>() {
         return print_clap(as_clap_error(matches, message));
     }
+    if let Some(klamm_directory::BadPaths(message)) = error.downcast_ref() {
+        return print_clap(as_clap_error(matches, message));
+    }
     if let Some(exit) = error.downcast_ref::<Exit>() {
         return directory::with_findings(*exit).into();
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, anyhow};
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::output::Output;
 use klamm_client::admin::{ACLS_PER_REQUEST, AclBinding, ConfigResource};
 use klamm_client::{BrokerError, ClientError, Cluster, Topics};
@@ -23,7 +23,7 @@ pub(super) async fn of_target(
     output: &mut Output,
 ) -> anyhow::Result<Entries> {
     if let Target::Dir(dir) = connection.target()? {
-        let directory = Directory::open(&dir)?;
+        let directory = open_directory(&dir)?;
         let image = directory.image().with_context(|| {
             format!(
                 "{} has no metadata log: ACLs are stored in a broker's first log directory",

@@ -4,11 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
-use klamm_cli_base::directory::unread;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::groups::requests;
-use klamm_cli_base::groups::stored::StoredGroups;
 use klamm_cli_base::groups::view::{GroupListing, GroupView, Progress};
 use klamm_cli_base::output::Output;
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, Offsets, concurrently};
@@ -16,6 +14,8 @@ use klamm_client::{
     ClientError, Cluster, Committed, CommittedOffsets, Group, IsolationLevel, Position, ShareOffsets, Topics,
     Unread,
 };
+use klamm_directory::groups::StoredGroups;
+use klamm_directory::unread;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::in_flight::InFlight;
 use klamm_types::{TopicName, TopicPartition};
@@ -60,7 +60,7 @@ impl Source {
     pub(super) async fn open(connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
         match connection.target()? {
             Target::Cluster(_) => Ok(Self::Cluster(connection.cluster(output).await?)),
-            Target::Dir(dir) => Ok(Self::Directory(Box::new(StoredGroups::read(Directory::open(&dir)?)?))),
+            Target::Dir(dir) => Ok(Self::Directory(Box::new(StoredGroups::read(open_directory(&dir)?)?))),
         }
     }
 

@@ -1,7 +1,7 @@
 //! The commands that bring back the offsets that `groups reset` and `groups delete` have changed.
 
 use klamm_cli_base::output::Output;
-use klamm_cli_base::suggestions::shell_word;
+use klamm_directory::suggestions::shell_word;
 
 use super::csv::Row;
 

@@ -5,7 +5,7 @@ mod relocate;
 use std::collections::BTreeMap;
 
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::no_such_topic;
@@ -61,7 +61,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let directory = Directory::open(&dir)?;
+            let directory = open_directory(&dir)?;
             let mut dir = directory.log_dir()?;
             if !args.topics.is_empty() {
                 dir.replicas.retain(|replica| {

@@ -4,7 +4,7 @@
 use anyhow::bail;
 use klamm_cli_base::args::{Connection, Target, parse_property};
 use klamm_cli_base::denial::explain;
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::topics::single_replica_warning;
@@ -279,7 +279,7 @@ pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         // A dry run needs neither a broker nor the directory lock.
         Target::Dir(dir) => {
-            let directory = Directory::open(&dir)?;
+            let directory = open_directory(&dir)?;
             let (topics, selected) = keep(&args.selection, directory.topics()?);
             let (mut topics, missing) =
                 check_selection(topics, selected, &args.selection, args.if_exists, output)?;

@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use klamm_cli_base::directory::{Directory, PartitionReader, unread};
+use klamm_cli_base::configs::configs_in;
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::topic_defaults;
 use klamm_cli_base::topics::TopicView;
 use klamm_cli_base::transactions::hidden;
 use klamm_client::admin::ConfigResource;
@@ -16,6 +15,8 @@ use klamm_client::{
     Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, Position, ReadState, Unread,
 };
 use klamm_config::ConfigSource;
+use klamm_directory::topic_defaults;
+use klamm_directory::{Directory, PartitionReader, unread};
 use klamm_record::BatchError;
 use klamm_types::{ByteSize, TopicName, TopicPartition, Uuid, duration_of_ms, print_duration};
 use serde::Serialize;
@@ -164,7 +165,7 @@ pub(super) fn of_directory(directory: &Arc<Directory>, topics: &[TopicView]) -> 
             overview.set_count(positions.into_iter().fold(Some(Count::default()), count));
         }
         let entity = format!("topic:{}", topic.topic).parse().ok();
-        let configs = entity.and_then(|entity| directory.configs(&entity).ok()).unwrap_or_default();
+        let configs = entity.and_then(|entity| configs_in(directory, &entity).ok()).unwrap_or_default();
         let find = |key: &str| configs.iter().find(|config| config.key == key);
         let is_built_in = |key| find(key).is_some_and(|it| it.source == ConfigSource::DefaultConfig.name());
         overview.set_retention(|key| find(key)?.value.clone());

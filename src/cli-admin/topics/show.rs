@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::topics::{self as view, PartitionView, TopicView};
@@ -83,7 +83,7 @@ pub struct DescribeArgs {
 pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let directory = Arc::new(Directory::open(&dir)?);
+            let directory = Arc::new(open_directory(&dir)?);
             let (mut topics, selected) = keep(&args.selection, directory.topics()?);
             let mut errors = Vec::new();
             let mut overviews = Vec::new();
@@ -160,11 +160,11 @@ fn report<E: std::fmt::Display>(selected: &Selected, errors: &[E], output: &mut 
 pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let directory = Directory::open(&dir)?;
+            let directory = open_directory(&dir)?;
             let (mut topics, selected) = keep(&args.selection, directory.topics()?);
             let errors = directory.complete(&mut topics);
             let partitions = partitions_of(&topics);
-            directory.warn_of_remote(&partitions, output)?;
+            directory.warn_of_remote(&partitions)?;
             directory.report_damage(&partitions);
             for topic in &topics {
                 directory.report_partitions_elsewhere(&topic.topic);

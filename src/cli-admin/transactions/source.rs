@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, ensure};
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
-use klamm_cli_base::transactions::stored::{self, StoredTransactions};
 use klamm_client::Cluster;
 use klamm_client::admin::TransactionFilter;
 use klamm_coordinator::transactions::Transaction;
+use klamm_directory::Directory;
+use klamm_directory::transactions::{self as stored, StoredTransactions};
 use klamm_storage::producer_snapshot::SnapshotEntry;
 use klamm_types::{BrokerId, Clock, SystemClock, TopicPartition};
 
@@ -54,7 +55,7 @@ where
     block_on(0, async {
         let source = match target {
             Target::Cluster(_) => Source::Cluster(connection.cluster(output).await?),
-            Target::Dir(dir) => Source::of_directory(Arc::new(Directory::open(&dir)?)),
+            Target::Dir(dir) => Source::of_directory(Arc::new(open_directory(&dir)?)),
         };
         work(source, output).await
     })

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use clap::Subcommand;
 use clap::builder::PossibleValue;
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_client::Cluster;
@@ -72,7 +72,7 @@ fn name(hash: Hash) -> &'static str {
 
 async fn of_target(connection: &Connection, output: &mut Output) -> anyhow::Result<Users> {
     if let Target::Dir(dir) = connection.target()? {
-        let directory = Directory::open(&dir)?;
+        let directory = open_directory(&dir)?;
         let credentials = directory.metadata()?.scram_credentials();
         return Ok(collect(credentials.map(|it| (it.name.as_str(), it.mechanism, it.iterations))));
     }

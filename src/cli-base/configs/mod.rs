@@ -2,12 +2,14 @@
 
 mod entity;
 pub mod required;
+mod stored;
 
 pub use entity::{ConfigApi, Entity};
 use klamm_client::Cluster;
 use klamm_client::admin::{ConfigChange, ConfigEntry, ConfigOperation, ConfigResource, Quotas};
 use klamm_config::without_unit;
 use serde::Serialize;
+pub use stored::configs_in;
 
 use crate::denial::explain;
 

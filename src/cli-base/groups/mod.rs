@@ -1,17 +1,13 @@
-//! Groups as a cluster reports them and as a log directory stores them.
+//! Groups as a cluster reports them.
 
 pub mod requests;
-pub mod stored;
-pub mod stored_shares;
-mod stored_streams;
 mod streams;
-pub mod view;
 
 use anyhow::bail;
 use klamm_client::{Cluster, Group};
+pub use klamm_directory::groups::view;
 use klamm_protocol::ErrorCode;
 pub use requests::describe;
-pub use stored::{report_unread_damage, report_unread_damage_of};
 pub use view::MemberView;
 
 pub async fn delete_group(cluster: &Cluster, name: &str) -> anyhow::Result<()> {

@@ -1,37 +1,9 @@
 //! Describes streams groups, whose members are assigned tasks instead of partitions.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use klamm_client::{ClientError, Group};
-use klamm_protocol::Str;
 use klamm_protocol::messages::streams_group_describe_response::{Member, TaskIds};
 
-use super::view::{GroupView, MemberView, StreamsMember, Tasks};
-
-/// The source and repartition topics that each subtopology reads.
-#[derive(Debug, Default)]
-pub(super) struct Inputs(BTreeMap<String, Vec<String>>);
-
-impl Inputs {
-    pub(super) fn add<'a>(&mut self, subtopology: &str, topics: impl Iterator<Item = &'a Str>) {
-        self.0.insert(subtopology.to_owned(), topics.map(ToString::to_string).collect());
-    }
-
-    pub(super) fn topics(&self) -> Vec<String> {
-        self.0.values().flatten().cloned().collect::<BTreeSet<_>>().into_iter().collect()
-    }
-
-    /// The partitions that these tasks read: task `0_3` reads partition 3 of each input of subtopology 0.
-    pub(super) fn partitions_of(&self, tasks: &Tasks) -> BTreeMap<String, Vec<i32>> {
-        let mut partitions = BTreeMap::new();
-        for (subtopology, numbers) in tasks.iter().filter(|(_, numbers)| !numbers.is_empty()) {
-            for topic in self.0.get(subtopology).into_iter().flatten() {
-                partitions.insert(topic.clone(), numbers.clone());
-            }
-        }
-        partitions
-    }
-}
+use super::view::{GroupView, Inputs, MemberView, StreamsMember, Tasks};
 
 pub(super) async fn describe(group: &Group) -> Result<GroupView, ClientError> {
     let found = group.describe_streams().await?;

@@ -2,6 +2,7 @@
 
 mod records;
 
+use klamm_directory::{Finding, Severity};
 use klamm_record::{ControlKey, RecordRef};
 use klamm_storage::METADATA_TOPIC;
 pub use records::{
@@ -10,7 +11,7 @@ pub use records::{
 };
 use serde_json::{Value, json};
 
-use crate::directory::{Finding, Severity};
+use crate::directory::findings;
 
 /// The sizes of the key and the value of a transaction marker. No coordinator record has both.
 const MARKER_SIZES: (usize, usize) = (4, 6);
@@ -42,7 +43,7 @@ impl InternalTopic {
         self.try_decode(record).unwrap_or_else(|why| {
             let text =
                 format!("{topic} has records that cannot be decoded; their values have an \"error\" field");
-            Finding::new(Severity::Warning, text).report();
+            findings().add(Finding::new(Severity::Warning, text));
             let value = json!({"error": why, "base64": record.value.map(base64)});
             (record.key.map(|key| json!({"base64": base64(key)})), Some(value))
         })

@@ -7,7 +7,7 @@ use klamm_client::admin::LATEST;
 use klamm_client::{Cluster, IsolationLevel};
 use klamm_types::TopicPartition;
 
-use crate::suggestions::open_transaction;
+use klamm_directory::suggestions::open_transaction;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -1,5 +1,4 @@
-//! Transactions as commands see them: in the files of a log directory, and where one hides records from a reader.
+//! Transactions as commands see them: where one hides records from a reader, or has been abandoned.
 
 pub mod hidden;
 pub(crate) mod shippers;
-pub mod stored;

@@ -12,8 +12,9 @@ pub use args::{AccessArgs, CopyArgs, SelectionArgs, parse_pattern};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_copier::{Options, Report, Source, Stop, Target};
+pub use klamm_directory::contents::{time_text, unselected_topics};
 pub use metrics::Metrics;
-pub use report::{exit_of, lag_text, print_report, time_text, unselected_topics};
+pub use report::{exit_of, lag_text, print_report};
 use screen::Screen;
 pub use signals::block_on;
 

@@ -5,9 +5,8 @@ use std::io;
 use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
-use klamm_copier::{Report, Selection};
-use klamm_log_reader::backup::Run;
-use klamm_types::{ByteSize, TopicName, duration_of_ms, plural, print_duration};
+use klamm_copier::Report;
+use klamm_types::{ByteSize, duration_of_ms, plural, print_duration};
 
 /// A copy that follows its source can only be ended by a signal, so it need not be complete.
 pub fn exit_of(report: &Report, is_following: bool) -> Exit {
@@ -66,21 +65,4 @@ pub fn lag_text(lag_ms: i64) -> String {
         ..=0 => "0s".to_owned(),
         seconds => print_duration(duration_of_ms(seconds * 1_000)),
     }
-}
-
-/// The topics of a backup that `run` did not select, each with a message that says how old its copy is.
-pub fn unselected_topics(run: &Run) -> impl Iterator<Item = (TopicName, String)> {
-    let selection = Selection::of_run(run);
-    let current = run.catalog.topics.iter().filter(|(_, topic)| topic.is_current());
-    current.filter_map(move |(name, _)| {
-        let topic = TopicName::new(name).ok().filter(|topic| !selection.includes(topic))?;
-        let copied_ms = run.offsets.get(name)?.iter().map(|offsets| offsets.complete_ms).min()??;
-        let time = time_text(copied_ms / 1_000 * 1_000);
-        Some((topic, format!("topic {name} was not selected, so its copy is as of {time}")))
-    })
-}
-
-/// A time in UTC, in a form that `--until` takes.
-pub fn time_text(time_ms: i64) -> String {
-    jiff::Timestamp::from_millisecond(time_ms).unwrap_or_default().to_string()
 }

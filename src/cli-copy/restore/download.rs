@@ -8,9 +8,10 @@ use anyhow::{Context as _, bail};
 use indicatif::ProgressBar;
 use klamm_bucket::ReadDisk;
 use klamm_cli_base::buckets::{UNFINISHED_RESTORE, WithTraffic, require_local};
-use klamm_cli_base::directory::require_log_directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_directory::require_log_directory;
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::disk::{Access, DirectoryEntry, create_dir_durably};
@@ -19,8 +20,8 @@ use klamm_types::{ByteSize, Clock as _, SystemClock, plural};
 use serde_json::json;
 
 use super::Args;
-use super::contents::{self, Choice};
 use crate::backup::privacy;
+use klamm_directory::contents::{self, Choice};
 
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -83,7 +84,7 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
 /// Makes the checks of a restore into a cluster.
 fn require_whole(args: &Args, output: &mut Output) -> anyhow::Result<()> {
     let choice = Choice { selection: &args.selection.selection(), run: None, until_ms: None };
-    let contents = contents::open(&args.directory, choice)?;
+    let contents = contents::read(open_directory(&args.directory)?, choice)?;
     contents.warnings.iter().for_each(|warning| output.warn(warning));
     match contents.defects.first() {
         Some(defect) => bail!("{defect}; add '--partial' to restore what there is"),

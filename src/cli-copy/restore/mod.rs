@@ -1,6 +1,5 @@
 //! `klamm restore`: writes the topics of a backup into a cluster.
 
-pub mod contents;
 mod download;
 mod execution;
 mod plan;
@@ -11,11 +10,12 @@ mod target_state;
 
 use std::path::PathBuf;
 
-use contents::Choice;
 use klamm_cli_base::args::{Connection, parse_property};
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::times::parse_utc;
+use klamm_directory::contents::{self, Choice};
 use klamm_types::{Clock as _, SystemClock, TopicName};
 use plan::Plan;
 
@@ -155,7 +155,7 @@ async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         run: args.run,
         until_ms: args.until.map(|until| until.time_ms),
     };
-    let contents = contents::open(&args.directory, choice)?;
+    let contents = contents::read(open_directory(&args.directory)?, choice)?;
     // Unlike a short command, a restore waits for an election, and for a broker that restarts while it writes.
     let is_limited = args.connection.timeout.is_given;
     let connected = args.connection.cluster_with(output, |options| {

@@ -16,9 +16,9 @@ use klamm_copier::{Acl, Group, SCHEMAS_TOPIC};
 use klamm_types::{Uuid, plural};
 use serde::Serialize;
 
-use super::contents::Contents;
 use super::target_state::{Present, TargetSnapshot};
 use super::{Args, Until, retention};
+use klamm_directory::contents::Contents;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]

@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_cli_base::directory::copy_of_stream;
 use klamm_cli_base::output::Output;
+use klamm_directory::copy_of_stream;
 use klamm_log_reader::inspect::{Content, first_intact};
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::disk::{Access, Disk, ReadFile};

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_cli_base::directory::read_image;
 use klamm_cli_base::exit::in_one_line;
+use klamm_directory::read_image;
 use klamm_log_reader::LogReader;
 use klamm_log_reader::verify::{
     Finding, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, Remedy,
@@ -124,7 +124,7 @@ fn known_partition(partition: &PartitionRegistration) -> KnownPartition {
 }
 
 fn known(image: &Image, directory: &Path) -> KnownMetadata {
-    let broker = klamm_cli_base::topic_defaults::broker_config(directory, image, None);
+    let broker = klamm_directory::topic_defaults::broker_config(directory, image, None);
     let compacts_by_default = broker.topic_defaults.cleanup_policy.compact;
     let topics = image.topics().iter().map(|topic| {
         let configs = image.configs(&ConfigResource::topic(topic.name.as_str()));

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use klamm_bucket::TierManifest;
-use klamm_cli_base::directory::{Directory, first_difference};
+use klamm_directory::{Directory, first_difference};
 use klamm_log_reader::DirectoryReader;
 use klamm_log_reader::LogReader;
 use klamm_log_reader::verify::{Finding, Remedy};
@@ -17,7 +17,9 @@ pub(super) fn check_seams(dir: &Path) -> anyhow::Result<Vec<Finding>> {
         return Ok(Vec::new());
     }
     // Damage to the metadata has findings of its own.
-    let Ok(directory) = Directory::open_quietly(dir) else { return Ok(Vec::new()) };
+    let Ok(directory) = Directory::open(dir, &klamm_directory::Findings::ignored()) else {
+        return Ok(Vec::new());
+    };
     let partitions =
         directory.own_partitions(|topic| directory.image().is_some_and(|it| it.is_tiered(topic)));
     let files = DirectoryReader::open(RealDisk::new(), dir)?;

@@ -6,10 +6,10 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::require_log_directory;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientOptions, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
+use klamm_directory::require_log_directory;
 use klamm_types::{TopicName, random};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};

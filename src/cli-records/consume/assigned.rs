@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_client::{Assignment, ClientConfig};
+use klamm_directory::Directory;
 use klamm_types::{Clock as _, SystemClock, TopicPartition, Uuid};
 
 use super::{Args, ReadOptions, read_options};

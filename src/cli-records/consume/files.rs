@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use klamm_bucket::{exists, is_bucket};
 use klamm_cli_base::args::Target;
-use klamm_cli_base::directory::{Directory, is_log_path};
+use klamm_cli_base::directory::{findings, open_directory};
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
+use klamm_directory::{Directory, is_log_path};
 use klamm_storage::METADATA_TOPIC;
 use klamm_storage::log_files::parse_file_name;
 use klamm_types::TopicName;
@@ -43,7 +44,7 @@ pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Optio
             "{first} is read directly, so '-g' and '-b' cannot be used: omit them, or name a topic"
         )));
     }
-    let (directory, topics) = Directory::of_paths(&paths, topic.as_ref(), args.skip_damaged)?;
+    let (directory, topics) = Directory::of_paths(&paths, topic.as_ref(), args.skip_damaged, findings())?;
     if let Some((requested, found)) =
         topic.zip(topics.first()).filter(|(requested, found)| requested != *found)
     {
@@ -66,7 +67,8 @@ fn open_topics(args: &Args, dir: Option<&Path>) -> anyhow::Result<Option<Directo
                 return Err(usage(format!("{pattern}: '--skip-damaged' needs the names of the topics")));
             }
             let names: Vec<TopicName> = requested.named.keys().cloned().collect();
-            Directory::for_salvage(dir, &names, |partition| requested.includes(partition)).map(Some)
+            Directory::for_salvage(dir, &names, |partition| requested.includes(partition), findings())
+                .map(Some)
         }
         None if super::topic_names(args).iter().any(|topic| topic == METADATA_TOPIC) => {
             anyhow::bail!(
@@ -119,6 +121,6 @@ fn path(name: &str, args: &Args, dir: Option<&Path>) -> Option<PathBuf> {
     }
     let path = candidates().find(|path| path.as_os_str() == "-" || is_log_path(path))?;
     let is_topic =
-        dir.is_some_and(|dir| Directory::open(dir).is_ok_and(|it| it.partitions_of(name).is_some()));
+        dir.is_some_and(|dir| open_directory(dir).is_ok_and(|it| it.partitions_of(name).is_some()));
     (!is_topic).then_some(path)
 }

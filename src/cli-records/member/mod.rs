@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::denial;
-use klamm_cli_base::directory::require_log_directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::embedded::Embedded;
-use klamm_cli_base::groups::report_unread_damage;
 use klamm_client::{
     ClientConfig, Cluster, Consumer, ConsumerEvent, Group, GroupOptions, MembershipError, Subscription,
 };
+use klamm_directory::groups::report_unread_damage;
+use klamm_directory::require_log_directory;
 use klamm_protocol::ErrorCode;
 pub(crate) use subscription::subscription;
 
@@ -40,7 +41,10 @@ impl GroupSession {
     ) -> anyhow::Result<Self> {
         if let Target::Dir(dir) = connection.target()? {
             require_log_directory(&dir)?;
-            report_unread_damage(&dir, group, subscription)?;
+            // If its files cannot be read, the broker says why.
+            if let Ok(directory) = open_directory(&dir) {
+                report_unread_damage(directory, group, subscription)?;
+            }
             let options = &mut config.group;
             let default = GroupOptions::default();
             if (options.session_timeout, options.heartbeat_interval)

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use klamm_cli_base::directory::Directory;
 use klamm_client::{Assignment, ConsumerEvent};
+use klamm_directory::Directory;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use super::discovery::Listing;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_bucket::ReadDisk;
-use klamm_cli_base::directory::has_segments;
 use klamm_client::{Cluster, Topics};
+use klamm_directory::has_segments;
 use klamm_log_reader::DirectoryReader;
 use klamm_protocol::ErrorCode;
 use klamm_storage::{DirKind, METADATA_TOPIC};

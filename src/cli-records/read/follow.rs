@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::directory::Directory;
 use klamm_client::{Assignment, Consumer, ConsumerEvent, Fetched};
 use tokio::sync::mpsc;
 
@@ -204,7 +203,7 @@ impl Follower<'_, '_> {
         self.cursors.remove(&obsolete);
         self.cursors.add_new(listing);
         if let Source::Directory { directory, .. } = &mut self.reader.source {
-            *directory = Arc::new(Directory::open(directory.path())?);
+            *directory = Arc::new(directory.reopen()?);
         }
         *consumer = self.start()?;
         Ok(())

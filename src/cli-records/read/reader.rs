@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched};
+use klamm_directory::Directory;
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition};
 
 use super::held::{Added, Held};
@@ -65,7 +66,7 @@ impl Reader<'_> {
         let source = match connection.target()? {
             Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
             Target::Dir(dir) => {
-                let directory = files.map_or_else(|| Directory::open(&dir), Ok)?;
+                let directory = files.map_or_else(|| open_directory(&dir), Ok)?;
                 Source::directory(directory, config.consumer.isolation, Arc::clone(&clock))
             }
         };

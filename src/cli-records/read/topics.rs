@@ -145,7 +145,7 @@ fn readable(
             reader.output.error(directory.absence(&partition).text);
             reader.notices.fail();
         } else {
-            directory.absence(&partition).report();
+            directory.report(directory.absence(&partition));
         }
     }
     Ok(here)

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use klamm_cli_base::buckets::reject_misspelled;
-use klamm_cli_base::directory::require_log_directory;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
+use klamm_directory::require_log_directory;
 use klamm_types::{Clock as _, SystemClock};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -14,12 +14,13 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, Signals, usage};
 use klamm_cli_base::format::JSON;
-use klamm_cli_base::groups::report_unread_damage_of;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientConfig, Cluster, Group};
+use klamm_directory::groups::report_unread_damage_of;
 use klamm_types::{TopicName, parse_duration};
 use worker::Worker;
 
@@ -151,7 +152,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let config = args.connection.client_config(&mut Output::discard())?;
     job::check_program(&args.command)?;
     if let Target::Dir(dir) = args.connection.target()? {
-        report_unread_damage_of(&dir, &args.group, &[TopicName::new(&args.topic)?])?;
+        report_unread_damage_of(open_directory(&dir)?, &args.group, &[TopicName::new(&args.topic)?])?;
     }
     let runtime = Runtime::new(2)?;
     runtime.block_on(async {

@@ -7,14 +7,14 @@ use std::time::Duration;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args as _, Command, FromArgMatches as _};
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::groups::requests;
-use klamm_cli_base::groups::stored::StoredGroups;
 use klamm_cli_base::named_clusters;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientOptions, Topics};
 use klamm_config::{ConfigKey, Scope, table};
+use klamm_directory::groups::StoredGroups;
 use klamm_types::{Clock as _, SystemClock, parse_duration};
 
 use super::line::{CURSOR, Line};
@@ -172,7 +172,7 @@ fn look_up(kind: Kind, flags: Vec<String>, timeout: Duration) -> anyhow::Result<
         Connection::augment_args(Command::new("klamm").no_binary_name(true).args_override_self(true));
     let connection = Connection::from_arg_matches(&parser.try_get_matches_from(flags)?)?;
     if let Target::Dir(dir) = connection.target()? {
-        let directory = Directory::open(&dir)?;
+        let directory = open_directory(&dir)?;
         return Ok(match kind {
             Kind::Group => StoredGroups::read(directory)?.list().into_iter().map(|it| it.group).collect(),
             _ => directory.topics()?.into_iter().map(|it| it.topic).collect(),

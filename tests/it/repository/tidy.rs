@@ -314,7 +314,7 @@ fn system_calls_and_unsafe_stay_in_storage_disk() {
 
 #[test]
 fn anyhow_stays_in_the_command_line() {
-    forbid(&["anyhow"], |source| !source.module().starts_with("cli"));
+    forbid(&["anyhow"], |source| !source.module().starts_with("cli") && source.module() != "directory");
 }
 
 #[test]

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::output::Output;
-use klamm_cli_copy::restore::contents::{self, Choice, Contents};
 use klamm_client::Cluster;
 use klamm_client::admin::concurrently;
 use klamm_copier::producing_target::{PartitionContents, ProducingTarget, compare_all};
 use klamm_copier::{Group, Selection};
+use klamm_directory::contents::{self, Choice, Contents};
 use klamm_types::{TopicName, TopicPartition};
 
 use crate::verify::against::Options;
@@ -35,7 +36,10 @@ pub(super) fn contents_of<'a>(
     dir: &Path,
     names: impl Iterator<Item = &'a TopicName>,
 ) -> anyhow::Result<Contents> {
-    contents::open(dir, Choice { selection: &Selection::exactly(names), run: None, until_ms: None })
+    contents::read(
+        open_directory(dir)?,
+        Choice { selection: &Selection::exactly(names), run: None, until_ms: None },
+    )
 }
 
 /// Returns the directory's groups with the offsets that they should have in the cluster, by the directory's topics.

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use klamm_bucket::{ReadDisk, canonicalize};
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::output::Output;
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST};
 use klamm_client::{BrokerError, Cluster, ClusterMetadata, Topics};
 use klamm_copier::Selection;
 use klamm_copier::cluster_source::hidden_topics;
+use klamm_directory::Directory;
 use klamm_log_reader::CleanupPolicy;
 use klamm_log_reader::backup::Backup;
 use klamm_protocol::ErrorCode;
@@ -57,7 +58,7 @@ impl Side {
                 Self { name, store: Store::Cluster(connection.cluster(output).await?) }
             }
             Target::Dir(dir) => {
-                let store = Store::Directory(Arc::new(Directory::open(&dir)?));
+                let store = Store::Directory(Arc::new(open_directory(&dir)?));
                 Self { name: dir.display().to_string().into(), store }
             }
         })

@@ -10,8 +10,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_cli_base::directory::{Directory, PartitionReader, added_readers, note_whole_topics};
 use klamm_client::{Assignment, Consumer, ConsumerEvent};
+use klamm_directory::{Directory, PartitionReader, added_readers, note_whole_topics};
 use klamm_types::{Clock, task};
 use tokio::sync::mpsc;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, anyhow};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::denial;
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::no_such_topic;
@@ -18,6 +18,7 @@ use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_client::{
     Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
 };
+use klamm_directory::Directory;
 use klamm_log_reader::LogReader;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, Offset, SystemClock, TopicName, TopicPartition, Uuid};
@@ -86,7 +87,7 @@ pub(crate) async fn read_to_end(
             cluster.topic(topic.as_str(), false).await?;
             Source::Cluster { cluster, options: ConsumerOptions { isolation, ..Default::default() } }
         }
-        Target::Dir(dir) => Source::directory(Directory::open(&dir)?, isolation, SystemClock::new()),
+        Target::Dir(dir) => Source::directory(open_directory(&dir)?, isolation, SystemClock::new()),
     };
     let partitions = source.partitions(std::slice::from_ref(topic), &[]).await?;
     let spans = source.spans(partitions, &Range::default()).await?;

@@ -5,13 +5,11 @@
 //! first log directory has the metadata log; for the others, the names of the partition directories are used. In a
 //! quorum of several nodes, the last records of the metadata log may be uncommitted.
 //!
-//! Damage and absent partitions are reported on stderr as they are found, and determine the exit code: see
-//! [`findings`].
+//! Damage and absent partitions are added to the [`Findings`] as they are found.
 
 mod both_tiers;
 mod checks;
 mod chosen;
-mod findings;
 mod lag;
 mod metadata;
 mod records;
@@ -24,16 +22,15 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 pub use checks::{has_segments, reject_partition_directory, require_log_directory};
-pub use findings::{Finding, Severity, with_findings};
 use klamm_bucket::{ReadDisk, exists};
 use klamm_client::admin::{
     EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, QuotaEntity, Quotas, ReplicaSize,
 };
-use klamm_config::{BrokerConfig, DescribedConfig, TopicConfig};
+use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
-use klamm_metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
+use klamm_metadata::{ConfigResource, Image, PartitionRegistration};
 use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
 use klamm_storage::{Damage, DamageKind, DirKind, Disk, METADATA_TOPIC, PartitionDir, StorageError};
@@ -41,13 +38,11 @@ use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 pub use lag::unread;
 pub use metadata::read_image;
 pub use records::{PartitionReader, added_readers, note_whole_topics};
-pub use salvage::is_log_path;
+pub use salvage::{BadPaths, is_log_path};
 pub use stream::copy_of_stream;
 pub use tier::first_difference;
 
-use crate::configs::{ConfigApi, ConfigView, Entity, SynonymView, views_of_quotas};
-use crate::output::Output;
-use crate::partitions::no_such_topic;
+use crate::findings::{Finding, Findings, Severity};
 use crate::topics::{PartitionView, TopicView};
 
 const TRANSACTION_LOG: &str = "__transaction_state";
@@ -55,6 +50,7 @@ const TRANSACTION_LOG: &str = "__transaction_state";
 #[derive(Debug)]
 pub struct Directory {
     reader: DirectoryReader,
+    findings: Findings,
     meta: Option<MetaProperties>,
     partition_dirs: Vec<PartitionDir>,
     image: Option<Image>,
@@ -70,28 +66,29 @@ pub struct Directory {
 
 impl Directory {
     /// Opens `dir` for reading. Fails if it is not a log directory.
-    pub fn open(dir: &Path) -> anyhow::Result<Self> {
-        let (directory, damage) = Self::load(dir)?;
+    pub fn open(dir: &Path, findings: &Findings) -> anyhow::Result<Self> {
+        let (directory, damage) = Self::load(dir, findings)?;
         if let Some(damage) = damage {
-            Finding::of(&damage).about("the cluster's metadata is incomplete").report();
+            findings.add(Finding::of(&damage).about("the cluster's metadata is incomplete"));
         }
         Ok(directory)
     }
 
-    /// Like [`Self::open`], but reports no damage.
-    pub fn open_quietly(dir: &Path) -> anyhow::Result<Self> {
-        Ok(Self::load(dir)?.0)
+    /// Like [`Self::open`], with the files as they are now.
+    pub fn reopen(&self) -> anyhow::Result<Self> {
+        Self::open(self.path(), &self.findings)
     }
 
-    /// Like [`Self::open_quietly`], but leaves out a tier in the same prefix.
-    pub fn open_without_tier(dir: &Path) -> anyhow::Result<Self> {
-        Ok(Self::load_files(dir)?.0)
+    /// Leaves out a tier in the same prefix.
+    pub(crate) fn without_tier(&self) -> anyhow::Result<Self> {
+        Ok(Self::load_files(self.path(), &self.findings)?.0)
     }
 
     /// A directory of which nothing is known yet.
-    fn blank(dir: &Path) -> anyhow::Result<Self> {
+    fn blank(dir: &Path, findings: &Findings) -> anyhow::Result<Self> {
         Ok(Self {
             reader: DirectoryReader::open(ReadDisk::new(), dir)?,
+            findings: findings.clone(),
             meta: None,
             partition_dirs: Vec::new(),
             image: None,
@@ -105,8 +102,8 @@ impl Directory {
     }
 
     /// Also returns the damage to the metadata log.
-    fn load(dir: &Path) -> anyhow::Result<(Self, Option<Damage>)> {
-        let (mut directory, damage) = Self::load_files(dir)?;
+    fn load(dir: &Path, findings: &Findings) -> anyhow::Result<(Self, Option<Damage>)> {
+        let (mut directory, damage) = Self::load_files(dir, findings)?;
         if let Some(tier) = tier::BucketTier::open(dir)? {
             directory.image = Some(tier.add_to(&directory.image.take().unwrap_or_default())?);
             directory.bucket_tier = Some(tier);
@@ -114,10 +111,10 @@ impl Directory {
         Ok((directory, damage))
     }
 
-    fn load_files(dir: &Path) -> anyhow::Result<(Self, Option<Damage>)> {
+    fn load_files(dir: &Path, findings: &Findings) -> anyhow::Result<(Self, Option<Damage>)> {
         let disk: Arc<dyn Disk> = ReadDisk::new();
         require_log_directory(dir)?;
-        let mut directory = Self::blank(dir)?;
+        let mut directory = Self::blank(dir, findings)?;
         directory.meta = directory.reader.meta_properties()?;
         directory.partition_dirs = directory.reader.dirs()?;
         directory.high_watermarks = directory.reader.checkpoint(HIGH_WATERMARK_FILE)?;
@@ -146,6 +143,10 @@ impl Directory {
         };
         directory.is_metadata_damaged = damage.is_some();
         Ok((directory, damage))
+    }
+
+    pub fn report(&self, finding: Finding) {
+        self.findings.add(finding);
     }
 
     pub fn path(&self) -> &Path {
@@ -207,13 +208,12 @@ impl Directory {
     pub fn warn_of_remote<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
-        output: &mut Output,
     ) -> anyhow::Result<()> {
         let Some(image) = &self.image else { return Ok(()) };
         for partition in partitions.into_iter().filter(|it| image.is_tiered(it.topic.as_str())) {
             let Some(log) = self.log(partition)? else { continue };
             if let Some(finding) = self.unreachable(&log.remote_offsets()?) {
-                output.warn(format_args!("{partition}: {}", finding.text));
+                self.report(Finding::new(Severity::Warning, finding.text).about(&partition.to_string()));
             }
         }
         Ok(())
@@ -417,7 +417,7 @@ impl Directory {
         let is_before = |damage: &&Damage| (damage.offsets.start..=damage.offsets.end).contains(&result);
         let remote = log.remote_offsets()?;
         if let Some(finding) = self.unreachable(&remote).filter(|_| result <= remote.end) {
-            finding.about(&partition.to_string()).report();
+            self.report(finding.about(&partition.to_string()));
         }
         let mut damage = log.damage_from(Offset::ZERO)?;
         if self.salvage.is_some() && result > log.log_start_offset()? {
@@ -426,7 +426,7 @@ impl Directory {
             log.cursor(result + -1).read_intact(1, result, |found| damage.push(found))?;
         }
         damage.retain(|damage| !self.is_left_out(partition, damage));
-        damage.iter().filter(is_before).for_each(|damage| self.finding_of(damage).report());
+        damage.iter().filter(is_before).for_each(|damage| self.report(self.finding_of(damage)));
         Ok(match found {
             Some(found) => known(found.offset, Some(found.leader_epoch), Some(found.timestamp_ms)),
             None => FoundOffset { offset: None, timestamp_ms: None, leader_epoch: None },
@@ -484,41 +484,6 @@ impl Directory {
         self.image.as_ref().with_context(|| self.missing_metadata_message())
     }
 
-    /// The configuration of an entity. Of the static broker settings, a log directory has only the topic defaults.
-    ///
-    /// Fails if there is no metadata log or the entity does not exist.
-    pub fn configs(&self, entity: &Entity) -> anyhow::Result<Vec<ConfigView>> {
-        let image = self.metadata()?;
-        let name = entity.name().unwrap_or_default();
-        let kind = match entity.api() {
-            ConfigApi::Quotas(quota_entity) => {
-                let set = image.client_quotas().get(quota_entity.parts()).cloned();
-                return Ok(views_of_quotas(set.unwrap_or_default()));
-            }
-            ConfigApi::Configs(type_id) => ConfigResourceType::from_id(type_id),
-        };
-        let own = kind.map(|kind| image.configs(&ConfigResource::new(kind, name))).unwrap_or_default();
-        let described = match kind {
-            Some(ConfigResourceType::Topic) => {
-                anyhow::ensure!(image.topic(name).is_some(), no_such_topic(name));
-                self.broker_config(image, None)?.describe_topic(&own)
-            }
-            Some(ConfigResourceType::Broker) if name.is_empty() => {
-                self.broker_config(image, None)?.describe_cluster_default()
-            }
-            Some(ConfigResourceType::Broker) => self.broker_config(image, Some(name))?.describe(),
-            Some(ConfigResourceType::Group) => self.broker_config(image, None)?.describe_group(&own),
-            Some(ConfigResourceType::ClientMetrics) => klamm_config::describe_client_metrics(&own),
-            _ => bail!("{entity} is only available from a running broker: specify one with -b HOST:PORT"),
-        };
-        Ok(described.into_iter().map(view_of).collect())
-    }
-
-    /// The defaults with the recorded and the dynamic broker configuration applied.
-    fn broker_config(&self, image: &Image, broker: Option<&str>) -> anyhow::Result<BrokerConfig> {
-        Ok(crate::topic_defaults::broker_config(self.path(), image, broker.map(str::parse).transpose()?))
-    }
-
     fn min_insync_replicas(&self, overrides: &BTreeMap<String, String>) -> Option<usize> {
         // Called for each topic, and its default is never among the recorded ones.
         let config = self.image.as_ref()?.broker_config(&BrokerConfig::default(), None);
@@ -528,21 +493,4 @@ impl Directory {
 
 fn absolute(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| path.to_owned())
-}
-
-fn view_of(described: DescribedConfig) -> ConfigView {
-    let synonyms = described.synonyms.into_iter().map(|synonym| SynonymView {
-        key: synonym.name,
-        value: synonym.value,
-        source: synonym.source.name(),
-    });
-    ConfigView {
-        key: described.name,
-        value: described.value,
-        source: described.source.name(),
-        read_only: described.read_only,
-        sensitive: described.is_sensitive,
-        synonyms: synonyms.collect(),
-        documentation: Some(described.documentation),
-    }
 }

@@ -3,8 +3,11 @@
 //!
 //! Records are applied in log order. Transactional records are applied at their commit marker, or never.
 
+mod shares;
+mod streams;
+pub mod view;
+
 use std::collections::{BTreeMap, HashMap};
-use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
@@ -16,12 +19,13 @@ use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberM
 use klamm_record::{ControlKey, ControlType, DecompressionLimits, Scratch, batches};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
-use super::stored_streams::StoredStreams;
-use super::view::{GroupListing, GroupView, MemberView};
-use crate::directory::{Directory, Finding};
+use self::streams::StoredStreams;
+use self::view::{GroupListing, GroupView, MemberView};
+use crate::findings::Finding;
+use crate::reader::Directory;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
-pub const READ_BYTES: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub struct StoredGroup {
@@ -51,16 +55,24 @@ pub struct StoredGroups {
 ///
 /// Fails if they include a segment of another partition. A broker would serve it, and the group would commit offsets
 /// past records that it has never seen.
-pub fn report_unread_damage(dir: &Path, group: &str, subscription: &Subscription) -> anyhow::Result<()> {
+pub fn report_unread_damage(
+    directory: Directory,
+    group: &str,
+    subscription: &Subscription,
+) -> anyhow::Result<()> {
     let matches = |topic: &str| subscription.pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic));
-    let foreign = report_unread(dir, group, |topic| subscription.topics.contains(topic) || matches(topic));
-    // If this is not a log directory, the broker rejects or formats it.
+    let foreign =
+        report_unread(directory, group, |topic| subscription.topics.contains(topic) || matches(topic));
     reject_foreign(foreign.unwrap_or_default(), group)
 }
 
 /// Like [`report_unread_damage`], for a list of topics.
-pub fn report_unread_damage_of(dir: &Path, group: &str, topics: &[TopicName]) -> anyhow::Result<()> {
-    let foreign = report_unread(dir, group, |topic| topics.iter().any(|name| name.as_str() == topic))?;
+pub fn report_unread_damage_of(
+    directory: Directory,
+    group: &str,
+    topics: &[TopicName],
+) -> anyhow::Result<()> {
+    let foreign = report_unread(directory, group, |topic| topics.iter().any(|name| name.as_str() == topic))?;
     reject_foreign(foreign, group)
 }
 
@@ -73,11 +85,10 @@ fn reject_foreign(partition: Option<TopicPartition>, group: &str) -> anyhow::Res
 
 /// Returns a partition in which the group has yet to read a segment of another one.
 fn report_unread(
-    dir: &Path,
+    directory: Directory,
     group: &str,
     is_read: impl Fn(&str) -> bool,
 ) -> anyhow::Result<Option<TopicPartition>> {
-    let directory = Directory::open(dir)?;
     // Reported because lost commits make the group read records again.
     let _ = directory.coordinator_partitions(OFFSETS_TOPIC);
     let mut damaged = directory.own_partitions(is_read);
@@ -92,7 +103,7 @@ fn report_unread(
         let shared = group.share_offsets.get(&partition).and_then(|it| it.as_ref().ok()?.start);
         let from = group.offsets.get(&partition).map(|committed| committed.offset).or(shared);
         let from = Offset(from.unwrap_or(0));
-        directory.findings_before_start(&partition, from).iter().for_each(Finding::report);
+        directory.findings_before_start(&partition, from).into_iter().for_each(|it| directory.report(it));
         // A log that cannot be read has just been reported.
         let log = directory.log(&partition).ok().flatten();
         if log.is_some_and(|log| log.has_foreign_segment(from).unwrap_or(false)) {
@@ -110,7 +121,7 @@ impl StoredGroups {
             stored.read_partition(&partition).with_context(|| partition.to_string())?;
         }
         stored.groups.retain(|_, group| !group.is_empty());
-        super::stored_shares::add(&mut stored)?;
+        shares::add(&mut stored)?;
         Ok(stored)
     }
 
@@ -121,7 +132,9 @@ impl StoredGroups {
         let mut scratch = Scratch::new();
         // The records of open transactions, by producer id.
         let mut pending: HashMap<i64, Vec<GroupRecord>> = HashMap::new();
-        while let Some(bytes) = cursor.read_intact(READ_BYTES, end, |damage| Finding::of(&damage).report())? {
+        while let Some(bytes) =
+            cursor.read_intact(READ_BYTES, end, |damage| self.directory.report(Finding::of(&damage)))?
+        {
             for batch in batches(&bytes) {
                 let batch = batch?;
                 let at = batch.header.base_offset;

@@ -8,13 +8,14 @@ use klamm_coordinator::share::{Progress, ShareKey};
 use klamm_protocol::in_flight::{InFlight, Unfinished};
 use klamm_types::TopicPartition;
 
-use super::stored::{READ_BYTES, StoredGroups};
-use crate::directory::{Directory, Finding};
+use super::{READ_BYTES, StoredGroups};
+use crate::findings::Finding;
+use crate::reader::Directory;
 
 const STATE_TOPIC: &str = "__share_group_state";
 
 /// Adds the state in this directory to the share groups of `stored`.
-pub fn add(stored: &mut StoredGroups) -> anyhow::Result<()> {
+pub(super) fn add(stored: &mut StoredGroups) -> anyhow::Result<()> {
     let StoredGroups { directory, groups } = stored;
     let mut shard = Shard::default();
     let has_state = groups.values().any(|group| !group.shared.is_empty());
@@ -44,7 +45,9 @@ fn read(directory: &Directory, partition: &TopicPartition, shard: &mut Shard) ->
     let start = log.log_start_offset()?;
     let end = directory.end_offset(partition, &log)?;
     let mut cursor = log.cursor(start);
-    while let Some(bytes) = cursor.read_intact(READ_BYTES, end, |damage| Finding::of(&damage).report())? {
+    while let Some(bytes) =
+        cursor.read_intact(READ_BYTES, end, |damage| directory.report(Finding::of(&damage)))?
+    {
         replay(shard, &bytes, start)?;
     }
     Ok(())

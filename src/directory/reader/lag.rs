@@ -6,7 +6,7 @@ use klamm_client::{Assignment, ConsumerEvent, Position, Unread};
 use klamm_types::{TopicPartition, Uuid};
 
 use super::{Directory, PartitionReader};
-use crate::exit::in_one_line;
+use crate::findings::in_one_line;
 
 const READ_ONE_BYTES: usize = 4 << 10;
 

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use klamm_coordinator::GroupRecord;
 use klamm_protocol::messages::streams_group_current_member_assignment_value::TaskIds;
 
-use super::streams::Inputs;
-use super::view::{MemberView, Tasks};
+use super::view::{Inputs, MemberView, Tasks};
 
 #[derive(Debug, Default)]
 pub(super) struct StoredStreams {

@@ -1,11 +1,11 @@
 //! The topics of a tier in the backup's prefix. The backup has their groups, and may have an earlier topic of the same name.
 
-use klamm_cli_base::directory::Directory;
 use klamm_copier::directory_source::StoredTopic;
 use klamm_types::TopicName;
 
 use super::Reader;
-use crate::restore::contents::{Contents, plain};
+use crate::contents::{Contents, plain};
+use crate::reader::Directory;
 
 impl Reader<'_> {
     /// Adds the topics with these `names` from `prefix`, which shows the tier. Returns those for which the backup's own copy

@@ -10,7 +10,8 @@ use klamm_record::{BatchRef, DecompressionLimits, EndMarker, NO_SEQUENCE, Scratc
 use klamm_storage::producer_snapshot::SnapshotEntry;
 use klamm_types::{Offset, ProducerId, TopicPartition};
 
-use crate::directory::{Directory, Finding};
+use crate::findings::Finding;
+use crate::reader::Directory;
 
 const STATE_TOPIC: &str = "__transaction_state";
 const READ_BYTES: usize = 1 << 20;
@@ -58,7 +59,7 @@ impl StoredTransactions {
 /// The producers of a partition, from its newest producer snapshot and the batches after it.
 pub fn producers(directory: &Directory, partition: &TopicPartition) -> anyhow::Result<Vec<SnapshotEntry>> {
     let Some(log) = directory.log(partition)? else {
-        directory.absence(partition).report();
+        directory.report(directory.absence(partition));
         return Ok(Vec::new());
     };
     let (from, entries) = log.newest_snapshot(directory.end_offset(partition, &log)?)?;
@@ -114,7 +115,9 @@ fn for_each_batch(
     let Some(log) = directory.log(partition)? else { return Ok(()) };
     let end = directory.end_offset(partition, &log)?;
     let mut cursor = log.cursor(from.max(log.log_start_offset()?));
-    while let Some(bytes) = cursor.read_intact(READ_BYTES, end, |damage| Finding::of(&damage).report())? {
+    while let Some(bytes) =
+        cursor.read_intact(READ_BYTES, end, |damage| directory.report(Finding::of(&damage)))?
+    {
         for batch in batches(&up_convert(&bytes)?) {
             let batch = batch?;
             take(&batch).with_context(|| format!("offset {}", batch.header.base_offset))?;

@@ -1,9 +1,13 @@
-//! The commands that messages suggest, in the parts that need no [`Connection`](crate::args::Connection).
+//! The commands that messages suggest.
 
 use std::path::Path;
 
+pub fn no_such_topic(name: &str) -> String {
+    format!("topic {name} does not exist; 'klamm topics list' shows the existing topics")
+}
+
 /// Explains that an open transaction ends a read at `offset`. `target` is a `-b` or `-d` flag.
-pub(crate) fn open_transaction(offset: i64, target: &str) -> String {
+pub fn open_transaction(offset: i64, target: &str) -> String {
     format!(
         "{}; 'klamm transactions list{target}' shows its id, and 'klamm transactions terminate ID --execute{target}' \
          aborts it",
@@ -26,7 +30,7 @@ fn hidden_records(offset: i64) -> String {
     )
 }
 
-pub(crate) fn directory_flag(dir: &Path) -> String {
+pub fn directory_flag(dir: &Path) -> String {
     format!(" -d {}", shell_word(&dir.display().to_string()))
 }
 

@@ -1,8 +1,9 @@
 //! Descriptions of groups, independent of whether they come from a cluster or a log directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use klamm_protocol::Str;
 use klamm_types::TopicPartition;
 use serde::{Serialize, Serializer};
 
@@ -61,6 +62,31 @@ pub struct MemberView {
 
 /// Partition numbers by subtopology id.
 pub type Tasks = BTreeMap<String, Vec<i32>>;
+
+/// The source and repartition topics that each subtopology reads.
+#[derive(Debug, Default)]
+pub struct Inputs(BTreeMap<String, Vec<String>>);
+
+impl Inputs {
+    pub fn add<'a>(&mut self, subtopology: &str, topics: impl Iterator<Item = &'a Str>) {
+        self.0.insert(subtopology.to_owned(), topics.map(ToString::to_string).collect());
+    }
+
+    pub fn topics(&self) -> Vec<String> {
+        self.0.values().flatten().cloned().collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// The partitions that these tasks read: task `0_3` reads partition 3 of each input of subtopology 0.
+    pub fn partitions_of(&self, tasks: &Tasks) -> BTreeMap<String, Vec<i32>> {
+        let mut partitions = BTreeMap::new();
+        for (subtopology, numbers) in tasks.iter().filter(|(_, numbers)| !numbers.is_empty()) {
+            for topic in self.0.get(subtopology).into_iter().flatten() {
+                partitions.insert(topic.clone(), numbers.clone());
+            }
+        }
+        partitions
+    }
+}
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct StreamsMember {

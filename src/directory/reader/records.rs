@@ -134,8 +134,8 @@ impl PartitionReader {
 
     fn take_notice(&mut self) -> Option<ConsumerEvent> {
         // `--tail` reads the same records more than once.
-        let Finding { severity, text } =
-            std::iter::from_fn(|| self.notices.pop_front()).find(Finding::mark_reported)?;
+        let Finding { severity, text } = std::iter::from_fn(|| self.notices.pop_front())
+            .find(|notice| self.directory.findings.claim(notice))?;
         Some(match severity {
             Severity::Warning => ConsumerEvent::Warning(self.partition(), text),
             Severity::Damage => ConsumerEvent::Damage(self.partition(), text),
@@ -367,7 +367,7 @@ impl PartitionReader {
     }
 
     fn note_deletion(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
-        let now = Directory::open(self.directory.path()).map_err(unreadable)?;
+        let now = self.directory.reopen().map_err(unreadable)?;
         let topic = now.image().and_then(|image| image.topic(&self.topic));
         if topic.is_some_and(|topic| Some(topic.id) == self.topic_id) {
             return Err(unreadable(now.absence(&self.assignment.partition).text));
@@ -383,7 +383,7 @@ impl PartitionReader {
     /// Starts on the recreated topic, once it exists.
     fn reopen(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let Ok(Some(topic_id)) = self.log.topic_id() else { return Ok(None) };
-        let directory = Arc::new(Directory::open(self.directory.path()).map_err(unreadable)?);
+        let directory = Arc::new(self.directory.reopen().map_err(unreadable)?);
         let assignment = Assignment { start: 0, ..self.assignment.clone() };
         // It may have been deleted again.
         let Ok(reader) = Self::open(&directory, assignment, self.read_bytes) else { return Ok(None) };

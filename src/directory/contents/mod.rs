@@ -5,17 +5,17 @@ mod backup;
 mod plain;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use anyhow::bail;
 use klamm_bucket::ReadDisk;
-use klamm_cli_base::directory::Directory;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Selection};
-use klamm_log_reader::backup::Backup;
+use klamm_log_reader::backup::{Backup, Run};
 use klamm_storage::StorageError;
 use klamm_storage::backup::Stage;
 use klamm_types::{TopicName, Uuid, plural};
+
+use crate::reader::Directory;
 
 /// Which part of the directory is restored.
 #[derive(Debug, Clone, Copy)]
@@ -58,8 +58,8 @@ pub struct Contents {
     pub defects: Vec<String>,
 }
 
-pub fn open(dir: &Path, choice: Choice<'_>) -> anyhow::Result<Contents> {
-    let directory = Directory::open(dir)?;
+pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents> {
+    let dir = &directory.path().to_owned();
     let mut contents = match (Backup::open(ReadDisk::new(), dir)?, choice.run) {
         // The lists of a backup do not cover what a broker has written to it since.
         (Some(backup), run) if run.is_some() || backup.marker.stage == Stage::Backup => {
@@ -128,4 +128,21 @@ fn groups_by_topic(groups: impl IntoIterator<Item = Group>) -> BTreeMap<TopicNam
         }
     }
     all
+}
+
+/// The topics of a backup that `run` did not select, each with a message that says how old its copy is.
+pub fn unselected_topics(run: &Run) -> impl Iterator<Item = (TopicName, String)> {
+    let selection = Selection::of_run(run);
+    let current = run.catalog.topics.iter().filter(|(_, topic)| topic.is_current());
+    current.filter_map(move |(name, _)| {
+        let topic = TopicName::new(name).ok().filter(|topic| !selection.includes(topic))?;
+        let copied_ms = run.offsets.get(name)?.iter().map(|offsets| offsets.complete_ms).min()??;
+        let time = time_text(copied_ms / 1_000 * 1_000);
+        Some((topic, format!("topic {name} was not selected, so its copy is as of {time}")))
+    })
+}
+
+/// A time in UTC, in a form that `--until` takes.
+pub fn time_text(time_ms: i64) -> String {
+    jiff::Timestamp::from_millisecond(time_ms).unwrap_or_default().to_string()
 }

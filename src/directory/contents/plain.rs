@@ -4,10 +4,6 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, anyhow};
 use klamm_bucket::ReadDisk;
-use klamm_cli_base::directory::Directory;
-use klamm_cli_base::groups::stored::{StoredGroup, StoredGroups};
-use klamm_cli_base::topic_defaults::broker_config;
-use klamm_cli_base::topics::TopicView;
 use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_copier::{Group, GroupKind, GroupOffset, Quota, Topic, acl_of, kafka_default};
@@ -17,6 +13,10 @@ use klamm_metadata::{ConfigResource, ConfigResourceType, Image};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use super::{Choice, Contents, groups_by_topic};
+use crate::groups::{StoredGroup, StoredGroups};
+use crate::reader::Directory;
+use crate::topic_defaults::broker_config;
+use crate::topics::TopicView;
 
 /// `backup` is given if the directory was one before a broker served it.
 pub(super) fn read(

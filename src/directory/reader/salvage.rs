@@ -22,11 +22,20 @@ use klamm_types::{Offset, TopicName, TopicPartition};
 use super::checks::has_segments;
 use super::chosen::{ChosenSegments, log_of_segments};
 use super::{Directory, Finding, Severity, copy_of_stream, require_log_directory};
-use crate::exit::{in_one_line, usage};
-use crate::partitions::no_such_topic;
+use crate::findings::{Findings, in_one_line};
+use crate::suggestions::no_such_topic;
 
 /// The topic of files whose directory is not named after a partition.
 const UNKNOWN_TOPIC: &str = "unknown";
+
+/// The paths that were named cannot be read as they are meant.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct BadPaths(pub String);
+
+fn bad_paths(message: String) -> anyhow::Error {
+    BadPaths(message).into()
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Salvage {
@@ -72,7 +81,7 @@ impl Salvage {
             Entry::Occupied(other) => {
                 let first = other.get().0.dir().display();
                 let second = log.dir().display();
-                return Err(usage(format!(
+                return Err(bad_paths(format!(
                     "{first} and {second} both stand for {}: read one at a time",
                     other.key()
                 )));
@@ -89,13 +98,14 @@ impl Directory {
         dir: &Path,
         topics: &[TopicName],
         is_requested: impl Fn(&TopicPartition) -> bool,
+        findings: &Findings,
     ) -> anyhow::Result<Self> {
-        let mut directory = Self::blank(dir)?;
+        let mut directory = Self::blank(dir, findings)?;
         let partition_dirs = directory.reader.dirs()?;
         if partition_dirs.is_empty() {
             require_log_directory(dir)?;
         }
-        let whole = Self::load_if_possible(dir, Severity::Damage);
+        let whole = Self::load_if_possible(dir, Severity::Damage, findings);
         let mut salvage = Salvage { skips_damage: true, topics: topics.to_vec(), ..Salvage::default() };
         for topic in topics {
             let is_own = |partition_dir: &&PartitionDir| {
@@ -109,7 +119,7 @@ impl Directory {
             for partition in partitions.filter(&is_requested) {
                 if here.binary_search_by(|partition_dir| partition_dir.partition.cmp(&partition)).is_err() {
                     let text = whole.as_ref().map(|whole| whole.absence(&partition).text).unwrap_or_default();
-                    Finding::new(Severity::Damage, text).report();
+                    findings.add(Finding::new(Severity::Damage, text));
                 }
             }
             for partition_dir in
@@ -122,11 +132,16 @@ impl Directory {
                         "{}: the metadata log has no such partition; it may be a copy",
                         partition_dir.path.display()
                     );
-                    Finding::new(Severity::Warning, text).report();
+                    findings.add(Finding::new(Severity::Warning, text));
                 }
-                let log = log_of_partition_dir(whole.as_ref(), &partition_dir.path, &partition_dir.partition);
+                let log = log_of_partition_dir(
+                    whole.as_ref(),
+                    &partition_dir.path,
+                    &partition_dir.partition,
+                    findings,
+                );
                 if let Err(error) = salvage.add(partition_dir.partition.clone(), log) {
-                    Finding::new(Severity::Damage, in_one_line(&error)).report();
+                    findings.add(Finding::new(Severity::Damage, in_one_line(&error)));
                 }
             }
         }
@@ -140,6 +155,7 @@ impl Directory {
         paths: &[PathBuf],
         topic: Option<&TopicName>,
         skips_damage: bool,
+        findings: &Findings,
     ) -> anyhow::Result<(Self, Vec<TopicName>)> {
         let unnamed =
             TopicPartition::new(topic.cloned().map_or_else(|| TopicName::new(UNKNOWN_TOPIC), Ok)?, 0);
@@ -157,17 +173,17 @@ impl Directory {
                 .and_then(|it| it.path.parent());
             let whole =
                 parent.filter(|parent| exists(&parent.join(META_PROPERTIES_FILE))).and_then(|parent| {
-                    let load = || Self::load_if_possible(parent, Severity::Warning);
+                    let load = || Self::load_if_possible(parent, Severity::Warning, findings);
                     parents.entry(parent.to_owned()).or_insert_with(load).as_ref()
                 });
             let partition =
                 partition_dir.map_or_else(|| unnamed.clone(), |partition_dir| partition_dir.partition);
-            salvage.add(partition.clone(), log_of_partition_dir(whole, path, &partition))?;
+            salvage.add(partition.clone(), log_of_partition_dir(whole, path, &partition, findings))?;
         }
-        let by_dir = lone_segments(&files)?;
+        let by_dir = lone_segments(&files, findings)?;
         let first =
             partition_dirs.first().copied().or(by_dir.keys().next()).context("no segment was named")?;
-        let mut directory = Self::blank(first)?;
+        let mut directory = Self::blank(first, findings)?;
         for (partition_dir, segments) in by_dir {
             let is_piped = segments.values().all(|segment| segment.copy.is_some());
             let partition = named(&partition_dir)
@@ -186,14 +202,14 @@ impl Directory {
     }
 
     /// Reports, with `severity`, what is wrong with the directory's own files.
-    fn load_if_possible(dir: &Path, severity: Severity) -> Option<Self> {
-        let loaded = Self::load(dir);
+    fn load_if_possible(dir: &Path, severity: Severity, findings: &Findings) -> Option<Self> {
+        let loaded = Self::load(dir, findings);
         let why = match &loaded {
             Ok((_, damage)) => damage.as_ref().map(Damage::description),
             Err(error) => Some(in_one_line(error)),
         };
         if let Some(why) = why {
-            Finding::new(severity, why).about("only the partition directories are used").report();
+            findings.add(Finding::new(severity, why).about("only the partition directories are used"));
         }
         loaded.ok().map(|(directory, _)| directory)
     }
@@ -225,6 +241,7 @@ fn log_of_partition_dir(
     whole: Option<&Directory>,
     partition_dir: &Path,
     partition: &TopicPartition,
+    findings: &Findings,
 ) -> LogReader {
     let found = whole.map(|whole| {
         let log = whole.log(partition)?;
@@ -237,12 +254,14 @@ fn log_of_partition_dir(
         {
             let text =
                 format!("{partition}: the offsets from {high_watermark} on are not known to be replicated");
-            Finding::new(Severity::Warning, text).report();
+            findings.add(Finding::new(Severity::Warning, text));
         }
         anyhow::Ok(log)
     });
     let log = found.transpose().unwrap_or_else(|error| {
-        Finding::new(Severity::Warning, in_one_line(&error)).about("deleted records may be printed").report();
+        findings.add(
+            Finding::new(Severity::Warning, in_one_line(&error)).about("deleted records may be printed"),
+        );
         None
     });
     log.flatten().unwrap_or_else(|| {
@@ -255,7 +274,7 @@ fn require_segments(partition_dir: &Path) -> anyhow::Result<()> {
     let shown = partition_dir.display();
     if LogReader::in_dir(ReadDisk::new(), partition_dir).segments()?.is_empty() {
         if require_log_directory(partition_dir).is_ok() {
-            return Err(usage(format!("{shown} is a log directory: name a topic, and add '-d {shown}'")));
+            return Err(bad_paths(format!("{shown} is a log directory: name a topic, and add '-d {shown}'")));
         }
         bail!("{shown} has no segments: name a partition directory, or segment files");
     }
@@ -280,13 +299,17 @@ fn content_of(path: &Path) -> Option<Content> {
 }
 
 /// Groups `files` by their directory. Indexes and checkpoints among them, as from `orders-0/*`, are ignored.
-fn lone_segments(files: &[&PathBuf]) -> anyhow::Result<BTreeMap<PathBuf, BTreeMap<Offset, LoneSegment>>> {
+fn lone_segments(
+    files: &[&PathBuf],
+    findings: &Findings,
+) -> anyhow::Result<BTreeMap<PathBuf, BTreeMap<Offset, LoneSegment>>> {
     let is_segment = |path: &PathBuf| content_of(path).is_none_or(Content::holds_batches);
     let has_any = files.iter().any(|path| is_segment(path));
     let mut partition_dirs: BTreeMap<PathBuf, BTreeMap<Offset, LoneSegment>> = BTreeMap::new();
     for path in files.iter().filter(|path| !has_any || is_segment(path)) {
         let shown = if path.as_os_str() == "-" { Path::new("standard input") } else { path };
-        let (base, segment) = lone_segment(path, shown).with_context(|| shown.display().to_string())?;
+        let (base, segment) =
+            lone_segment(path, shown, findings).with_context(|| shown.display().to_string())?;
         let partition_dir = path
             .parent()
             .filter(|partition_dir| !partition_dir.as_os_str().is_empty())
@@ -295,7 +318,7 @@ fn lone_segments(files: &[&PathBuf]) -> anyhow::Result<BTreeMap<PathBuf, BTreeMa
         if let Some(other) = other.filter(|other| other.path != **path) {
             let first = other.path.display();
             let second = shown.display();
-            return Err(usage(format!(
+            return Err(bad_paths(format!(
                 "{first} and {second} both begin at offset {base}: read one at a time"
             )));
         }
@@ -304,7 +327,7 @@ fn lone_segments(files: &[&PathBuf]) -> anyhow::Result<BTreeMap<PathBuf, BTreeMa
 }
 
 /// Opens a file or pipe, and finds its base offset in its name or else in its first batch.
-fn lone_segment(path: &Path, shown: &Path) -> anyhow::Result<(Offset, LoneSegment)> {
+fn lone_segment(path: &Path, shown: &Path, findings: &Findings) -> anyhow::Result<(Offset, LoneSegment)> {
     let disk = ReadDisk::new();
     let is_stream = path.as_os_str() == "-" || disk.is_special(path)?;
     let file = if is_stream { copy_of_stream(&*disk, path)? } else { disk.open(path, Access::Read)? };
@@ -328,7 +351,7 @@ fn lone_segment(path: &Path, shown: &Path) -> anyhow::Result<(Offset, LoneSegmen
         (Some(intact), ..) => {
             let text =
                 format!("{}: position 0: the records before offset {intact} are unreadable", shown.display());
-            Finding::new(Severity::Damage, text).report();
+            findings.add(Finding::new(Severity::Damage, text));
             intact
         }
     };

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
 use klamm_bucket::ReadDisk;
-use klamm_cli_base::directory::Directory;
 use klamm_copier::directory_source::{Piece, StoredLog, StoredTopic};
 use klamm_copier::losses;
 use klamm_copier::{Gap, Group, GroupKind, GroupOffset, Topic};
@@ -16,8 +15,8 @@ use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
 use klamm_storage::{Damage, DamageKind, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
-use super::{Choice, Contents, groups_by_topic};
-use crate::copying::{time_text, unselected_topics};
+use super::{Choice, Contents, groups_by_topic, time_text, unselected_topics};
+use crate::reader::Directory;
 
 struct Reader<'a> {
     directory: &'a Directory,
@@ -39,8 +38,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     let catalog = chosen.as_ref().map_or(&backup.catalog, |run| &run.catalog);
     let files = DirectoryReader::open(ReadDisk::new(), directory.path())?;
     let starts = files.checkpoint(LOG_START_OFFSET_FILE)?;
-    let copied =
-        directory.tier_topics().map(|_| Directory::open_without_tier(directory.path())).transpose()?;
+    let copied = directory.tier_topics().map(|_| directory.without_tier()).transpose()?;
     let reader = Reader {
         directory: copied.as_ref().unwrap_or(directory),
         backup,

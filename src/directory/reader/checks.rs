@@ -11,9 +11,9 @@ use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::{Damage, DamageKind, PartitionDir};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid, plural};
 
-use super::findings::{Finding, Severity};
 use super::{Directory, TRANSACTION_LOG};
-use crate::exit::in_one_line;
+use crate::findings::in_one_line;
+use crate::findings::{Finding, Severity};
 
 /// Fails if `dir` is a partition directory, and suggests its log directory instead.
 pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
@@ -39,8 +39,8 @@ pub fn has_segments(partition_dir: &Path) -> bool {
 
 /// Fails unless `dir` has `meta.properties` or partitions.
 pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
-    crate::buckets::reject_misspelled(dir)?;
-    crate::buckets::reject_download(dir)?;
+    crate::paths::reject_misspelled(dir)?;
+    crate::paths::reject_download(dir)?;
     let reader = DirectoryReader::open(ReadDisk::new(), dir)?;
     if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() {
         reject_partition_directory(dir)?;
@@ -63,7 +63,7 @@ impl Directory {
     /// Reports missing records and missing partition directories, including those in this node's other log directories.
     pub fn report_damage(&self, partitions: &[TopicPartition]) {
         for partition in partitions {
-            self.findings_from(partition, Offset::ZERO).iter().for_each(Finding::report);
+            self.findings_from(partition, Offset::ZERO).into_iter().for_each(|finding| self.report(finding));
         }
     }
 
@@ -83,7 +83,7 @@ impl Directory {
             _ => return,
         };
         let damage = damage.iter().flatten().filter(|damage| !self.is_left_out(partition, damage));
-        damage.for_each(|damage| self.finding_of(damage).report());
+        damage.for_each(|damage| self.report(self.finding_of(damage)));
     }
 
     /// Fails if the partition's directory belongs to another topic, or to an earlier one of this name. A salvage reads
@@ -96,7 +96,7 @@ impl Directory {
             return Ok(());
         }
         // The topic may have been recreated since the metadata was read.
-        let Some(expected) = other_id(&Self::open(self.path())?) else { return Ok(()) };
+        let Some(expected) = other_id(&self.reopen()?) else { return Ok(()) };
         let dir = self.path().join(partition.to_string());
         let dir = dir.display();
         bail!(
@@ -220,7 +220,7 @@ impl Directory {
             let Some(first) = those.next() else { continue };
             let subject =
                 format!("the {entries} in {} of {topic} are omitted", plural(1 + those.count(), "partition"));
-            self.absence(first).about(&subject).report();
+            self.report(self.absence(first).about(&subject));
         }
         Ok(here)
     }
@@ -303,7 +303,7 @@ impl Directory {
             [] => format!("topic {topic} may be in another log directory"),
             _ => format!("topic {topic} may have partitions in other log directories, which are omitted"),
         };
-        Finding::new(Severity::Warning, self.missing_metadata_message()).about(&subject).report();
+        self.report(Finding::new(Severity::Warning, self.missing_metadata_message()).about(&subject));
     }
 
     /// For commands that need a whole topic. Without the metadata log, a gap in the partition numbers shows that a
@@ -317,7 +317,7 @@ impl Directory {
         if let Some((number, _)) = absent.filter(|_| self.image.is_none() && self.meta.is_some()) {
             let text =
                 format!("{topic}-{number} is not in {}: the result is incomplete", self.path().display());
-            Finding::new(Severity::Failure, text).report();
+            self.report(Finding::new(Severity::Failure, text));
         }
     }
 
@@ -328,9 +328,10 @@ impl Directory {
             let is_empty = self.current_partition_dirs().next().is_none();
             let severity = if is_empty && self.has_served()? { Severity::Failure } else { Severity::Warning };
             if self.meta.is_some() {
-                Finding::new(severity, self.missing_metadata_message())
-                    .about("only the partitions in this directory are known")
-                    .report();
+                self.report(
+                    Finding::new(severity, self.missing_metadata_message())
+                        .about("only the partitions in this directory are known"),
+                );
             }
             return Ok(());
         };
@@ -346,7 +347,7 @@ impl Directory {
                 first.path.display(),
                 first.partition.topic
             );
-            Finding::new(severity, text).report();
+            self.report(Finding::new(severity, text));
         }
         Ok(())
     }

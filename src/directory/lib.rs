@@ -1,0 +1,20 @@
+//! Reads a log directory in place of a cluster: its topics, records, groups and transactions, and what a restore takes from
+//! it. It is the offline twin of `klamm_client::admin`.
+//!
+//! Nothing here prints. Damage after which reading continues goes to the caller's [`Findings`].
+
+pub mod contents;
+mod findings;
+pub mod groups;
+pub mod paths;
+mod reader;
+pub mod suggestions;
+pub mod topic_defaults;
+pub mod topics;
+pub mod transactions;
+
+pub use findings::{Finding, Findings, Severity, in_one_line};
+pub use reader::{
+    BadPaths, Directory, PartitionReader, added_readers, copy_of_stream, first_difference, has_segments,
+    is_log_path, note_whole_topics, read_image, reject_partition_directory, require_log_directory, unread,
+};

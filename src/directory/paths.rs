@@ -1,0 +1,55 @@
+//! Rejects paths that would be taken for a local log directory by mistake.
+
+use std::path::Path;
+
+use anyhow::{bail, ensure};
+use klamm_bucket::{MANIFEST_KEY, is_bucket};
+use klamm_storage::checkpoint::META_PROPERTIES_FILE;
+
+/// An empty directory among the files of `klamm restore -d`, until all are synced. Apache Kafka does not start beside it.
+pub const UNFINISHED_RESTORE: &str = "unfinished-restore";
+
+/// Fails if `dir` looks like an address, and would be a new local directory such as `./S3:`.
+pub fn reject_misspelled(dir: &Path) -> anyhow::Result<()> {
+    let text = dir.to_string_lossy();
+    let Some((scheme, rest)) = text.trim_start().split_once(':') else { return Ok(()) };
+    let is_scheme = scheme.chars().all(|it| it.is_ascii_alphanumeric());
+    let is_address = is_scheme && (rest.starts_with('/') || ["s3", "gs", "az"].contains(&scheme));
+    ensure!(
+        !is_address || is_bucket(dir) || dir.exists(),
+        "{} is no address of a bucket: write s3://BUCKET/PREFIX, gs://… or az://…, and give another store's URL in \
+         AWS_ENDPOINT_URL. For a local directory of this name, begin with ./",
+        shown(dir)
+    );
+    Ok(())
+}
+
+/// Fails if `dir` has what came from a bucket, and is no log directory yet.
+pub fn reject_download(dir: &Path) -> anyhow::Result<()> {
+    // It may be a partition or a segment of that directory.
+    if let Some(root) = dir.ancestors().take(3).find(|root| root.join(UNFINISHED_RESTORE).is_dir()) {
+        let shown = if root == Path::new("") { Path::new(".") } else { root }.display();
+        bail!(
+            "the restore into {shown} has not finished: run 'klamm restore BUCKET -d {shown} --execute' again"
+        );
+    }
+    let shown = dir.display();
+    ensure!(
+        !dir.join(MANIFEST_KEY).is_file() || dir.join(META_PROPERTIES_FILE).exists(),
+        "{shown} has the objects of a backup in a bucket, which klamm reads only from a store: upload them to one. \
+         'klamm restore BUCKET -d DIR' makes a log directory"
+    );
+    Ok(())
+}
+
+/// Without keys, as in `s3://KEY:SECRET@BUCKET`.
+pub fn shown(dir: &Path) -> String {
+    let text = dir.display().to_string();
+    let keys = text.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?)));
+    match keys {
+        Some((scheme, (keys, place))) if keys.split('/').next().is_some_and(|it| it.contains(':')) => {
+            format!("{scheme}://…@{place}")
+        }
+        _ => text,
+    }
+}
