@@ -127,6 +127,8 @@ pub(super) struct ReplicaFetcher {
     refetches: HashMap<Key, Mutex<Refetch>>,
     /// When the fetcher began to fill the logs that were empty.
     begun_ms: HashMap<Key, i64>,
+    /// When the last fetch was sent. Its response may be as old, if the process was suspended since.
+    requested_ms: i64,
     /// The leader is unreachable, and that has been logged.
     is_disconnected: bool,
     /// The earliest time to cancel another fetch in flight.
@@ -155,6 +157,7 @@ impl ReplicaFetcher {
             leader_mismatches: HashMap::new(),
             refetches: HashMap::new(),
             begun_ms: HashMap::new(),
+            requested_ms: 0,
             is_disconnected: false,
             may_cancel_at: Duration::ZERO,
             has_unstored_starts: false,
@@ -304,6 +307,7 @@ impl ReplicaFetcher {
             request.replica_state = Default::default();
         }
         let timeout = duration_of_ms(settings.socket_timeout_ms);
+        self.requested_ms = self.context.clock().now_ms();
         let pending = connection.start(&request, version, timeout)?;
         let response = tokio::select! {
             response = pending.response() => response?,
@@ -471,17 +475,14 @@ impl ReplicaFetcher {
         sent: &FetchedData<'_>,
         now_ms: i64,
     ) -> Result<Option<Refetch>, StorageError> {
-        // The cleaner stays below the high watermark, and so behind every in-sync replica. The topic's policy may have
-        // changed since it ran.
-        if requested.fetch_offset >= sent.high_watermark
-            || self.context.is_in_sync(partition)
-            || partition.peek_log(Log::is_tiered)
-        {
+        // The cleaner stays below the high watermark, and so behind every in-sync replica. This broker's metadata cannot tell
+        // whether it still is one, and the topic's policy may have changed since the cleaner ran.
+        if requested.fetch_offset >= sent.high_watermark || partition.peek_log(Log::is_tiered) {
             return Ok(None);
         }
         let key = key_of(partition);
         if requested.fetch_offset == requested.log_start_offset {
-            self.begun_ms.insert(key, now_ms);
+            self.begun_ms.insert(key, self.requested_ms);
             return Ok(None);
         }
         if !partition.may_miss_tombstones(requested, sent, self.begun_ms.get(&key).copied(), now_ms)? {
@@ -500,11 +501,14 @@ impl ReplicaFetcher {
     ) -> Result<bool, PartitionError> {
         let key = key_of(partition);
         self.session.touch(key);
-        if data.diverging_epoch.end_offset >= 0 {
+        let now_ms = self.context.clock().now_ms();
+        // The second log can miss tombstones too. A pause that a fetch may take must not prevent it from ever completing.
+        let pause_ms_max =
+            partition.config().delete_retention_ms.max(self.context.config().replication.socket_timeout_ms);
+        if data.diverging_epoch.end_offset >= 0 || refetch.paused_ms(now_ms) > pause_ms_max {
             return Ok(false);
         }
         let size = fetched_data(&data).bytes.len();
-        let now_ms = self.context.clock().now_ms();
         let requested = *requested;
         let shared = Arc::clone(partition);
         let taking = spawn_blocking(move || {

@@ -24,6 +24,8 @@ pub(super) struct Refetch {
     leader_epoch: LeaderEpoch,
     /// The leader has lost records to damage, which the follower's own log may still have.
     has_fillers: bool,
+    /// When the last response was appended.
+    taken_ms: i64,
 }
 
 impl Partition {
@@ -56,8 +58,13 @@ impl Refetch {
         now_ms: i64,
     ) -> Result<Self, StorageError> {
         let log = directory.create_replacement(&partition.lock().log, random::id(), now_ms)?;
-        let mut refetch =
-            Self { log: Some(log), directory, leader_epoch: requested.leader_epoch, has_fillers: false };
+        let mut refetch = Self {
+            log: Some(log),
+            directory,
+            leader_epoch: requested.leader_epoch,
+            has_fillers: false,
+            taken_ms: now_ms,
+        };
         if let Some(log) = &mut refetch.log {
             log.begin_replacing(&partition.lock().log, leader_start, now_ms)?;
         }
@@ -79,6 +86,10 @@ impl Refetch {
         })
     }
 
+    pub(super) fn paused_ms(&self, now_ms: i64) -> i64 {
+        now_ms.saturating_sub(self.taken_ms)
+    }
+
     /// Appends a response, and swaps the logs if it has caught up. Returns whether it goes on. Blocks on the disk.
     pub(super) fn take(
         &mut self,
@@ -88,6 +99,7 @@ impl Refetch {
         now_ms: i64,
     ) -> Result<bool, PartitionError> {
         let Some(log) = &mut self.log else { return Ok(false) };
+        self.taken_ms = now_ms;
         self.has_fillers |= batches(sent.bytes).map_while(Result::ok).any(|batch| is_filler(&batch.header));
         let segments = log.segment_count();
         append_to(log, sent, self.leader_epoch, now_ms)?;

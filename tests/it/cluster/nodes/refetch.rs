@@ -11,7 +11,11 @@ fn words(line: &str) -> Vec<&str> {
 
 /// Node 3 has `carl` and an open transaction with `anna`. The others have deleted the one, aborted the other, and forgotten both.
 async fn with_a_stale_follower() -> Nodes {
-    let mut nodes = Nodes::start_with(&["--set", "log.cleaner.backoff.ms=50"]);
+    with_a_follower_that(|nodes| drop(nodes.stop(2).succeeded()), &[]).await
+}
+
+async fn with_a_follower_that(goes_away: impl FnOnce(&mut Nodes), flags: &[&str]) -> Nodes {
+    let mut nodes = Nodes::start_with(&[&["--set", "log.cleaner.backoff.ms=50"], flags].concat());
     let create = "topics create t --replica-assignment 1:2:3 --config cleanup.policy=compact --config delete.retention.ms=1 \
         --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
     nodes.output_of(&words(create), "");
@@ -22,7 +26,7 @@ async fn with_a_stale_follower() -> Nodes {
     eventually_blocking("all have the record", || {
         nodes.klamm(&words("consume t -e --uncommitted"), "").out.contains("aborted")
     });
-    nodes.stop(2).succeeded();
+    goes_away(&mut nodes);
     producer.stop_with(Signal::SIGINT);
     nodes.output_of(&words("produce t -K : --transactional-id x"), "bert:second\n");
     for key in ["carl", "later"] {
@@ -82,4 +86,16 @@ async fn it_keeps_its_own_log_until_it_has_the_whole_of_the_leaders() {
     nodes.start_all();
     nodes.all_in_sync("t", 3).await;
     nodes.output_of(&words("verify t"), "");
+}
+
+#[tokio::test]
+async fn it_does_so_after_a_suspension_in_which_it_left_the_isr_unawares() {
+    // Only the leader's view of the ISR changes, and the follower gets it later than the leader's records.
+    let flags = words("--set replica.lag.time.max.ms=2000 --set replica.fetch.wait.max.ms=50");
+    let mut nodes = with_a_follower_that(|nodes| nodes.signal(2, Signal::SIGSTOP), &flags).await;
+    nodes.signal(2, Signal::SIGCONT);
+    nodes.until_logged(2, "the log was fetched again").await;
+    nodes.all_in_sync("t", 3).await;
+    nodes.stop(2).succeeded();
+    assert_eq!(values_of_third(&nodes), "first second");
 }
