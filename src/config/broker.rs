@@ -132,6 +132,15 @@ impl BrokerConfig {
         cluster: &BTreeMap<String, String>,
         broker: &BTreeMap<String, String>,
     ) -> Self {
+        self.with_dynamic_over(self.layers.clone(), cluster, broker)
+    }
+
+    pub(super) fn with_dynamic_over(
+        &self,
+        layers: BrokerLayers,
+        cluster: &BTreeMap<String, String>,
+        broker: &BTreeMap<String, String>,
+    ) -> Self {
         let known = |settings: &BTreeMap<String, String>| -> BTreeMap<String, String> {
             settings
                 .iter()
@@ -143,7 +152,7 @@ impl BrokerConfig {
             cluster: known(cluster),
             broker: known(broker),
             ignored_settings: Vec::new(),
-            ..self.layers.clone()
+            ..layers
         };
         loop {
             let error = match Self::build(layers.clone()) {

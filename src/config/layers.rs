@@ -60,6 +60,8 @@ pub(super) struct BrokerLayers {
     pub lacks_defaults: bool,
     /// The directory was created by a command.
     pub is_of_commands: bool,
+    /// The keys that are in `fixed` only because the cluster has promised to keep its records.
+    pub kept_for_cluster: Vec<&'static str>,
     /// Other nodes may connect, even if this one is configured as the only voter.
     pub accepts_nodes: bool,
     /// Dynamic, for all brokers.

@@ -49,6 +49,7 @@ mod transactions;
 mod units;
 mod verification;
 
+pub use adopted::Hold;
 pub use authorizer::AuthorizerConfig;
 pub use bootstrap::{CertificateFiles, NODE_PASSWORD_HINT, NODE_USER};
 pub use bounded::MemberTimeouts;
@@ -100,5 +101,5 @@ pub use topic::{
     consequence_for_topics,
 };
 pub use transactions::TransactionSettings;
-pub use units::without_unit;
+pub use units::{valid_units, without_unit};
 pub use verification::VerificationConfig;

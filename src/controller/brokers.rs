@@ -2,7 +2,7 @@
 
 use klamm_config::BrokerConfig;
 use klamm_metadata::{
-    BrokerEndpoint, Image, KLAMM_FEATURE, MetadataRecord, PartitionRegistration, tier_feature,
+    BrokerEndpoint, Image, KLAMM_FEATURE, MetadataRecord, PartitionRegistration, Promises, tier_feature,
 };
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 use klamm_protocol::messages::config_record::ConfigRecord;
@@ -44,6 +44,7 @@ pub(super) struct NodeIdentity {
     pub controller_endpoint: BrokerEndpoint,
     pub rack: Option<String>,
     pub tier_url: Option<String>,
+    pub promises: Promises,
     /// The ids of its online directories.
     pub log_dirs: Vec<Uuid>,
     /// The broker epoch in `.kafka_cleanshutdown`, if all directories were shut down cleanly.
@@ -73,9 +74,18 @@ pub fn supported() -> impl Iterator<Item = (&'static str, i16, i16)> {
     FEATURES.iter().map(|&(name, min, max, _)| (name, min, max)).chain([KRAFT_FEATURE])
 }
 
-/// The features in this node's registrations: those that it supports, the one that marks klamm, and that of a broker's tier.
-pub fn registered_features(tier_url: Option<&str>) -> impl Iterator<Item = (&'static str, i16, i16)> {
-    supported().chain([KLAMM_FEATURE]).chain(tier_url.map(tier_feature))
+/// The features in all of this node's registrations: those that it supports, and the one that marks klamm.
+pub fn registered_features() -> impl Iterator<Item = (&'static str, i16, i16)> {
+    supported().chain([KLAMM_FEATURE])
+}
+
+/// The features of a broker's registration, with their minimum and maximum levels.
+pub fn broker_features<'a>(
+    tier_url: Option<&str>,
+    promises: &'a Promises,
+) -> impl Iterator<Item = (&'a str, i16, i16)> {
+    let fixed: Vec<(&str, i16, i16)> = registered_features().chain(tier_url.map(tier_feature)).collect();
+    fixed.into_iter().chain(promises.features().map(|(name, level)| (name, 0, level)))
 }
 
 pub(super) fn register_controller(node: &NodeIdentity) -> MetadataRecord {
@@ -96,7 +106,7 @@ pub(super) fn register_controller(node: &NodeIdentity) -> MetadataRecord {
             security_protocol: endpoint.security_protocol,
             ..ControllerEndpoint::default()
         }],
-        features: registered_features(None).map(feature).collect(),
+        features: registered_features().map(feature).collect(),
         ..RegisterControllerRecord::default()
     })
 }
@@ -110,7 +120,7 @@ pub(super) fn register_broker(node: &NodeIdentity, broker_epoch: i64) -> Metadat
         security_protocol: endpoint.security_protocol,
         ..BrokerEndpointRecord::default()
     };
-    let feature = |(name, min, max): (&'static str, i16, i16)| BrokerFeature {
+    let feature = |(name, min, max): (&str, i16, i16)| BrokerFeature {
         name: name.into(),
         min_supported_version: min,
         max_supported_version: max,
@@ -121,7 +131,7 @@ pub(super) fn register_broker(node: &NodeIdentity, broker_epoch: i64) -> Metadat
         incarnation_id: node.incarnation_id,
         broker_epoch,
         end_points: node.endpoints.iter().map(endpoint).collect(),
-        features: registered_features(node.tier_url.as_deref()).map(feature).collect(),
+        features: broker_features(node.tier_url.as_deref(), &node.promises).map(feature).collect(),
         rack: node.rack.as_deref().map(Str::from),
         fenced: true,
         log_dirs: node.log_dirs.clone(),

@@ -10,7 +10,9 @@
 //! An adopted directory is therefore recognized across restarts, and so is a Kafka run in between, without any file
 //! that Kafka does not know.
 
-use klamm_metadata::Image;
+use std::sync::Arc;
+
+use klamm_metadata::{BrokerRegistration, Image};
 use klamm_types::Uuid;
 
 const MARK: usize = 6;
@@ -26,8 +28,11 @@ pub fn mark(random: Uuid, is_adopted: bool) -> Uuid {
 
 /// Whether the image's topics were created under the configuration of a broker other than klamm.
 pub(super) fn is_adopted(image: &Image, node_id: i32) -> bool {
+    let is_own = |broker: &Arc<BrokerRegistration>| broker.incarnation_id.0[MARK] == OWN;
     match image.broker(node_id) {
-        Some(broker) => broker.incarnation_id.0[MARK] != OWN,
+        Some(broker) => !is_own(broker),
+        // It was unregistered from a cluster of klamm, or its first start there was interrupted.
+        None if !image.brokers().is_empty() && image.brokers().values().all(is_own) => false,
         None => !image.topics().is_empty(),
     }
 }
@@ -65,6 +70,7 @@ mod tests {
         assert!(is_adopted(&image(Some(mark(random, true))), 1));
         assert!(is_adopted(&image(Some(random)), 1), "Kafka's are of version 4");
         assert!(is_adopted(&image(None), 1));
+        assert!(!is_adopted(&image(Some(mark(random, false))), 2), "a node that is not registered");
         assert!(!is_adopted(&Image::default(), 1), "a new directory");
     }
 }

@@ -63,8 +63,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 
-pub use brokers::registered_features;
 pub use brokers::supported as supported_features;
+pub use brokers::{broker_features, registered_features};
 use decision::{Context, Decision, RequiredAcl};
 use envelope::Client;
 pub use error::ControllerError;
@@ -74,7 +74,7 @@ pub use incarnation::mark as mark_incarnation;
 use job::Pending;
 use klamm_config::BrokerConfig;
 use klamm_metadata::snapshot::SnapshotId;
-use klamm_metadata::{BrokerEndpoint, Image, ReplicaDirectory};
+use klamm_metadata::{BrokerEndpoint, Image, Promises, ReplicaDirectory};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 use klamm_protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
@@ -223,7 +223,7 @@ impl Controller {
 
     /// [`Controller::examine`] and [`Controller::start_on`] in one, for a standalone node.
     pub fn start(options: ControllerOptions) -> Result<Self, ControllerError> {
-        Self::start_on(&Self::examine(&options.identity())?, options, None)
+        Self::start_on(&Self::examine(&options.identity())?, options, None, Promises::default())
     }
 
     /// Whether this node belongs to a cluster, and so is not standalone. A standalone node is a quorum of one whose

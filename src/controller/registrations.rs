@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use klamm_metadata::record::{
     LEVEL_CONTROLLER_REGISTRATION, LEVEL_DIRECTORIES, LEVEL_ELIGIBLE_REPLICAS, LEVEL_UNREGISTER_CONTROLLER,
 };
-use klamm_metadata::{METADATA_VERSION, MetadataRecord};
+use klamm_metadata::{METADATA_VERSION, MetadataRecord, is_promise};
 use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature};
 use klamm_protocol::messages::broker_registration_response::BrokerRegistrationResponse;
 use klamm_protocol::messages::controller_registration_request::ControllerRegistrationRequest;
@@ -196,6 +196,11 @@ fn record_of(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Regi
     let known = context.image().broker(request.broker_id);
     // The active controller's image must not have more than the log, from which the other nodes build theirs.
     let has_directories = context.image().feature(METADATA_VERSION) >= LEVEL_DIRECTORIES;
+    // The registration that this one replaces may be the only one with a promise.
+    let requested = request.features.iter().map(|it| (it.name.as_str(), it.max_supported_version));
+    let promises = context.image().promises().merged(requested);
+    let others = request.features.iter().filter(|it| !is_promise(&it.name));
+    let features = others.map(|it| (it.name.as_str(), it.min_supported_version, it.max_supported_version));
     RegisterBrokerRecord {
         broker_id: request.broker_id,
         incarnation_id: request.incarnation_id,
@@ -210,13 +215,12 @@ fn record_of(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Regi
                 ..BrokerEndpoint::default()
             })
             .collect(),
-        features: request
-            .features
-            .iter()
-            .map(|feature| BrokerFeature {
-                name: feature.name.clone(),
-                min_supported_version: feature.min_supported_version,
-                max_supported_version: feature.max_supported_version,
+        features: features
+            .chain(promises.features().map(|(name, level)| (name, 0, level)))
+            .map(|(name, min_supported_version, max_supported_version)| BrokerFeature {
+                name: name.into(),
+                min_supported_version,
+                max_supported_version,
                 ..BrokerFeature::default()
             })
             .collect(),

@@ -9,9 +9,11 @@ use std::collections::BTreeSet;
 use crate::Image;
 
 /// The feature that marks a klamm node: name, minimum and maximum level.
-pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, LEVEL_TIERING);
+pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, LEVEL_PROMISES);
 /// From this level on, a node knows klamm's tiered storage.
 pub const LEVEL_TIERING: i16 = 2;
+/// From this level on, a broker keeps the cluster's [`crate::Promises`].
+const LEVEL_PROMISES: i16 = 3;
 /// Only a broker with a tier has it. Its maximum level is a hash of the tier's address.
 pub const TIER_FEATURE: &str = "klamm.tier";
 
@@ -53,6 +55,14 @@ impl Image {
     pub fn nodes_without_tiering(&self, voters: &[i32]) -> Vec<i32> {
         let nodes: BTreeSet<i32> = self.brokers().keys().chain(voters).copied().collect();
         nodes.into_iter().filter(|&id| self.klamm_level(id).flatten() < Some(LEVEL_TIERING)).collect()
+    }
+
+    /// The brokers that apply their own retention, whatever the cluster has promised.
+    pub fn brokers_without_promises(&self) -> impl Iterator<Item = i32> {
+        let brokers = self.brokers().values();
+        brokers
+            .filter(|it| it.features.get(KLAMM_FEATURE.0).is_none_or(|it| it.max < LEVEL_PROMISES))
+            .map(|it| it.id)
     }
 
     /// Whether tiered topics are in klamm's tier, and not in that of Apache Kafka, which some broker would then run.

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::BrokerConfig;
-use klamm_controller::{Controller, registered_features};
+use klamm_controller::{Controller, broker_features, registered_features};
 use klamm_metadata::record::{LEVEL_CONTROLLER_REGISTRATION, LEVEL_CORDONED_DIRECTORIES, LEVEL_DIRECTORIES};
-use klamm_metadata::{BrokerEndpoint, Image, METADATA_VERSION};
+use klamm_metadata::{BrokerEndpoint, Image, METADATA_VERSION, Promises};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
@@ -43,6 +43,9 @@ pub(crate) struct Registration {
     pub controller_endpoints: Vec<BrokerEndpoint>,
     pub rack: Option<String>,
     pub tier_url: Option<String>,
+    /// Whether this node's directory disables the built-in retention; `None` if it says nothing of that.
+    pub keeps: Option<bool>,
+    pub promises: Promises,
     pub log_dir_ids: Vec<Uuid>,
     /// The broker epoch of the last clean shutdown; -1 after an unclean one.
     pub previous_broker_epoch: i64,
@@ -57,7 +60,7 @@ impl Registration {
             security_protocol: endpoint.security_protocol,
             ..Listener::default()
         };
-        let feature = |(name, min, max): (&'static str, i16, i16)| Feature {
+        let feature = |(name, min, max): (&str, i16, i16)| Feature {
             name: name.into(),
             min_supported_version: min,
             max_supported_version: max,
@@ -68,7 +71,7 @@ impl Registration {
             cluster_id: self.cluster_id.as_str().into(),
             incarnation_id: self.incarnation_id,
             listeners: self.endpoints.iter().map(listener).collect(),
-            features: registered_features(self.tier_url.as_deref()).map(feature).collect(),
+            features: broker_features(self.tier_url.as_deref(), &self.promises).map(feature).collect(),
             rack: self.rack.as_deref().map(Into::into),
             log_dirs: self.log_dir_ids.clone(),
             previous_broker_epoch: self.previous_broker_epoch,
@@ -94,7 +97,7 @@ impl Registration {
             controller_id: self.node_id,
             incarnation_id: self.incarnation_id,
             listeners: self.controller_endpoints.iter().map(listener).collect(),
-            features: registered_features(None).map(feature).collect(),
+            features: registered_features().map(feature).collect(),
             ..ControllerRegistrationRequest::default()
         }
     }
@@ -219,7 +222,10 @@ async fn send_heartbeats(core: &Core, mut registration: Registration, unfenced: 
             ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered => {}
             code => warn!(code = code.name(), "the controller rejected this broker's heartbeat"),
         }
-        match registration_state(&core.image(), &registration, core.controller.broker_epoch()) {
+        let image = core.image();
+        let promises = image.promises().merged(registration.promises.features());
+        registration.promises = promises.with_own(core.id.0, registration.keeps, core.directories.hold());
+        match registration_state(&image, &registration, core.controller.broker_epoch()) {
             RegistrationState::Registered => {}
             RegistrationState::Outdated => {
                 registration.previous_broker_epoch = core.controller.broker_epoch();
@@ -254,8 +260,8 @@ async fn send_heartbeats(core: &Core, mut registration: Registration, unfenced: 
 /// How the metadata sees this process.
 enum RegistrationState {
     Registered,
-    /// It was unregistered, the response to its last registration was lost, or `metadata.version` has risen to a level
-    /// that has its log directories.
+    /// It was unregistered, the response to its last registration was lost, the cluster's promises have changed, or
+    /// `metadata.version` has risen to a level that has its log directories.
     Outdated,
     /// A later incarnation has its id. Registering again would shut that one out in turn.
     Replaced,
@@ -269,6 +275,9 @@ fn registration_state(image: &Image, registration: &Registration, epoch: i64) ->
             } else {
                 RegistrationState::Replaced
             }
+        }
+        Some(broker) if image.promises_of([broker.id]) != registration.promises => {
+            RegistrationState::Outdated
         }
         Some(broker) if !broker.log_dirs.is_empty() => RegistrationState::Registered,
         Some(_) if image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES => RegistrationState::Registered,

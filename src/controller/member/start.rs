@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 
-use klamm_metadata::BrokerEndpoint;
+use klamm_metadata::{BrokerEndpoint, Promises};
 use klamm_net::outgoing::ConnectionOptions;
 use klamm_types::{Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
@@ -171,11 +171,12 @@ impl Controller {
     ///
     /// A node of a `cluster` returns immediately, with the image of its newest snapshot until the quorum reports what
     /// is committed. Without one, or alone in it, the node is standalone: when this returns it leads a new epoch, and its broker is
-    /// registered and unfenced.
+    /// registered with `promises`, and unfenced.
     pub fn start_on(
         found: &FoundMetadata,
         options: ControllerOptions,
         cluster: Option<MemberOptions>,
+        promises: Promises,
     ) -> Result<Self, ControllerError> {
         let commands = Arc::new(Mutex::new(None));
         let mut member = Member::open(found, &options, cluster.as_ref(), &commands)?;
@@ -187,6 +188,7 @@ impl Controller {
                 endpoints: options.endpoints,
                 rack: options.config.rack.clone(),
                 tier_url: options.config.tier.url.clone(),
+                promises,
                 log_dirs: options.log_dir_ids,
                 clean_broker_epoch: options.clean_broker_epoch,
             })?;

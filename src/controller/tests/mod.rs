@@ -419,6 +419,7 @@ fn a_registration_request_and_a_standalone_node_write_the_same_record() {
     let identity = NodeIdentity {
         node_id: 1,
         tier_url: None,
+        promises: klamm_metadata::Promises::default(),
         incarnation_id: Uuid([1; 16]),
         endpoints: vec![klamm_metadata::BrokerEndpoint {
             name: "PLAINTEXT".to_owned(),

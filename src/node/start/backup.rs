@@ -73,10 +73,11 @@ pub(super) fn open(
         marker.stage = Stage::Served;
         marker.write(disk, path)?;
     }
-    let is_before_release = listens && (begins_to_listen || !marker.is_released);
+    let is_released = !directories.holds_records();
+    let is_before_release = listens && (begins_to_listen || !is_released);
     let topics_with_defaults =
         if is_before_release { topics_with_defaults(directory, image) } else { Vec::new() };
-    Ok(Some(OpenedBackup { path: path.to_owned(), is_released: marker.is_released, topics_with_defaults }))
+    Ok(Some(OpenedBackup { path: path.to_owned(), is_released, topics_with_defaults }))
 }
 
 /// A broker needs no catalog, and `is_complete` reports a damaged one.

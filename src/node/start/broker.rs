@@ -42,6 +42,7 @@ pub(super) async fn start(
         is_alone,
         ..
     } = opened;
+    directories.follow_hold(controller.image().promises().hold());
     directories.cordon(controller.broker_config().cordoned_log_dirs());
     controller.note_cordoned_directories(directories.cordoned_ids());
     let tier_url = super::tier::note(&config, &directories, &controller.image())?;

@@ -29,6 +29,8 @@ pub(super) struct Opened {
     endpoints: Vec<BrokerEndpoint>,
     /// Its topics were created under the configuration of a broker other than klamm.
     is_adopted: bool,
+    /// See [`Registration::keeps`].
+    keeps: Option<bool>,
     /// It has started standalone, so its controller has registered its broker.
     pub(super) is_alone: bool,
     pub(super) backup: Option<backup::OpenedBackup>,
@@ -47,8 +49,9 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
     let found = &validated.found;
     let is_alone = validated.is_alone;
     let is_adopted = found.is_adopted(node_id);
+    directories.follow_hold(found.image().promises().hold());
     let backup = backup::open(&directories, found.image(), listens, clock.now_ms())?;
-    let config = topic_defaults::apply(config, &directories, &validated)?;
+    let (config, keeps) = topic_defaults::apply(config, &directories, &validated)?;
     let config = match &backup {
         Some(opened) => opened.configure(config, found.image(), listens),
         None if is_adopted => enforcing(adopted(config), found.image().acls().count()),
@@ -72,7 +75,8 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         clean_broker_epoch: directories.clean_broker_epoch(),
     };
     let member = |quorum| member_options(quorum, &config, calls.controllers.clone(), &validated);
-    let controller = Controller::start_on(found, options, config.quorum.as_ref().map(member))?;
+    let promises = found.image().promises().with_own(node_id, keeps, directories.hold());
+    let controller = Controller::start_on(found, options, config.quorum.as_ref().map(member), promises)?;
     let authenticator = Authenticator::new(rules, controller.clone(), Arc::clone(&clock));
     Ok(Opened {
         node_id,
@@ -83,6 +87,7 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         authenticator,
         endpoints,
         is_adopted,
+        keeps,
         is_alone,
         backup,
         clock,
@@ -117,6 +122,8 @@ pub(super) fn registration(opened: &Opened) -> Registration {
         controller_endpoints: if is_controller { controller_endpoints(config) } else { Vec::new() },
         rack: config.rack.clone(),
         tier_url: config.tier.url.clone(),
+        keeps: opened.keeps,
+        promises: opened.controller.image().promises().with_own(*node_id, opened.keeps, directories.hold()),
         log_dir_ids: directories.log_dir_ids(),
         previous_broker_epoch: directories.clean_broker_epoch().unwrap_or(-1),
     }

@@ -26,14 +26,15 @@ struct Defaults<'a> {
     is_backup: bool,
 }
 
-/// Returns the configuration to run with. Must precede the node's registration, which hides what ran here last.
+/// Returns the configuration to run with, and what the directory promises to its cluster: whether the built-in retention is
+/// disabled, or `None` if it says nothing of that. Must precede the node's registration, which hides what ran here last.
 pub(super) fn apply(
     config: BrokerConfig,
     directories: &LogDirectories,
     validated: &Validated,
-) -> Result<BrokerConfig, StartError> {
+) -> Result<(BrokerConfig, Option<bool>), StartError> {
     if config.quorum.as_ref().is_some_and(|quorum| !quorum.is_broker) {
-        return Ok(config);
+        return Ok((config, None));
     }
     let directory = directories.at(&config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
     let is_backup = directories.all().iter().any(|it| it.is_backup());
@@ -55,10 +56,14 @@ pub(super) fn apply(
     let is_of_commands =
         !is_foreign && !known.has_builtin_retention && known.is_complete && validated.is_alone;
     let config = if is_of_commands { config.for_directory_of_commands() } else { config };
+    let keeps = match is_foreign {
+        true => (!config.is_command()).then(|| !config.has_file()),
+        false => (!known.has_builtin_retention).then_some(true),
+    };
     if !config.is_command() {
         let recorded = defaults.of_serve(&config, &known);
         defaults.store(&recorded, stored.as_deref())?;
-        return Ok(defaults.configure_serve(config, &known));
+        return Ok((defaults.configure_serve(config, &known), keeps));
     }
     let config = config.with_recorded(&known);
     // Only `klamm backup` adds files to a backup that it may continue.
@@ -68,7 +73,7 @@ pub(super) fn apply(
     if !known.is_complete {
         defaults.warn_of_unknown(&config);
     }
-    Ok(config)
+    Ok((config, keeps))
 }
 
 impl Defaults<'_> {
@@ -146,7 +151,9 @@ impl Defaults<'_> {
 
     /// `config` with the dynamic settings.
     fn effective(&self, config: &BrokerConfig) -> BrokerConfig {
-        self.image().broker_config(config, self.validated.node_id)
+        let settings = |resource| self.image().configs(&resource);
+        let own = settings(ConfigResource::broker(self.validated.node_id));
+        config.with_dynamic(&settings(ConfigResource::cluster_default()), &own)
     }
 
     fn configure_serve(&self, mut config: BrokerConfig, known: &RecordedDefaults) -> BrokerConfig {

@@ -1,7 +1,7 @@
 //! ApiVersions (18), versions 0 to 5. A request of any version gets a response.
 
 use klamm_controller::{Controller, supported_features};
-use klamm_metadata::{Image, KLAMM_FEATURE, TIER_FEATURE, VersionRange};
+use klamm_metadata::{Image, KLAMM_FEATURE, TIER_FEATURE, VersionRange, is_promise};
 use klamm_net::{Reply, RequestOutcome};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::api_versions_response::{
@@ -146,7 +146,7 @@ fn supported(core: &Core) -> Vec<SupportedFeatureKey> {
     };
     features
         .into_iter()
-        .filter(|(name, _)| name != KLAMM_FEATURE.0 && name != TIER_FEATURE)
+        .filter(|(name, _)| name != KLAMM_FEATURE.0 && name != TIER_FEATURE && !is_promise(name))
         .map(feature)
         .collect()
 }

@@ -11,6 +11,7 @@ use klamm_security::quotas::AddressRates;
 use tokio::task::spawn_blocking;
 use tracing::{error, warn};
 
+use super::promises::PromiseWarnings;
 use crate::access::connection_limits;
 use crate::broker::Broker;
 use crate::tasks::fetcher_sources::BrokerFetcherContext;
@@ -22,14 +23,18 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
     let fetchers = Fetchers::new(Arc::new(BrokerFetcherContext(Arc::clone(&broker.core))));
     let mut previous: Option<Arc<Image>> = None;
     let mut reported = BTreeSet::new();
+    let mut promise_warnings = PromiseWarnings::default();
     loop {
         let image = Arc::clone(&changes.borrow_and_update());
         // An idle cluster has a new image for every no-op record.
-        let same_configs =
-            previous.replace(Arc::clone(&image)).is_some_and(|it| it.shares_configs_with(&image));
+        let same_configs = previous
+            .replace(Arc::clone(&image))
+            .is_some_and(|it| it.shares_configs_with(&image) && !image.changes_promises(&it));
         if !same_configs {
             warn_of_settings_without_effect(&image, &mut reported);
         }
+        broker.core.directories.follow_hold(image.promises().hold());
+        let published = Arc::clone(&image);
         let worker = Arc::clone(&broker);
         let quotas = quotas.clone();
         let applied = spawn_blocking(move || {
@@ -65,6 +70,7 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
         if let Err(error) = applied.await {
             error!("cannot apply the metadata: {error}");
         }
+        promise_warnings.follow(&broker.core, &published);
         fetchers.follow(&broker.core.partitions.take_changed());
         tokio::select! {
             changed = changes.changed() => if changed.is_err() { break },

@@ -5,6 +5,7 @@ mod absent_directory;
 mod assemble;
 mod maintenance;
 mod metadata_publisher;
+mod promises;
 
 use std::sync::Arc;
 use std::thread::available_parallelism;

@@ -5,6 +5,7 @@
 //!   backup.json                    the marker
 //!   backup-catalog.json            the topics, settings, ACLs and quotas that the directory has now
 //!   backup-run-0000000042.json     what one run had synced when it ended
+//!   backup-released                empty; releases a cluster that grew from a backup, on a node that has no marker
 //! ```
 //! These are plain files, because Apache Kafka refuses a log directory with a subdirectory that is not a partition.
 
@@ -21,6 +22,7 @@ use crate::options::LogOptions;
 
 pub const MARKER_FILE: &str = "backup.json";
 pub const CATALOG_FILE: &str = "backup-catalog.json";
+pub const RELEASE_FILE: &str = "backup-released";
 const RUN_PREFIX: &str = "backup-run-";
 const VERSION: i64 = 1;
 

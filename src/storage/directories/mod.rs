@@ -11,10 +11,11 @@ use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_config::Hold;
 use klamm_types::{TopicPartition, Uuid};
 use parking_lot::Mutex;
 
-use super::backup::Marker;
+use super::backup::{Marker, RELEASE_FILE};
 use super::checkpoint::MetaProperties;
 use super::directory::{DirectoryError, LogDirectory, PlannedLog};
 use super::disk::{Disk, raise_open_files_limit};
@@ -31,6 +32,8 @@ pub struct LogDirectories {
     metadata_only: Option<PathBuf>,
     /// `cordoned.log.dirs`
     cordoned: Mutex<Vec<PathBuf>>,
+    /// What the metadata says.
+    cluster_hold: Mutex<Hold>,
     /// The raw disk, without a [`crate::GuardedDisk`].
     disk: Arc<dyn Disk>,
 }
@@ -64,6 +67,7 @@ impl LogDirectories {
                     failed,
                     metadata_only: None,
                     cordoned: Mutex::default(),
+                    cluster_hold: Mutex::default(),
                     disk: Arc::clone(disk),
                 })
             }
@@ -118,13 +122,28 @@ impl LogDirectories {
         &self.directories
     }
 
-    /// Whether a directory is a backup that the operator has not released. A broker then expires and compacts nothing. The
-    /// marker is read each time, so that a release needs no restart.
+    /// Whether this node or its cluster serves a backup that the operator has not released. A broker then expires and compacts
+    /// nothing.
     pub fn holds_records(&self) -> bool {
-        self.all().iter().filter(|directory| directory.is_backup()).any(|directory| {
-            let marker = Marker::read(&*directory.context().disk, directory.path());
-            !marker.is_ok_and(|marker| marker.is_none_or(|marker| marker.is_released))
-        })
+        self.hold() == Hold::Held
+    }
+
+    /// The files are read each time, so that a release needs no restart.
+    pub fn hold(&self) -> Hold {
+        let of_marker = |it: &Arc<LogDirectory>| match Marker::read(&*it.context().disk, it.path()) {
+            Ok(Some(marker)) if marker.is_released => Hold::Released,
+            _ => Hold::Held,
+        };
+        let own = self.all().iter().filter(|it| it.is_backup()).map(of_marker).min().unwrap_or_default();
+        let has_release = |it: &Arc<LogDirectory>| {
+            self.disk.stat(&it.path().join(RELEASE_FILE)).is_ok_and(|stat| stat.is_some())
+        };
+        let hold = own.max(*self.cluster_hold.lock());
+        if hold == Hold::Held && self.all().iter().any(has_release) { Hold::Released } else { hold }
+    }
+
+    pub fn follow_hold(&self, of_cluster: Hold) {
+        *self.cluster_hold.lock() = of_cluster;
     }
 
     /// The directories that could not be opened.
@@ -246,7 +265,36 @@ impl LogDirectories {
                 }
             }
         }
+        self.promote_lone_futures(&mut kept, assigned)?;
         self.vacate_metadata_dir(kept, new_id, now_ms)
+    }
+
+    /// A future log whose current log is lost has all that is left of the replica. It would be truncated to the empty log
+    /// that is created instead. `planned` is sorted.
+    fn promote_lone_futures(
+        &self,
+        planned: &mut [PlannedLog],
+        assigned: impl Fn(&TopicPartition) -> (Option<Uuid>, Option<Uuid>),
+    ) -> Result<(), StorageError> {
+        let are_online =
+            self.failed.is_empty() && self.all().iter().all(|it| it.health().failure().is_none());
+        let (current, futures) = planned.split_at_mut(planned.partition_point(|log| !log.is_future()));
+        for future in futures.iter_mut().filter(|_| are_online) {
+            let (topic_id, directory) = assigned(future.partition());
+            if current.binary_search_by(|log| log.partition().cmp(future.partition())).is_err()
+                && directory.is_none_or(|id| self.log_dir_ids().contains(&id))
+                && topic_id.is_some()
+                && future.topic_id()? == topic_id
+            {
+                tracing::error!(
+                    partition = %future.partition(),
+                    "the log is missing; its unfinished copy {} takes its place, and may lack the latest records",
+                    future.dir().display()
+                );
+                future.promote()?;
+            }
+        }
+        Ok(())
     }
 
     /// Orders two logs of one partition, the most recently served first.

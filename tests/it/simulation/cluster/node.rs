@@ -131,13 +131,14 @@ impl Node {
     }
 
     pub fn registration(&self, id: i32, cluster_id: &str) -> BrokerRegistrationRequest {
-        let feature = |(name, min, max): (&'static str, i16, i16)| Feature {
+        let feature = |(name, min, max): (&str, i16, i16)| Feature {
             name: name.into(),
             min_supported_version: min,
             max_supported_version: max,
             ..Feature::default()
         };
-        let features = klamm_controller::registered_features(Some(super::tier::URL)).map(feature);
+        let promises = klamm_metadata::Promises::default();
+        let features = klamm_controller::broker_features(Some(super::tier::URL), &promises).map(feature);
         BrokerRegistrationRequest {
             broker_id: id,
             cluster_id: cluster_id.into(),

@@ -1,0 +1,56 @@
+//! Logs the promises to keep records that a broker takes over from its cluster, and the brokers that cannot keep them.
+
+use std::collections::BTreeSet;
+
+use klamm_config::{BrokerConfig, Hold};
+use klamm_metadata::Image;
+use tracing::warn;
+
+use crate::core::Core;
+
+/// The warnings that apply. Each is logged when it begins to.
+#[derive(Default)]
+pub(super) struct PromiseWarnings(BTreeSet<String>);
+
+impl PromiseWarnings {
+    pub(super) fn follow(&mut self, core: &Core, image: &Image) {
+        let current = warnings(core, &core.config(), image);
+        current.difference(&self.0).for_each(|warning| warn!("{warning}"));
+        self.0 = current;
+    }
+}
+
+fn warnings(core: &Core, config: &BrokerConfig, image: &Image) -> BTreeSet<String> {
+    let promises = image.promises();
+    let is_held = promises.hold() == Hold::Held;
+    let mut warnings = BTreeSet::new();
+    if config.is_command() || (!is_held && promises.keeper().is_none()) {
+        return warnings;
+    }
+    // The start of a node reports what its own directories promise.
+    if is_held && !core.directories.all().iter().any(|it| it.is_backup()) {
+        warnings.insert(format!(
+            "the cluster was started from a backup: no records are deleted by retention or compaction, and no \
+            committed offsets expire. 'klamm backup --release {}' ends that on all nodes",
+            config.metadata_log_dir.display()
+        ));
+    }
+    let keys = Vec::from_iter(config.keys_kept_for_cluster());
+    if let Some(keeper) = promises.keeper().filter(|_| !keys.is_empty()) {
+        warnings.insert(format!(
+            "Kafka's 7 days do not apply to this cluster, because the directory of node {keeper} may have had older \
+            records and committed offsets: this broker keeps them until it is given {}",
+            keys.join(" and ")
+        ));
+    }
+    let partitions = || image.topics().iter().flat_map(|topic| topic.partitions.values());
+    for id in image.brokers_without_promises().filter(|id| partitions().any(|it| it.replicas.contains(id))) {
+        warnings.insert(format!(
+            "broker {id} runs Apache Kafka or an older klamm, and does not know that this cluster keeps its records: \
+            it deletes from its replicas by its own defaults, and from all replicas when it leads. Start it with \
+            log.retention.ms=-1 and offsets.retention.minutes=2147483647{}, or replace it by this klamm",
+            if is_held { ", and check the topics' own retention and cleanup policy" } else { "" }
+        ));
+    }
+    warnings
+}
