@@ -56,8 +56,8 @@ pub enum ControllerError {
     #[error(
         "{}: {} (remote.storage.enable=true), and klamm cannot read Apache Kafka's tier. It would lack these records, \
         and Apache Kafka would delete them once it has the directory back. Serve the directory with Apache Kafka, or \
-        copy the records into other topics there and turn tiering off (kafka-configs --alter --entity-type topics \
-        --entity-name TOPIC --add-config remote.storage.enable=false,remote.log.delete.on.disable=true)",
+        copy the topics from there into another cluster with 'klamm mirror'. If klamm has uploaded the records, write the \
+        address of its tier into the file tier-url of the log directory",
         file.display(),
         tiered(topics)
     )]

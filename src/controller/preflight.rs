@@ -10,6 +10,7 @@ use klamm_metadata::{Image, METADATA_VERSION, MetadataRecord};
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::tier_file::TIER_FILE;
 use klamm_storage::{Disk, METADATA_TOPIC};
 use klamm_types::{Offset, Uuid};
 
@@ -20,6 +21,8 @@ use super::replay::{Replayed, io, read_bootstrap, replay};
 
 /// Holds the bootstrap records in directories formatted by Kafka before 4.4.
 const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
+/// Where Apache Kafka lists the segments of its own tier.
+const KAFKA_TIER_TOPIC: &str = "__remote_log_metadata";
 pub(super) const QUORUM_STATE_FILE: &str = "quorum-state";
 
 /// The node, cluster and directory that the metadata must belong to.
@@ -190,7 +193,13 @@ impl NodeIdentity {
         }
         check_level(dir, image.feature(METADATA_VERSION))?;
         let tiered: Vec<String> = image.tiered_topics().map(str::to_owned).collect();
-        if !tiered.is_empty() && !image.has_own_tiering() {
+        if tiered.is_empty() || image.has_own_tiering() {
+            return Ok(());
+        }
+        // Kafka starts on a directory with klamm's tier, and ignores that.
+        let tier_file = self.metadata_dir.join(TIER_FILE);
+        let has_own_tier = self.disk.stat(&tier_file).map_err(io(&tier_file))?.is_some();
+        if !has_own_tier || image.topic(KAFKA_TIER_TOPIC).is_some() {
             return Err(ControllerError::TieredTopics { file: file(), topics: tiered });
         }
         Ok(())

@@ -113,7 +113,7 @@ impl Partition {
         }
         let log = &mut locked.log;
         let point = truncation_point(leaders, log.epoch_end_offset(leaders.epoch), log.log_end_offset());
-        log.truncate_to(point.max(Offset::ZERO), now_ms)?;
+        log.truncate_keeping_committed(point.max(Offset::ZERO), now_ms)?;
         Ok(Some(log.log_end_offset()))
     }
 
@@ -130,7 +130,7 @@ impl Partition {
         }
         let resume = resume(offsets.start, offsets.end, locked.log.log_end_offset());
         match resume {
-            Resume::TruncateTo(end) => drop(locked.log.truncate_to(end, now_ms)?),
+            Resume::TruncateTo(end) => locked.log.truncate_keeping_committed(end, now_ms)?,
             Resume::StartAt(start) => locked.log.truncate_fully_and_start_at(start, now_ms)?,
             Resume::Continue => {}
         }

@@ -54,8 +54,13 @@ impl Partition {
         let is_leader = registration.leader_id() == self.context.node();
         let log = &mut locked.log;
         let now_ms = self.context.clock().now_ms();
-        let applied = apply_cuts(log, mirror, registration.epoch(), now_ms)
-            .and_then(|()| apply_promotion(log, mirror, is_leader, now_ms));
+        // Whether its records are to be cut depends on who is elected.
+        let applied = if lacks_checkpoint(log) && registration.leader < 0 {
+            Ok(())
+        } else {
+            apply_cuts(log, mirror, registration.epoch(), is_leader, now_ms)
+                .and_then(|()| apply_promotion(log, mirror, is_leader, now_ms))
+        };
         log.set_copy_mode(match mirror.state() {
             MirrorState::Mirror => CopyMode::Mirror,
             MirrorState::Restore => CopyMode::Restore,
@@ -212,8 +217,19 @@ fn aborted_between(log: &Log, from: Offset, to: Offset) -> Result<Vec<(ProducerI
     Ok(aborted.map(|aborted| (aborted.producer_id, aborted.first_offset)).collect())
 }
 
+/// Such a log has lost the file, or is left from a deleted topic with the same ID.
+fn lacks_checkpoint(log: &Log) -> bool {
+    log.mirror_checkpoint() == MirrorCheckpoint::NONE && log.log_start_offset() < log.log_end_offset()
+}
+
 /// Leader epochs cannot show that a replica has missed a cut, because the source may have used the same epoch number.
-fn apply_cuts(log: &mut Log, mirror: &Mirror, epoch: LeaderEpoch, now_ms: i64) -> Result<(), StorageError> {
+fn apply_cuts(
+    log: &mut Log,
+    mirror: &Mirror,
+    epoch: LeaderEpoch,
+    is_leader: bool,
+    now_ms: i64,
+) -> Result<(), StorageError> {
     let known = log.mirror_checkpoint();
     let missed = || mirror.cuts.iter().filter(|cut| cut.id > known.cut);
     let Some((id, offset)) = missed().map(|cut| cut.id).max().zip(missed().map(|cut| cut.offset).min())
@@ -221,6 +237,11 @@ fn apply_cuts(log: &mut Log, mirror: &Mirror, epoch: LeaderEpoch, now_ms: i64) -
         return Ok(());
     };
     if known == MirrorCheckpoint::NONE && has_reached_promotion(log, mirror, epoch) {
+        return log.apply_cut(id, log.log_end_offset(), now_ms);
+    }
+    // A replica that has missed a cut is not in sync. A follower gets the leader's records again.
+    if is_leader && lacks_checkpoint(log) {
+        tracing::warn!(partition = %log.partition(), "the copy has lost its mirror checkpoint, and keeps its records");
         return log.apply_cut(id, log.log_end_offset(), now_ms);
     }
     if Offset(offset) < log.log_end_offset() {

@@ -418,6 +418,15 @@ impl PlannedLog {
         self.rename_to(&dir_name_for_stray(&self.partition, unique))
     }
 
+    /// Makes a future log the current one.
+    pub(crate) fn promote(&mut self) -> Result<(), StorageError> {
+        let target = self.directory.path.join(self.partition.to_string());
+        let renamed = self.directory.context.disk.rename(&self.dir, &target);
+        renamed.map_err(StorageError::io("rename", &self.dir))?;
+        (self.dir, self.is_future) = (target, false);
+        self.directory.sync_entries()
+    }
+
     fn rename_to(&self, name: &str) -> Result<PathBuf, StorageError> {
         let target = self.directory.path.join(name);
         let renamed = self.directory.context.disk.rename(&self.dir, &target);

@@ -8,7 +8,9 @@ use std::slice;
 use klamm_types::Offset;
 
 use super::Log;
+use crate::damage::describe_offsets;
 use crate::error::StorageError;
+use crate::kept::save_range;
 use crate::log_files::Suffix;
 
 impl Log {
@@ -65,6 +67,32 @@ impl Log {
         self.reload_producers(now_ms)?;
         self.assert_invariants();
         Ok(true)
+    }
+
+    /// Like [`Log::truncate_to`], but first copies what it removes into `.kept` files if some of it is committed. A leader lacks
+    /// such records only if it has lost them, so these may be the last copy.
+    pub fn truncate_keeping_committed(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
+        let from = self.truncation_offset(offset)?.max(self.local_log_start_offset);
+        if from < self.high_watermark {
+            let slot = self.segment_slot(from);
+            let mut start = self.segments[slot].find(&self.location, from)?.map(|batch| batch.position);
+            for segment in &self.segments[slot..] {
+                let range = start.replace(0).unwrap_or(segment.size)..segment.size;
+                let path = self.location.file(segment.base, Suffix::Log);
+                if !range.is_empty() {
+                    let kept =
+                        save_range(&*self.location.disk, &**segment.log_file(&self.location)?, &path, range);
+                    kept.map_err(StorageError::io("copy", &path))?;
+                }
+            }
+            tracing::error!(
+                "{}: the leader lacks committed records ({}). They are removed from the log, and saved in its .kept files, \
+                which 'klamm dump-segment' reads",
+                self.location.dir.display(),
+                describe_offsets(&(from..self.high_watermark))
+            );
+        }
+        self.truncate_to(offset, now_ms).map(drop)
     }
 
     /// Removes all records, and restarts the log at `offset`.

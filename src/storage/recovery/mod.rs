@@ -15,7 +15,8 @@
 //! An unreplicated log loses no intact batch. Damage below the recovery point, which no crash explains, is logged and
 //! left in place if batches follow it; truncated bytes are saved in `.kept` files. The same applies to changed bytes in
 //! a sealed segment above the recovery point, unless a power failure could have caused them. An unreplicated log that
-//! ends below its recovery point continues after that point, so that no offset is reused.
+//! ends below its recovery point continues after that point, so that no offset is reused. A replica is truncated at any
+//! damage and fetches the rest again, but saves the intact batches that were synced.
 
 mod files;
 mod losses;
@@ -126,7 +127,7 @@ pub(super) fn load(
     let mut segments = list_segments(location, &files)?;
     let (epochs, is_readable) =
         if files.has_epochs { LeaderEpochs::load(location)? } else { (LeaderEpochs::default(), true) };
-    let log_start_offset = start_of(&segments, &epochs, options, hints);
+    let log_start_offset = start_of(&segments, options, hints);
     if segments.is_empty() {
         segments.push(Segment::create(location, log_start_offset, 0, None, now_ms)?);
     }
@@ -177,15 +178,13 @@ pub(super) fn load(
     Ok(loaded)
 }
 
-/// If the start of a tiered log is in doubt, it is too low: a higher one would delete records in the tier (KAFKA-15351).
-fn start_of(segments: &[Segment], epochs: &LeaderEpochs, options: &LogOptions, hints: &OpenHints) -> Offset {
-    let first_base = segments.first().map_or(Offset::ZERO, |segment| segment.base);
-    match (options.tiering, hints.log_start_offset) {
-        (Tiering::On, Some(checkpointed)) => checkpointed,
-        (Tiering::On, None) => {
-            epochs.entries().first().map_or(Offset::ZERO, |(_, start)| first_base.min(*start))
-        }
-        (_, checkpointed) => first_base.max(checkpointed.unwrap_or_default()),
+/// If the start of a tiered log is in doubt, it is too low: a higher one would delete records in the tier (KAFKA-15351), whose
+/// manifest corrects it. The leader epochs prove nothing, because recovery and Apache Kafka rebuild them from the local segments.
+fn start_of(segments: &[Segment], options: &LogOptions, hints: &OpenHints) -> Offset {
+    let checkpointed = hints.log_start_offset.unwrap_or_default();
+    match segments.first() {
+        Some(first) if options.tiering != Tiering::On => first.base.max(checkpointed),
+        _ => checkpointed,
     }
 }
 
@@ -231,6 +230,15 @@ impl LogLoader<'_> {
     /// Everything below this offset was durable, so no crash explains damage there.
     fn synced_to(&self) -> Offset {
         if self.hints.clean { Offset(i64::MAX) } else { self.hints.recovery_point }
+    }
+
+    /// Below this offset, nothing shows that damage is a torn write. A recovery point of 0 may be a lost one.
+    fn saves_below(&self) -> Offset {
+        match self.synced_to() {
+            _ if !self.is_partition() => Offset::ZERO,
+            Offset::ZERO => Offset(i64::MAX),
+            synced_to => synced_to,
+        }
     }
 
     /// Whether this is the only replica of a regular partition. The metadata log and future logs must have no gaps;
@@ -379,6 +387,7 @@ impl LogLoader<'_> {
             end: segments.get(slot + 1).map(|next| next.base),
             clean_end: self.hints.clean.then_some(self.hints.recovery_point),
             is_only_copy: !self.options.is_replicated,
+            saves_below: self.saves_below(),
             tolerates_gaps: self.is_sole_log(),
             unsynced_from: self.unsynced_from,
         };
@@ -446,9 +455,10 @@ impl LogLoader<'_> {
         loaded.producers.reset(self.location, start)
     }
 
-    /// Saves the segments of an unreplicated log as `.kept` files before they are dropped.
+    /// Saves segments as `.kept` files before they are dropped, except those of a replica that a crash may have torn.
     fn save_segments(&self, segments: &[Segment]) -> Result<(), StorageError> {
-        for segment in segments.iter().filter(|segment| segment.size > 0 && !self.options.is_replicated) {
+        let is_saved = |segment: &Segment| !self.options.is_replicated || segment.base < self.saves_below();
+        for segment in segments.iter().filter(|segment| segment.size > 0 && is_saved(segment)) {
             self.save_segment(segment, "it comes after the end of the recovered log")?;
         }
         Ok(())

@@ -36,6 +36,8 @@ pub(crate) struct RecoveryRules {
     pub(crate) clean_end: Option<Offset>,
     /// No other broker has the records that are truncated here.
     pub(crate) is_only_copy: bool,
+    /// A replica saves what it truncates below this offset, because the other replicas may have lost it too.
+    pub(crate) saves_below: Offset,
     /// The log may continue after damage above `synced_to`.
     pub(crate) tolerates_gaps: bool,
     /// The batches from this offset on are written again.
@@ -270,11 +272,15 @@ impl Segment {
         replay: &mut dyn Replay,
     ) -> Result<Option<String>, StorageError> {
         while let Some(why) = self.check_batches(location, rules, rebuilt, replay)? {
-            if !rules.is_only_copy {
-                return Ok(Some(why));
-            }
             let bad = rebuilt.position;
             let expected = rebuilt.next_offset;
+            if !rules.is_only_copy {
+                if expected < rules.saves_below && self.next_intact_batch(location, bad, expected)?.is_some()
+                {
+                    self.save_tail(location, bad)?;
+                }
+                return Ok(Some(why));
+            }
             if self.restore_marker_at(location, bad, expected)? {
                 continue;
             }

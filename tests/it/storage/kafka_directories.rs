@@ -48,7 +48,7 @@ async fn tiered_topics_are_rejected_before_a_byte_is_touched_until_tiering_is_of
         assert!(message.contains("topic tiered has records in remote storage"), "{message}");
         assert!(state_of(copy.path()) == before, "{writes:?} touched something");
     }
-    // What the message says to do leaves this in the log.
+    // Turning tiering off in Kafka leaves this in the log.
     let off = [("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")];
     let off = off.map(|(name, value)| setting("tiered", name, value));
     append_batch(&copy.path().join(LOG), records(&off));

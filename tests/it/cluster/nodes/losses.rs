@@ -1,0 +1,88 @@
+//! A file or a log that is lost on one node causes no deletion of what is left.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use klamm_storage::Checkpoint;
+
+use crate::support::nodes::Nodes;
+use crate::support::{Server, eventually_blocking, klamm, run, run_with_input};
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+fn files(dir: &Path, ending: &str) -> Vec<PathBuf> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let mut paths: Vec<_> = paths.filter(|path| path.to_string_lossy().ends_with(ending)).collect();
+    paths.sort();
+    paths
+}
+
+fn has_kept(dir: &Path, value: &str) -> bool {
+    files(dir, ".kept").iter().any(|path| String::from_utf8_lossy(&fs::read(path).unwrap()).contains(value))
+}
+
+/// `t` has a batch for each value on nodes 1 and 2, both of which have stopped. Node 1 is the last in its ISR.
+async fn with_two_stopped_replicas(values: &[&str]) -> Nodes {
+    let mut nodes = Nodes::start();
+    nodes.output_of(&words("topics create t --replica-assignment 1:2"), "");
+    for value in values {
+        nodes.output_of(&words("produce t"), &format!("{value}\n"));
+    }
+    eventually_blocking("the follower knows that all are committed", || {
+        run(klamm().args(words("consume t -e -d")).arg(nodes.dir(1))).out.lines().count() == values.len()
+    });
+    nodes.stop(1).succeeded();
+    nodes.partitions(0, "t", "node 1 is alone", |it| it.isr_nodes == [1]).await;
+    nodes.stop(0).succeeded();
+    nodes
+}
+
+#[tokio::test]
+async fn a_follower_saves_the_committed_records_that_its_leader_has_lost() {
+    let mut nodes = with_two_stopped_replicas(&["first", "second"]).await;
+    fs::remove_dir_all(nodes.dir(0).join("t-0")).unwrap();
+    nodes.start_all();
+    nodes.until_logged(1, "the leader lacks committed records").await;
+    assert!(["first", "second"].iter().all(|value| has_kept(&nodes.dir(1).join("t-0"), value)));
+}
+
+#[tokio::test]
+async fn a_replica_without_checkpoints_saves_the_batches_after_its_damage() {
+    let mut nodes = with_two_stopped_replicas(&["first", "second", "third"]).await;
+    let segment = files(&nodes.dir(0).join("t-0"), ".log").remove(0);
+    let mut bytes = fs::read(&segment).unwrap();
+    let at = bytes.windows(6).position(|it| it == b"second").unwrap();
+    bytes[at] ^= 1;
+    fs::write(&segment, bytes).unwrap();
+    for name in Checkpoint::ALL.map(Checkpoint::file_name).into_iter().chain([".kafka_cleanshutdown"]) {
+        _ = fs::remove_file(nodes.dir(0).join(name));
+    }
+    nodes.start_one(0);
+    assert!(has_kept(&nodes.dir(0).join("t-0"), "third"));
+}
+
+#[test]
+fn a_mirror_that_has_lost_its_checkpoint_keeps_its_records() {
+    let (source, home) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    run_with_input(klamm().args(["produce", "t", "-b", source.address()]), "one\ntwo\n").succeeded();
+    let standby = Server::at(home.path(), &["--listen", "127.0.0.1:0"]);
+    standby.run(&["mirror", "run", "--once", "--from", source.address()]).succeeded();
+    standby.stop();
+    fs::remove_file(home.path().join("t-0/mirror-checkpoint")).unwrap();
+    for _ in 0..2 {
+        let standby = Server::at(home.path(), &["--listen", "127.0.0.1:0"]);
+        assert_eq!(standby.run(&words("consume t -e")).succeeded(), "one\ntwo\n");
+        standby.stop();
+    }
+}
+
+#[test]
+fn the_unfinished_copy_of_a_lost_log_takes_its_place() {
+    let home = tempfile::tempdir().unwrap();
+    run_with_input(klamm().args(words("produce t -d")).arg(home.path()), "one\ntwo\n").succeeded();
+    let future = format!("t-0.{}-future", "0123456789abcdef".repeat(2));
+    fs::rename(home.path().join("t-0"), home.path().join(future)).unwrap();
+    assert_eq!(Server::at(home.path(), &["--listen", "127.0.0.1:0"]).run(&words("consume t -e")).succeeded(), "one\ntwo\n");
+}
