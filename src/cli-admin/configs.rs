@@ -18,6 +18,8 @@ use klamm_config::suggest;
 use klamm_config::table::KEYS;
 use klamm_types::plural;
 
+use crate::due_records::{Change, due_records};
+
 /// Show and change the configuration of topics, brokers, groups and clients.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -93,7 +95,7 @@ struct SetArgs {
 /// Options shared by `set` and `unset`.
 #[derive(Debug, clap::Args)]
 struct ChangeOptions {
-    /// Only validate the change; do not apply it
+    /// Only validate the change, and count the records that it would delete; do not apply it
     #[arg(long)]
     validate_only: bool,
 
@@ -268,6 +270,7 @@ fn change(
         }
     }
     let validate_only = options.validate_only;
+    let is_on_directory = matches!(options.connection.target()?, Target::Dir(_));
     options.connection.for_changing(output, async |cluster, output| {
         match entity.api() {
             ConfigApi::Quotas(quota_entity) => {
@@ -275,7 +278,10 @@ fn change(
                 cluster.alter_quotas(quota_entity, &changes, validate_only).await?;
             }
             ConfigApi::Configs(resource_type) => {
+                // A broker may delete them as soon as it has the change.
+                let due = due_records(&cluster, Change { entity, changes, is_on_directory }).await;
                 alter(&cluster, entity, resource_type, changes, validate_only).await?;
+                due.warn(validate_only, output);
             }
         }
         if options.json {

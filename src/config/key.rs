@@ -213,7 +213,10 @@ impl ConfigKey {
     fn parse_kind(&self, text: &str) -> Result<Value, String> {
         let integer = |min: i64, max: i64, name: &str| match java_text::integer(text) {
             Some(number) if (min..=max).contains(&number) => Ok(Value::Integer(number)),
-            _ => Err(format!("Not a number of type {name}")),
+            _ => {
+                let units = super::units::valid_units(self.name, text).map(|units| format!("; {units}"));
+                Err(format!("Not a number of type {name}{}", units.unwrap_or_default()))
+            }
         };
         match self.kind {
             Kind::Boolean if text.eq_ignore_ascii_case("true") => Ok(Value::Boolean(true)),

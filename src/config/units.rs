@@ -25,9 +25,30 @@ pub fn without_unit(key: &str, value: &str) -> String {
     number.map_or_else(|| value.to_owned(), |number| number.to_string())
 }
 
+/// The units that `key` accepts, if `value` is a number with another one.
+pub fn valid_units(key: &str, value: &str) -> Option<String> {
+    let has_unit = value.starts_with(|it: char| it.is_ascii_digit()) && value.ends_with(char::is_alphabetic);
+    let units = match time_unit(key) {
+        _ if !has_unit || without_unit(key, value) != value => return None,
+        Some((word, _)) => {
+            format!("ms, s, m (minutes), h, d and w, for a whole number of {word}. Give months as days: 180d")
+        }
+        None if counts_bytes(key) => "B, kB, MB, GB, TB, KiB, MiB, GiB and TiB".to_owned(),
+        None => return None,
+    };
+    Some(format!("klamm's commands accept the units {units}"))
+}
+
+fn time_unit(key: &str) -> Option<&'static (&'static str, Duration)> {
+    TIME_UNITS.iter().find(|(word, _)| Some(*word) == key.rsplit('.').next())
+}
+
+fn counts_bytes(key: &str) -> bool {
+    key.split('.').any(|word| word == "bytes") || SIZE_ENDINGS.iter().any(|ending| key.ends_with(ending))
+}
+
 fn duration(key: &str, value: &str) -> Option<u64> {
-    let last_word = key.rsplit('.').next()?;
-    let (_, unit) = TIME_UNITS.iter().find(|(word, _)| *word == last_word)?;
+    let (_, unit) = time_unit(key)?;
     // A user who means a month or a million must not get a retention of one minute.
     if value.trim_end().ends_with('M') {
         return None;
@@ -38,9 +59,7 @@ fn duration(key: &str, value: &str) -> Option<u64> {
 }
 
 fn size(key: &str, value: &str) -> Option<u64> {
-    let counts_bytes =
-        key.split('.').any(|word| word == "bytes") || SIZE_ENDINGS.iter().any(|ending| key.ends_with(ending));
-    value.parse().ok().filter(|_| counts_bytes).map(|ByteSize(bytes)| bytes)
+    value.parse().ok().filter(|_| counts_bytes(key)).map(|ByteSize(bytes)| bytes)
 }
 
 #[cfg(test)]

@@ -70,6 +70,11 @@ impl Entity {
         if let Self::Resource(resource) = self { resource.name.as_deref() } else { None }
     }
 
+    /// Whether it is one broker, or the default of all.
+    pub fn is_of_brokers(&self) -> bool {
+        matches!(self, Self::Resource(Resource { kind: Kind::Broker, .. }))
+    }
+
     /// The broker that requests for this entity must be sent to.
     pub fn broker(&self) -> Option<BrokerId> {
         match self {

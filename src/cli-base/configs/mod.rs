@@ -7,7 +7,7 @@ mod stored;
 pub use entity::{ConfigApi, Entity};
 use klamm_client::Cluster;
 use klamm_client::admin::{ConfigChange, ConfigEntry, ConfigOperation, ConfigResource, Quotas};
-use klamm_config::without_unit;
+use klamm_config::{valid_units, without_unit};
 use serde::Serialize;
 pub use stored::configs_in;
 
@@ -116,6 +116,12 @@ pub async fn alter(
 ) -> anyhow::Result<()> {
     let settings: Vec<_> =
         changes.iter().filter_map(|it| Some((it.key.as_str(), it.value.as_deref()?))).collect();
+    // Apache Kafka would only say that it is not a number.
+    for (key, value) in &settings {
+        if let Some(units) = valid_units(key, value) {
+            anyhow::bail!("{entity}: Invalid value {value} for configuration {key}: {units}");
+        }
+    }
     crate::programs::check_topic_keys(cluster, &settings).await?;
     let resource = ConfigResource::new(resource_type, entity.name().unwrap_or_default());
     let altered =

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_config::Hold;
@@ -21,7 +21,7 @@ pub(super) fn run(dir: &Path, output: &mut Output) -> anyhow::Result<Exit> {
     };
     // A node that has joined a served backup has no marker.
     let has_joined = || {
-        let directory = Directory::open_quietly(dir);
+        let directory = open_directory(dir);
         directory.is_ok_and(|it| it.image().is_some_and(|image| image.promises().hold() != Hold::None))
     };
     if Marker::read(&*disk, dir)?.is_none() && has_joined() {

@@ -4,6 +4,7 @@ mod admin;
 mod check;
 mod command_line;
 mod consume;
+mod due_records;
 mod dump_segment;
 mod exporter;
 mod groups;

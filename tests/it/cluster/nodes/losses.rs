@@ -84,5 +84,8 @@ fn the_unfinished_copy_of_a_lost_log_takes_its_place() {
     run_with_input(klamm().args(words("produce t -d")).arg(home.path()), "one\ntwo\n").succeeded();
     let future = format!("t-0.{}-future", "0123456789abcdef".repeat(2));
     fs::rename(home.path().join("t-0"), home.path().join(future)).unwrap();
-    assert_eq!(Server::at(home.path(), &["--listen", "127.0.0.1:0"]).run(&words("consume t -e")).succeeded(), "one\ntwo\n");
+    assert_eq!(
+        Server::at(home.path(), &["--listen", "127.0.0.1:0"]).run(&words("consume t -e")).succeeded(),
+        "one\ntwo\n"
+    );
 }
