@@ -53,8 +53,8 @@ pub(super) fn check_node<'a>(
     let name = &topic.name;
     let state = topic.mirror_state().name();
     let message = format!(
-        "Topic {name} is in {state} state, which Apache Kafka and older versions of klamm do not support. Promote or \
-         delete it first."
+        "Topic {name} is in {state} state, which Apache Kafka and older versions of klamm do not support. Promote it, \
+         or finish its restore, first."
     );
     // The response to a broker has no message.
     tracing::warn!("rejected the registration of a node: {message}");

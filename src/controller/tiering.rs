@@ -53,8 +53,10 @@ pub(super) fn check_not_tiered(image: &Image, topic: &Topic) -> Result<(), ApiEr
     if !image.is_tiered(topic.name.as_str()) {
         return Ok(());
     }
-    let message =
-        format!("Topic {} is tiered, so it cannot be cut or become a copy; delete it first.", topic.name);
+    let message = format!(
+        "Topic {} is tiered, so it cannot be cut or become a copy; use another name for the copy.",
+        topic.name
+    );
     Err(ApiError::new(ErrorCode::PolicyViolation, message))
 }
 

@@ -69,7 +69,9 @@ async fn carry_out(core: &Arc<Core>, mover: &Mover, partition: &Arc<Partition>) 
         Err(error) => {
             error!(partition = %partition.id(), "cannot move the replica to another log directory: {error}");
             core.failures.check();
+            // If the replica's own disk has failed, the copy may be all that is left of it.
             if let Some(mut future) = partition.cancel_move()
+                && partition.check_online().is_ok()
                 && let Err(error) = core.partitions.remove_log(&mut future)
             {
                 warn!(partition = %partition.id(), "cannot delete the unfinished copy: {error}");

@@ -37,7 +37,7 @@ pub fn parse_run_file_name(name: &str) -> Option<u64> {
 }
 
 pub fn is_backup_file(name: &str) -> bool {
-    [MARKER_FILE, CATALOG_FILE].contains(&name) || parse_run_file_name(name).is_some()
+    [MARKER_FILE, CATALOG_FILE, RELEASE_FILE].contains(&name) || parse_run_file_name(name).is_some()
 }
 
 /// Who has written to a backup.
