@@ -390,7 +390,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand restore" -l timeout -d 'Fail
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l produce -d 'Produce the records even into klamm, which does not keep offsets and needs no CLUSTER_ACTION'
-complete -c klamm -n "__fish_klamm_using_subcommand restore" -l partial -d 'Restore what there is of a backup that was not finished, has a defect, or has lost records in a repair'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l partial -d 'Restore what there is of a backup that was not finished, has a defect, or has lost records in a repair or objects in its bucket'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-groups -d 'Do not set the offsets of groups'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l acls -d 'With TOPIC, also copy the ACLs that apply to these topics, limited to them'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-acls -d 'Copy neither ACLs nor quotas [default: all of them without TOPIC, none with TOPIC]'

@@ -1,9 +1,12 @@
-//! Addresses such as `s3://BUCKET/PREFIX`. Commands carry them in paths.
+//! Addresses such as `s3://BUCKET/PREFIX`.
 
 use std::fmt;
 use std::path::Path;
 
 use crate::error::BucketError;
+
+/// Where a prefix has its tier.
+pub const TIER_FOLDER: &str = "tiered";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cloud {
@@ -44,6 +47,12 @@ impl Address {
             return Err(invalid("a prefix cannot have '.', '..' or control characters"));
         }
         Ok(Self { cloud, bucket: bucket.to_owned(), prefix: parts.join("/") })
+    }
+
+    /// The prefix above `path`, if that ends in `folder`.
+    pub(crate) fn around<'p>(path: &'p Path, folder: &str) -> Result<Option<(&'p Path, Self)>, BucketError> {
+        let is_inside = !Self::parse(path)?.prefix.is_empty() && path.ends_with(folder);
+        path.parent().filter(|_| is_inside).map(|prefix| Ok((prefix, Self::parse(prefix)?))).transpose()
     }
 }
 

@@ -15,10 +15,10 @@ pub enum BucketError {
     #[error("{0}")]
     Rejected(String),
     #[error(
-        "the object {object} {what}; put it back from the bucket's earlier versions, or {}",
-        salvage_of(object)
+        "the object {prefix}/{key} {what}; put it back from the bucket's earlier versions, or {}",
+        part.salvage()
     )]
-    Damaged { object: String, what: String },
+    Damaged { prefix: String, key: String, part: Part, what: String },
     #[error("another backup has begun to write there, so this one stops; run only one for a prefix")]
     Superseded,
     #[error("interrupted while waiting for the store")]
@@ -29,11 +29,19 @@ pub enum BucketError {
     ReadOnly(String),
 }
 
-fn salvage_of(object: &str) -> &'static str {
-    if object.contains("/tiered/") && !object.contains("/copied/") {
-        "read the rest with 'klamm consume --skip-damaged -d BUCKET'"
-    } else {
-        "download the rest with 'klamm restore BUCKET -d DIR --partial'"
+/// What an object belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    Backup,
+    Tier,
+}
+
+impl Part {
+    fn salvage(self) -> &'static str {
+        match self {
+            Self::Backup => "download the rest with 'klamm restore BUCKET -d DIR --partial'",
+            Self::Tier => "read the rest with 'klamm consume --skip-damaged -d BUCKET'",
+        }
     }
 }
 

@@ -1,6 +1,5 @@
-//! Reads files by path, whether they are local or in a bucket.
-//!
-//! The buckets that a process reads are opened once and shared, so that all its readers see the same manifest.
+//! The paths that a command reads, whether they are local or in a bucket. Each is parsed and opened once, so that all readers
+//! see the same manifests.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,114 +9,156 @@ use klamm_storage::RealDisk;
 use klamm_storage::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError,
 };
-use parking_lot::Mutex;
 
 use crate::address::is_bucket;
-use crate::directory::BucketDirectory;
 use crate::error::BucketError;
-use crate::tier::{RemoteLog, TIER_FOLDER};
+use crate::failures::OnFailure;
+use crate::prefix::Prefix;
+use crate::tier_view::TierView;
 
-type Opened = Result<Arc<BucketDirectory>, BucketError>;
-
-static OPENED: Mutex<Vec<(PathBuf, Opened)>> = Mutex::new(Vec::new());
-
-/// The directory that `path` is, or that has `path` as a partition or a file.
-fn open(path: &Path) -> Opened {
-    let mut opened = OPENED.lock();
-    let known =
-        opened.iter().filter(|(root, _)| path.starts_with(root) && !path.starts_with(root.join(TIER_FOLDER)));
-    if let Some((_, directory)) = known.max_by_key(|(root, _)| root.as_os_str().len()) {
-        return directory.clone();
-    }
-    let mut directory = BucketDirectory::open(path, false);
-    if directory.as_ref().is_ok_and(|directory| directory.is_empty()) {
-        let above = path.ancestors().skip(1).take(2).map(|root| BucketDirectory::open(root, false));
-        // The user may not be allowed to read above the prefix.
-        let has_path = |above: &Opened| match above {
-            Ok(above) => !matches!(above.stat(path), Ok(None)),
-            Err(error) => error.is_damage(),
-        };
-        directory = { above }.find(has_path).unwrap_or(directory);
-    }
-    opened
-        .push((directory.as_ref().map_or(path, |directory| directory.path()).to_owned(), directory.clone()));
-    directory
-}
-
-/// Opens the backup at `path`, or an empty prefix, for a writer. Nothing reaches the bucket before
-/// [`BucketDirectory::claim`].
-pub fn open_for_writing(path: &Path) -> Opened {
-    let directory = BucketDirectory::open(path, true);
-    OPENED.lock().push((path.to_owned(), directory.clone()));
-    directory
-}
-
-/// The tier in the prefix `path`: the directory that shows it, the ID of its cluster, and its logs.
-pub fn tier_in(path: &Path) -> Result<Option<(PathBuf, String, Vec<RemoteLog>)>, BucketError> {
-    let Some(directory) = is_bucket(path).then(|| open(path)).transpose()? else { return Ok(None) };
-    let Some(owner) = directory.tier_owner().filter(|_| directory.path() == path) else { return Ok(None) };
-    let shown = if directory.shows_tier() { Arc::clone(&directory) } else { open(&path.join(TIER_FOLDER))? };
-    Ok(Some((shown.path().to_owned(), owner.to_owned(), shown.remote_logs())))
-}
-
-/// Lets readers that follow a log see what has been added to its bucket.
-pub fn refresh() {
-    let opened = OPENED.lock().clone();
-    opened
-        .iter()
-        .filter_map(|(_, directory)| directory.as_ref().ok())
-        .for_each(|directory| directory.refresh());
-}
-
-/// Lets the readers of `path`, if it is in a bucket, continue after objects that are missing or changed.
-pub fn skip_damage(path: &Path) {
-    if is_bucket(path)
-        && let Ok(directory) = open(path)
-    {
-        directory.skip_damage();
-    }
-}
-
-/// The first error that reading a bucket has met, with the directory.
-pub fn failure() -> Option<(PathBuf, BucketError)> {
-    OPENED.lock().iter().find_map(|(root, directory)| {
-        let error = directory.as_ref().map_or_else(Some, |directory| directory.failure());
-        Some((root.clone(), error?.clone()))
-    })
-}
-
-/// Like [`Path::exists`]. A bucket that cannot be read counts as existing, so that its reader reports why.
-pub fn exists(path: &Path) -> bool {
-    if is_bucket(path) { !matches!(ReadDisk::new().stat(path), Ok(None)) } else { path.exists() }
-}
-
-/// Like [`Path::is_dir`].
-pub fn is_dir(path: &Path) -> bool {
-    if is_bucket(path) { open(path).map_or(true, |directory| directory.is_dir(path)) } else { path.is_dir() }
-}
-
-/// Like [`Path::canonicalize`]. A bucket has no links.
-pub fn canonicalize(path: &Path) -> io::Result<PathBuf> {
-    if is_bucket(path) { Ok(path.to_owned()) } else { path.canonicalize() }
-}
-
-/// Like [`std::path::absolute`].
-pub fn absolute(path: &Path) -> io::Result<PathBuf> {
-    if is_bucket(path) { Ok(path.to_owned()) } else { std::path::absolute(path) }
-}
-
-/// The host's file system, and read-only directories in buckets.
+/// The host's file system, and the prefixes that were opened with it, read-only.
 #[derive(Debug)]
-pub struct ReadDisk(Arc<dyn Disk>);
+pub struct ReadDisk {
+    local: Arc<dyn Disk>,
+    prefixes: Vec<(PathBuf, Result<Prefix, BucketError>)>,
+}
 
 impl ReadDisk {
-    pub fn new() -> Arc<Self> {
-        Arc::new(Self(RealDisk::new()))
+    pub fn local() -> Arc<Self> {
+        Arc::new(Self { local: RealDisk::new(), prefixes: Vec::new() })
     }
 
-    fn of(&self, path: &Path) -> io::Result<Arc<dyn Disk>> {
-        Ok(if is_bucket(path) { open(path)? } else { Arc::clone(&self.0) })
+    /// Opens those of `paths` that are in buckets. If one fails, so does every call on it.
+    pub fn open<'p>(paths: impl IntoIterator<Item = &'p Path>, on_failure: OnFailure) -> Arc<Self> {
+        let mut disk = Self { local: RealDisk::new(), prefixes: Vec::new() };
+        for path in paths.into_iter().filter(|path| is_bucket(path)) {
+            if !disk.prefixes.iter().any(|(root, _)| path.starts_with(root)) {
+                let prefix = Prefix::around(path, on_failure);
+                disk.prefixes.push((prefix.as_ref().map_or(path, |it| &it.path).to_owned(), prefix));
+            }
+        }
+        Arc::new(disk)
     }
+
+    pub fn at(self: &Arc<Self>, path: &Path) -> Location {
+        Location { path: path.to_owned(), disk: Arc::clone(self) }
+    }
+
+    /// `None` for a local path.
+    fn prefix_of(&self, path: &Path) -> Option<&Result<Prefix, BucketError>> {
+        let around = self.prefixes.iter().filter(|(root, _)| path.starts_with(root));
+        around.max_by_key(|(root, _)| root.as_os_str().len()).map(|(_, prefix)| prefix)
+    }
+
+    fn of(&self, path: &Path) -> io::Result<&dyn Disk> {
+        Ok(match self.prefix_of(path) {
+            Some(prefix) => prefix.as_ref().map_err(Clone::clone)?.disk_of(path),
+            None => &*self.local,
+        })
+    }
+}
+
+/// A log directory, or something in one, that has been opened.
+#[derive(Debug, Clone)]
+pub struct Location {
+    path: PathBuf,
+    disk: Arc<ReadDisk>,
+}
+
+impl Location {
+    pub fn local(path: &Path) -> Self {
+        ReadDisk::local().at(path)
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub fn disk(&self) -> Arc<dyn Disk> {
+        self.disk.clone()
+    }
+
+    /// Another path on the same disk.
+    pub fn at(&self, path: &Path) -> Self {
+        self.disk.at(path)
+    }
+
+    pub fn join(&self, name: impl AsRef<Path>) -> Self {
+        self.at(&self.path.join(name))
+    }
+
+    pub fn is_bucket(&self) -> bool {
+        self.disk.prefix_of(&self.path).is_some()
+    }
+
+    fn prefix(&self) -> Option<&Prefix> {
+        self.disk.prefix_of(&self.path)?.as_ref().ok()
+    }
+
+    /// Like [`Path::exists`]. What cannot be read in a bucket counts as existing, so that its reader gets the error.
+    pub fn exists(&self) -> bool {
+        self.disk.stat(&self.path).map_or(self.is_bucket(), |stat| stat.is_some())
+    }
+
+    /// Like [`Path::is_dir`], with the same exception.
+    pub fn is_dir(&self) -> bool {
+        let is_other =
+            |error: io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
+        if self.is_bucket() { !self.disk.list(&self.path).is_err_and(is_other) } else { self.path.is_dir() }
+    }
+
+    /// Like [`Path::canonicalize`]. A bucket has no links.
+    pub fn canonical(&self) -> io::Result<PathBuf> {
+        if self.is_bucket() { Ok(self.path.clone()) } else { self.path.canonicalize() }
+    }
+
+    /// The tier, if this is its prefix or its folder.
+    pub fn tier(&self) -> Option<&Arc<TierView>> {
+        let prefix = self.prefix()?;
+        prefix.tier.as_ref().filter(|tier| prefix.path == self.path || tier.path == self.path)
+    }
+
+    /// Whether the files here are those of a tier.
+    pub fn shows_tier(&self) -> bool {
+        self.prefix().is_some_and(|prefix| prefix.shows_tier(&self.path))
+    }
+
+    /// Whether this is `PREFIX/copied`.
+    pub fn is_backup_alone(&self) -> bool {
+        self.prefix().is_some_and(|prefix| prefix.is_backup_alone)
+    }
+
+    /// Why the backup beside the tier in this prefix cannot be read.
+    pub fn backup_damage(&self) -> Option<&BucketError> {
+        self.prefix().filter(|prefix| prefix.path == self.path)?.backup_damage.as_ref()
+    }
+
+    /// Lets a reader that follows a log see what has been added to its bucket. After a failure, every read fails.
+    pub fn refresh(&self) {
+        self.prefix().into_iter().for_each(Prefix::refresh);
+    }
+
+    /// From now on, a block that is missing or changed reads as zeros, so that a salvage finds the batches around it.
+    pub fn skip_damage(&self) {
+        self.prefix().into_iter().for_each(|prefix| prefix.failures.skip_damage());
+    }
+
+    /// Whether a read has met an object that is missing or changed.
+    pub fn has_damaged_object(&self) -> bool {
+        self.prefix().is_some_and(|prefix| prefix.failures.damage().is_some())
+    }
+
+    /// Fails if the bucket could not be opened, or has been given up since.
+    pub fn check(&self) -> Result<(), BucketError> {
+        self.disk
+            .prefix_of(&self.path)
+            .map_or(Ok(()), |it| it.as_ref().map_err(Clone::clone)?.failures.check())
+    }
+}
+
+/// Like [`std::path::absolute`], which would put the working directory before the address of a bucket.
+pub fn absolute(path: &Path) -> io::Result<PathBuf> {
+    if is_bucket(path) { Ok(path.to_owned()) } else { std::path::absolute(path) }
 }
 
 impl Disk for ReadDisk {
@@ -169,8 +210,8 @@ impl Disk for ReadDisk {
         self.of(dir).is_ok_and(|disk| disk.has_checksums(dir))
     }
 
-    fn max_timestamp_ms(&self, dir: &Path, base: klamm_types::Offset) -> Option<i64> {
-        self.of(dir).ok()?.max_timestamp_ms(dir, base)
+    fn may_change(&self, dir: &Path) -> bool {
+        self.of(dir).is_ok_and(|disk| disk.may_change(dir))
     }
 
     fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
@@ -178,10 +219,10 @@ impl Disk for ReadDisk {
     }
 
     fn stats(&self) -> &DiskStats {
-        self.0.stats()
+        self.local.stats()
     }
 
     fn is_near_open_files_limit(&self) -> bool {
-        self.0.is_near_open_files_limit()
+        self.local.is_near_open_files_limit()
     }
 }

@@ -376,6 +376,7 @@ fn plan_in(args: &TrimArgs, directory: &Directory, output: &mut Output) -> anyho
         let of_topic = |topic: &str| directory.partitions_of(topic);
         let (partitions, complete) = expand([&trim.partitions], of_topic, output);
         plan.failed |= !complete;
+        directory.warn_of_remote(&partitions)?;
         directory.report_damage_in_logs(&partitions);
         for partition in partitions {
             let start = directory.offset_at(&partition, EARLIEST);

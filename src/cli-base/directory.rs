@@ -1,39 +1,13 @@
-//! Opens log directories for commands, and prints what their readers find.
-//!
-//! Each finding is printed immediately and only once, and [`with_findings`] turns the most severe into the exit code, so no
-//! command that reads a directory can exit with 0 after seeing damage.
+//! Opens a log directory for a command.
 
 use std::path::Path;
-use std::sync::LazyLock;
 
-use klamm_directory::{Directory, Finding, Findings, Severity};
+use klamm_directory::Directory;
 
-use crate::exit::Exit;
-use crate::output::Output;
+use crate::buckets::locate;
+pub use crate::findings::{findings, with_findings};
 
-static PRINTED: LazyLock<Findings> = LazyLock::new(|| Findings::new(print));
-
-fn print(finding: &Finding) {
-    match finding.severity {
-        Severity::Warning => Output::new().warn(&finding.text),
-        Severity::Damage | Severity::Failure => Output::new().error(&finding.text),
-    }
-}
-
-/// Those that go to stderr.
-pub fn findings() -> &'static Findings {
-    &PRINTED
-}
-
+/// What its readers find is printed.
 pub fn open_directory(dir: &Path) -> anyhow::Result<Directory> {
-    Directory::open(dir, findings())
-}
-
-/// Adjusts `exit` for the most severe finding.
-pub fn with_findings(exit: Exit) -> Exit {
-    match (exit, findings().worst()) {
-        (Exit::Done | Exit::Damage, Some(Severity::Failure)) => Exit::Failed,
-        (Exit::Done, Some(Severity::Damage)) => Exit::Damage,
-        (exit, _) => exit,
-    }
+    Directory::open(&locate(dir), findings())
 }

@@ -218,6 +218,10 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         // Whatever the command has concluded from files that it could not read, the bucket's failure is the cause.
         outcome => match (outcome, buckets::report_failure(&mut output)) {
             (Err(error), _) if buckets::is_local(&error) => report_error(&error, &matches, &mut output),
+            (Err(error), Some(exit)) if !output.has_printed_error() => {
+                report_error(&error, &matches, &mut output);
+                exit.into()
+            }
             (_, Some(exit)) => exit.into(),
             (Ok(exit), None) => directory::with_findings(exit).into(),
             (Err(error), None) => report_error(&error, &matches, &mut output),

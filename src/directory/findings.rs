@@ -90,3 +90,8 @@ pub fn in_one_line(error: &anyhow::Error) -> String {
         }
     })
 }
+
+/// A time in UTC, in a form that `--until` takes.
+pub fn time_text(time_ms: i64) -> String {
+    jiff::Timestamp::from_millisecond(time_ms).unwrap_or_default().to_string()
+}

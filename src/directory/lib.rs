@@ -13,8 +13,9 @@ pub mod topic_defaults;
 pub mod topics;
 pub mod transactions;
 
-pub use findings::{Finding, Findings, Severity, in_one_line};
+pub use findings::{Finding, Findings, Severity, in_one_line, time_text};
 pub use reader::{
-    BadPaths, Directory, PartitionReader, added_readers, copy_of_stream, first_difference, has_segments,
-    is_log_path, note_whole_topics, read_image, reject_partition_directory, require_log_directory, unread,
+    BadPaths, Directory, PartitionReader, TieredLog, TieredTopic, added_readers, check_log_directory,
+    copy_of_stream, first_difference, has_segments, is_log_path, note_whole_topics, read_image,
+    reject_partition_directory, require_log_directory, unread,
 };

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use klamm_bucket::Location;
+
 pub fn no_such_topic(name: &str) -> String {
     format!("topic {name} does not exist; 'klamm topics list' shows the existing topics")
 }
@@ -16,11 +18,11 @@ pub fn open_transaction(offset: i64, target: &str) -> String {
 }
 
 /// Nothing can end a transaction in a bucket.
-pub(crate) fn open_transaction_in(dir: &Path, offset: i64) -> String {
-    if klamm_bucket::is_bucket(dir) {
+pub(crate) fn open_transaction_in(location: &Location, offset: i64) -> String {
+    if location.is_bucket() {
         format!("{}; its end has not been uploaded", hidden_records(offset))
     } else {
-        open_transaction(offset, &directory_flag(dir))
+        open_transaction(offset, &directory_flag(location.path()))
     }
 }
 

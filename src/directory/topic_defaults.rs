@@ -2,16 +2,15 @@
 
 use std::path::Path;
 
-use klamm_bucket::ReadDisk;
 use klamm_config::{BrokerConfig, RecordedDefaults, TOPIC_DEFAULTS_FILE};
 use klamm_metadata::Image;
 use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties};
-use klamm_storage::disk::read_small;
+use klamm_storage::disk::{Disk, read_small};
 
 /// Kafka's defaults, with the topic defaults that `dir` has recorded and the dynamic settings of `broker`, or else of
 /// the directory's node.
-pub fn broker_config(dir: &Path, image: &Image, broker: Option<i32>) -> BrokerConfig {
-    let (broker, recorded) = recorded(dir, image, broker);
+pub fn broker_config(disk: &dyn Disk, dir: &Path, image: &Image, broker: Option<i32>) -> BrokerConfig {
+    let (broker, recorded) = recorded(disk, dir, image, broker);
     let config = BrokerConfig::default();
     match recorded {
         Some(recorded) => image.broker_config(&config.with_recorded(&recorded), broker),
@@ -20,14 +19,19 @@ pub fn broker_config(dir: &Path, image: &Image, broker: Option<i32>) -> BrokerCo
 }
 
 /// Whether `dir` has recorded all defaults with which it is served.
-pub fn are_known(dir: &Path, image: &Image) -> bool {
-    recorded(dir, image, None).1.is_some_and(|recorded| recorded.is_complete)
+pub fn are_known(disk: &dyn Disk, dir: &Path, image: &Image) -> bool {
+    recorded(disk, dir, image, None).1.is_some_and(|recorded| recorded.is_complete)
 }
 
 /// `broker` or else the directory's node, and the defaults if they are its.
-fn recorded(dir: &Path, image: &Image, broker: Option<i32>) -> (Option<i32>, Option<RecordedDefaults>) {
+fn recorded(
+    disk: &dyn Disk,
+    dir: &Path,
+    image: &Image,
+    broker: Option<i32>,
+) -> (Option<i32>, Option<RecordedDefaults>) {
     // Whoever needs these files to write, or checks them, reports their damage.
-    let read = |name: &str| read_small(&*ReadDisk::new(), &dir.join(name)).ok().flatten();
+    let read = |name: &str| read_small(disk, &dir.join(name)).ok().flatten();
     let node = read(META_PROPERTIES_FILE).and_then(|bytes| MetaProperties::parse(&bytes).ok()?.node_id);
     let broker = broker.or(node);
     // Another program leaves the file as it was, whatever its own settings are.

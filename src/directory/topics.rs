@@ -48,6 +48,14 @@ pub struct TierView {
 }
 
 impl TopicView {
+    /// The size in the tier, as far as brokers have told it. Segments that are still on a disk count there too.
+    pub fn remote_bytes(&self) -> Option<i64> {
+        self.partitions
+            .iter()
+            .filter_map(|it| it.tier.as_ref()?.remote_bytes)
+            .reduce(|sum, bytes| sum + bytes)
+    }
+
     /// Taken from the first partition.
     pub fn replication_factor(&self) -> usize {
         self.partitions.first().map_or(0, |partition| partition.replicas.len())

@@ -94,11 +94,14 @@ impl DirectoryReader {
 
     /// Whether the last broker shut down cleanly, and none has started since.
     pub fn is_clean(&self) -> Result<bool, StorageError> {
-        Ok(self.size_of(CLEAN_SHUTDOWN_FILE)?.is_some())
+        Ok(self.size_of(CLEAN_SHUTDOWN_FILE)?.is_some() && !self.disk.may_change(&self.path))
     }
 
-    /// Whether a broker or a writing command holds the lock.
+    /// Whether a broker or a writing command holds the lock, or the files change for another reason.
     pub fn is_in_use(&self) -> Result<bool, StorageError> {
+        if self.disk.may_change(&self.path) {
+            return Ok(true);
+        }
         let path = self.path.join(LOCK_FILE);
         match self.disk.is_locked(&path) {
             // A user who cannot open the lock file may still read the logs.

@@ -2,6 +2,7 @@
 //! [`SegmentSource`].
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, io};
@@ -129,9 +130,41 @@ impl SegmentSource for PartitionFiles {
     fn has_checksums(&self, _: Offset) -> bool {
         self.disk.has_checksums(&self.dir)
     }
+}
 
-    fn max_timestamp_ms(&self, base: Offset) -> Option<i64> {
-        self.disk.max_timestamp_ms(&self.dir, base)
+/// Some `bytes` of a file.
+#[derive(Debug)]
+pub struct Window {
+    pub file: Arc<dyn ReadFile>,
+    pub bytes: Range<u64>,
+}
+
+impl ReadFile for Window {
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.bytes.end - self.bytes.start)
+    }
+
+    fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let rest = usize::try_from(self.len()?.saturating_sub(position)).unwrap_or(usize::MAX);
+        match rest.min(buffer.len()) {
+            0 => Ok(0),
+            count => self.file.read_some_at(&mut buffer[..count], self.bytes.start + position),
+        }
+    }
+}
+
+/// A file that a source has made up.
+#[derive(Debug)]
+pub struct InMemory(pub bytes::Bytes);
+
+impl ReadFile for InMemory {
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.0.len() as u64)
+    }
+
+    fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let mut rest = usize::try_from(position).ok().and_then(|at| self.0.get(at..)).unwrap_or_default();
+        io::Read::read(&mut rest, buffer)
     }
 }
 

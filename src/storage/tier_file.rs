@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::disk::{Disk, read_small};
 use crate::error::StorageError;
 
-/// One line with the address of the tier, in the log directory that has the metadata log.
+/// One line with the address of the tier, in each log directory of a node.
 pub const TIER_FILE: &str = "tier-url";
 
 /// The content of [`TIER_FILE`] in `dir`.

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::manifest::{self, Object};
-use crate::tier::RemoteFile;
 
 #[derive(Debug, Clone)]
 pub(super) enum Source {
@@ -15,7 +14,6 @@ pub(super) enum Source {
     Stored(Arc<Object>),
     /// The local file that collects writes. It has no name, and goes with its last piece.
     Staged(Arc<fs::File>),
-    Remote(Arc<RemoteFile>),
     Zeros,
 }
 

@@ -6,12 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use klamm_storage::checkpoint::CLEAN_SHUTDOWN_FILE;
 use klamm_storage::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError,
 };
-use klamm_storage::source::SegmentSource as _;
-use klamm_types::Offset;
 use parking_lot::Mutex;
 
 use super::content::Content;
@@ -27,7 +24,7 @@ enum Place<'p> {
     Nothing,
 }
 
-fn not_found() -> io::Error {
+pub(crate) fn not_found() -> io::Error {
     io::Error::new(ErrorKind::NotFound, "there is nothing with this name in the bucket")
 }
 
@@ -36,28 +33,17 @@ impl BucketDirectory {
         self.staging.as_ref().ok_or_else(|| BucketError::ReadOnly(self.path.display().to_string()))
     }
 
-    /// Once the store has been given up, the files that are known may not be all.
-    pub(super) fn check_current(&self) -> Result<(), BucketError> {
-        let is_final = |error: &&BucketError| match error {
-            BucketError::Damaged { object, .. } => object.ends_with(manifest::MANIFEST_KEY),
-            _ => true,
-        };
-        self.failure().filter(is_final).cloned().map_or(Ok(()), Err)
-    }
-
     fn parts<'p>(&self, path: &'p Path) -> Option<Vec<&'p str>> {
         path.strip_prefix(&self.path).ok()?.iter().map(|part| part.to_str()).collect()
     }
 
     fn place<'p>(&self, path: &'p Path) -> io::Result<Place<'p>> {
-        self.check_current()?;
+        self.failures.check()?;
         let folder = |name: &str| self.subdirectories.lock().get(&Name::of(name)).cloned();
         Ok(match self.parts(path).as_deref() {
             Some([]) if self.staging.is_some() || !self.is_empty() => {
                 Place::Directory(Arc::clone(&self.root))
             }
-            // Readers allow for changes only in a directory that is in use.
-            Some([CLEAN_SHUTDOWN_FILE]) if self.has_changed.load(Ordering::Relaxed) => Place::Nothing,
             Some([name]) => {
                 folder(name).map_or_else(|| Place::File(Arc::clone(&self.root), name), Place::Directory)
             }
@@ -85,7 +71,7 @@ impl BucketDirectory {
     }
 
     /// Whether `path` is a directory.
-    pub(crate) fn is_dir(&self, path: &Path) -> bool {
+    fn is_dir(&self, path: &Path) -> bool {
         matches!(self.place(path), Ok(Place::Directory(_)))
     }
 }
@@ -204,17 +190,12 @@ impl Disk for BucketDirectory {
         Ok(Box::new(NoLock))
     }
 
-    fn is_locked(&self, _: &Path) -> io::Result<bool> {
-        Ok(self.has_changed.load(Ordering::Relaxed))
+    fn may_change(&self, _: &Path) -> bool {
+        self.has_changed.load(Ordering::Relaxed)
     }
 
     fn has_checksums(&self, _: &Path) -> bool {
-        !self.is_plain && !self.skips_damage.load(Ordering::Relaxed)
-    }
-
-    fn max_timestamp_ms(&self, dir: &Path, base: Offset) -> Option<i64> {
-        let Ok(Place::Directory(folder)) = self.place(dir) else { return None };
-        folder.remote.lock().as_ref()?.max_timestamp_ms(base)
+        !self.is_plain && !self.failures.skips_damage()
     }
 
     fn space(&self, _: &Path) -> io::Result<DiskSpace> {

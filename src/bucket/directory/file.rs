@@ -4,9 +4,7 @@ use std::fs;
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
 use klamm_storage::disk::{DiskFile, Mapped, Presence, ReadFile, Region};
 
 use super::content::{Piece, Source};
@@ -55,16 +53,6 @@ impl OpenFile {
         Ok(bytes)
     }
 
-    /// A salvage gets `len` zeros in place of damage.
-    fn or_zeros(&self, read: Result<Bytes, BucketError>, len: usize) -> Result<Bytes, BucketError> {
-        match self.directory.noted(read) {
-            Err(error) if error.is_damage() && self.directory.skips_damage.load(Ordering::Relaxed) => {
-                Ok(vec![0; len].into())
-            }
-            read => read,
-        }
-    }
-
     fn read_piece(&self, piece: &Piece, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let from = piece.position + (position - piece.start);
         let count = buffer.len().min(usize::try_from(piece.end() - position).unwrap_or(usize::MAX));
@@ -76,20 +64,15 @@ impl OpenFile {
             }
             Source::Staged(file) => return file.read_exact_at(buffer, from).map(|()| count),
             Source::Inline(bytes) => bytes.slice(from as usize..),
-            Source::Remote(file) => {
-                self.directory.check_current()?;
-                let (len, bytes) = file.bytes_at(from);
-                self.or_zeros(bytes, count.min(len))?
-            }
             Source::Stored(object) => {
                 let Self { directory, folder, name, .. } = self;
-                directory.check_current()?;
+                directory.failures.check()?;
                 let block = Block { object: Arc::clone(object), index: object.block_at(from) };
                 let bytes = directory
                     .cache
                     .read(&block, |found| directory.read_ahead(folder, name, position, &block, found));
                 let bytes = bytes.map(|bytes| bytes.slice((from - block.range().start) as usize..));
-                self.or_zeros(bytes, count.min((block.range().end - from) as usize))?
+                directory.failures.or_zeros(bytes, count.min((block.range().end - from) as usize))?
             }
         };
         let count = count.min(bytes.len());
@@ -100,7 +83,7 @@ impl OpenFile {
 
 impl ReadFile for OpenFile {
     fn len(&self) -> io::Result<u64> {
-        self.directory.check_current()?;
+        self.directory.failures.check()?;
         Ok(self.node.lock().len())
     }
 

@@ -14,7 +14,7 @@ use crate::store::{Listed, Store};
 
 /// A follower looks for a new manifest this often. In a plain copy or a tier, that is a request for every partition that it reads.
 const REFRESH_MS: i64 = 1_000;
-const PLAIN_REFRESH_MS: i64 = 5_000;
+pub(crate) const PLAIN_REFRESH_MS: i64 = 5_000;
 
 pub(super) fn read_head(store: &Arc<Store>) -> Result<Head, BucketError> {
     let fetched = store.run(|store| async move { store.get(MANIFEST_KEY, None).await })?;
@@ -36,9 +36,6 @@ fn plain_files(objects: Vec<Listed>) -> Files {
 impl BucketDirectory {
     /// Makes the files of the root, and the set of subdirectories, those of `head`.
     pub(super) fn load_root(&self, head: &Head) -> Result<(), BucketError> {
-        if let Some(tier) = &self.tier {
-            return self.load_tier(tier);
-        }
         let (files, folders) = if self.is_plain {
             self.list_plain_root()?
         } else {
@@ -86,7 +83,7 @@ impl BucketDirectory {
             }
             folders.retain(|name| name != FOLDER);
         }
-        folders.retain(|name| name != crate::tier::TIER_FOLDER || self.tier_owner.is_none());
+        folders.retain(|name| name != crate::address::TIER_FOLDER);
         Ok((plain_files(objects), folders.into_iter().map(|name| (name.clone(), name, None)).collect()))
     }
 
@@ -126,7 +123,7 @@ impl BucketDirectory {
         work: impl FnOnce(&mut BTreeMap<String, Node>) -> T,
     ) -> Result<T, BucketError> {
         let is_loaded = folder.files.lock().is_some();
-        if !is_loaded && !super::tiered::show_segments(folder) {
+        if !is_loaded {
             self.look_at_neighbors(folder);
             self.noted(self.load(folder))?;
         }
@@ -143,25 +140,20 @@ impl BucketDirectory {
         Ok(())
     }
 
-    /// Shows what has been published since the last call, unless that was a moment ago. After a failure, every call on the
-    /// directory fails.
-    pub(crate) fn refresh(&self) {
+    /// Shows what has been published since the last call, unless that was a moment ago. Returns whether there is
+    /// something. After a failure, every call on the directory fails.
+    pub(crate) fn refresh(&self) -> bool {
         let mut head = self.head.lock();
         let age_ms = self.store.clock.now_ms().abs_diff(head.read_ms) as i64;
-        if age_ms < if self.is_plain || self.tier.is_some() { PLAIN_REFRESH_MS } else { REFRESH_MS }
-            || self.is_empty()
-        {
-            return;
+        if age_ms < if self.is_plain { PLAIN_REFRESH_MS } else { REFRESH_MS } || self.is_empty() {
+            return false;
         }
-        drop(self.noted(self.reload(&mut head)));
+        let number = head.manifest.number;
+        self.noted(self.reload(&mut head)).is_ok() && head.manifest.number != number
     }
 
     fn reload(&self, head: &mut Head) -> Result<(), BucketError> {
         let read_ms = self.store.clock.now_ms();
-        if let Some(tier) = &self.tier {
-            head.read_ms = read_ms;
-            return self.reload_tier(tier);
-        }
         let new = if self.is_plain { Head { read_ms, ..Head::default() } } else { read_head(&self.store)? };
         if new.version.is_none() && !self.is_plain {
             return Err(self.store.damage(MANIFEST_KEY, "is missing"));

@@ -9,26 +9,28 @@ mod garbage;
 mod loading;
 mod publishing;
 mod read_ahead;
-mod tiered;
 mod upload;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Weak};
 
 use content::Content;
+pub(crate) use disk::not_found;
 use file::Staging;
 use klamm_storage::disk::DiskStats;
+pub(crate) use loading::PLAIN_REFRESH_MS;
 use object_store::UpdateVersion;
 use parking_lot::Mutex;
 
 use crate::address::Address;
 use crate::cache::Cache;
 use crate::error::BucketError;
+use crate::failures::{Failures, OnFailure};
 use crate::manifest::{self, Manifest, Object};
 use crate::store::Store;
-use crate::tier::{CLUSTER_KEY, RemoteLog, TIER_FOLDER, Tier};
+use crate::tier::{CLUSTER_KEY, TIER_FOLDER, Tier};
 
 type Node = Arc<Mutex<Content>>;
 
@@ -54,8 +56,6 @@ struct Folder {
     key: String,
     /// The object that lists its files, as last loaded or published.
     list: Mutex<Option<Arc<Object>>>,
-    /// In a tier, this has its files instead.
-    remote: Mutex<Option<RemoteLog>>,
     /// `None` until they are loaded.
     files: Mutex<Option<BTreeMap<String, Node>>>,
     /// The files as they were last published, if that is known. Only a writer keeps them.
@@ -69,7 +69,6 @@ impl Folder {
         Arc::new(Self {
             key,
             list: Mutex::new(list),
-            remote: Mutex::default(),
             files: Mutex::new(files),
             published: Mutex::default(),
             is_read_whole: AtomicBool::new(false),
@@ -102,50 +101,70 @@ pub struct BucketDirectory {
     staging: Option<Mutex<Staging>>,
     /// Without a manifest, each object is a file.
     is_plain: bool,
-    /// Set if it shows a tier: the one in its prefix, if there is no backup, or that whose folder it is.
-    tier: Option<Arc<Tier>>,
-    /// The cluster that has its tier in the prefix.
+    /// The cluster that has its tier in the prefix. Only a writer asks.
     tier_owner: Option<String>,
     /// Whether its files have changed while it was being read.
     has_changed: AtomicBool,
-    skips_damage: AtomicBool,
-    /// Readers take some errors for an absent file, so the first one is kept for the exit code.
-    failure: OnceLock<BucketError>,
-    /// Kept apart, because a salvage continues after it.
-    damage: OnceLock<BucketError>,
+    failures: Arc<Failures>,
     stats: DiskStats,
 }
 
 impl BucketDirectory {
-    pub(crate) fn open(path: &Path, is_writable: bool) -> Result<Arc<Self>, BucketError> {
-        let (store, head, tier_owner) = read_prefix(path, is_writable)?;
-        let shows_tier = tier_owner.is_some() && head.version.is_none() && !is_writable;
-        let tier = shows_tier.then(|| Tier::in_store(Arc::clone(&store)));
-        let is_plain = head.version.is_none() && tier.is_none();
+    /// Opens the backup at `path`, or an empty prefix. Nothing reaches the bucket before [`Self::claim`].
+    pub fn open_for_writing(path: &Path, on_failure: OnFailure) -> Result<Arc<Self>, BucketError> {
+        let failures = Failures::new(path, on_failure);
+        let open = || {
+            reject_tier_folder(path)?;
+            let store = Store::open(Address::parse(path)?, None)?;
+            let owner = store.start(|store| Box::pin(async move { store.get(CLUSTER_KEY, None).await }));
+            let head = loading::read_head(&store)?;
+            let tier_owner = crate::tier::owner_in(&store, owner.wait()?)?;
+            let directory = Self::new(path, store, head, &failures, Some(tier_owner))?;
+            if directory.is_plain && !directory.is_empty() {
+                return Err(BucketError::Rejected(
+                    "it has other objects than those of 'klamm backup'; give a prefix that is empty"
+                        .to_owned(),
+                ));
+            }
+            Ok(directory)
+        };
+        failures.noted(open())
+    }
+
+    /// Shows the files in `store` at `path`.
+    pub(crate) fn open(
+        path: &Path,
+        store: Arc<Store>,
+        failures: &Arc<Failures>,
+    ) -> Result<Arc<Self>, BucketError> {
+        let head = loading::read_head(&store)?;
+        Self::new(path, store, head, failures, None)
+    }
+
+    /// `writer` has the owner of the tier.
+    fn new(
+        path: &Path,
+        store: Arc<Store>,
+        head: Head,
+        failures: &Arc<Failures>,
+        writer: Option<Option<String>>,
+    ) -> Result<Arc<Self>, BucketError> {
         let directory = Arc::new_cyclic(|this| Self {
             this: this.clone(),
             path: path.to_owned(),
             cache: Cache::new(Arc::clone(&store)),
             store,
+            is_plain: head.version.is_none(),
             head: Mutex::new(head),
             root: Folder::new(manifest::FOLDER.to_owned(), None, Some(BTreeMap::new())),
             subdirectories: Mutex::default(),
-            staging: is_writable.then(Mutex::default),
-            is_plain,
-            tier,
-            tier_owner,
+            staging: writer.is_some().then(Mutex::default),
+            tier_owner: writer.flatten(),
             has_changed: AtomicBool::new(false),
-            skips_damage: AtomicBool::new(false),
-            failure: OnceLock::new(),
-            damage: OnceLock::new(),
+            failures: Arc::clone(failures),
             stats: DiskStats::default(),
         });
         directory.load_root(&directory.head.lock())?;
-        if is_writable && is_plain && !directory.is_empty() {
-            return Err(BucketError::Rejected(
-                "it has other objects than those of 'klamm backup'; give a prefix that is empty".to_owned(),
-            ));
-        }
         Ok(directory)
     }
 
@@ -154,22 +173,12 @@ impl BucketDirectory {
         self.tier_owner.as_deref()
     }
 
-    pub(crate) fn shows_tier(&self) -> bool {
-        self.tier.is_some()
-    }
-
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The first error that a read has met; damage only if there was no other.
-    pub fn failure(&self) -> Option<&BucketError> {
-        self.failure.get().or(self.damage.get())
-    }
-
-    /// From now on, a block that is missing or changed reads as zeros, so that a salvage finds the batches around it.
-    pub(crate) fn skip_damage(&self) {
-        self.skips_damage.store(true, Ordering::Relaxed);
+    pub(crate) fn is_backup(&self) -> bool {
+        !self.is_plain
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -178,33 +187,16 @@ impl BucketDirectory {
     }
 
     fn noted<T>(&self, result: Result<T, BucketError>) -> Result<T, BucketError> {
-        result.inspect_err(|error| {
-            let first = if error.is_damage() { &self.damage } else { &self.failure };
-            first.get_or_init(|| error.clone());
-        })
+        self.failures.noted(result)
     }
 }
 
-/// The store, the manifest of its backup and the owner of its tier. The folder of a tier has no backup.
-fn read_prefix(path: &Path, is_writable: bool) -> Result<(Arc<Store>, Head, Option<String>), BucketError> {
-    let address = Address::parse(path)?;
-    if let Some(prefix) = path.parent().filter(|_| path.ends_with(TIER_FOLDER) && !address.prefix.is_empty())
-    {
-        let store = Store::open(Address::parse(prefix)?, None)?;
-        match Tier::in_store(Arc::clone(&store)).cluster_id()? {
-            Some(_) if is_writable => {
-                return Err(BucketError::Rejected(format!(
-                    "it is the folder of a tier; give {}",
-                    prefix.display()
-                )));
-            }
-            Some(owner) => return Ok((store, Head::default(), Some(owner))),
-            None => {}
+fn reject_tier_folder(path: &Path) -> Result<(), BucketError> {
+    let Some((prefix, address)) = Address::around(path, TIER_FOLDER)? else { return Ok(()) };
+    match Tier::in_store(Store::open(address, None)?).cluster_id()? {
+        Some(_) => {
+            Err(BucketError::Rejected(format!("it is the folder of a tier; give {}", prefix.display())))
         }
+        None => Ok(()),
     }
-    let store = Store::open(address, None)?;
-    let owner = store.start(|store| Box::pin(async move { store.get(CLUSTER_KEY, None).await }));
-    let head = loading::read_head(&store)?;
-    let owner = crate::tier::owner_in(&store, owner.wait()?)?;
-    Ok((store, head, owner))
 }

@@ -52,7 +52,8 @@ impl BucketDirectory {
     /// Nothing may write to the files meanwhile. After an error, the bucket has either all changes or none.
     pub fn publish(&self, is_last: bool) -> io::Result<()> {
         // A read that has failed may have been taken for an absent file.
-        self.failure().cloned().map_or(Ok(()), Err)?;
+        self.failures.check()?;
+        self.failures.damage().cloned().map_or(Ok(()), Err)?;
         self.claim()?;
         let mut head = self.head.lock();
         let mut uploads = Uploads::new(self, head.manifest.number + 1);

@@ -12,7 +12,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::Request;
 use klamm_config::TlsSettings;
 use klamm_net::http::{self, HttpPool};
-use klamm_net::tls::TlsClient;
+use klamm_net::tls::{ConnectError, TlsClient};
 use klamm_types::Clock;
 use object_store::ClientOptions;
 use object_store::client::{
@@ -130,12 +130,9 @@ fn tls_client(authorities: Option<&str>) -> Result<Arc<TlsClient>, String> {
 
 fn failure(server: &str, error: &http::HttpError) -> BucketError {
     match error {
-        // The advice of the TLS layer is about Kafka's settings.
         http::HttpError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
-            let text = error.to_string();
-            let why = if text.contains("PLAINTEXT") { "it does not use TLS" } else { &text };
-            let why =
-                why.split([';', '\n']).next().unwrap_or_default().split(". ").next().unwrap_or_default();
+            let handshake = error.get_ref().and_then(|inner| inner.downcast_ref());
+            let why = handshake.map_or_else(|| error.to_string(), ConnectError::cause);
             BucketError::Rejected(format!(
                 "{server}: {why}; check the endpoint, and the authorities in AWS_CA_BUNDLE or SSL_CERT_FILE"
             ))

@@ -23,8 +23,8 @@ use tokio::runtime::{Builder, Runtime};
 pub(crate) use writes::InFlight;
 pub use writes::OBJECT_BYTES;
 
-use crate::address::Address;
-use crate::error::BucketError;
+use crate::address::{Address, TIER_FOLDER};
+use crate::error::{BucketError, Part};
 
 /// How long a request is repeated, unless the process sets another limit.
 pub const PATIENCE: Duration = Duration::from_secs(30);
@@ -175,7 +175,13 @@ impl Store {
     }
 
     pub(crate) fn damage(&self, key: &str, what: impl Into<String>) -> BucketError {
-        BucketError::Damaged { object: format!("{}/{key}", self.address), what: what.into() }
+        let part = if key.split('/').next() == Some(TIER_FOLDER) { Part::Tier } else { Part::Backup };
+        BucketError::Damaged {
+            prefix: self.address.to_string(),
+            key: key.to_owned(),
+            part,
+            what: what.into(),
+        }
     }
 
     /// `None` if there is no such object.

@@ -7,7 +7,7 @@ use hyper::{Method, Response};
 use klamm_types::{duration_of_ms, print_duration};
 
 use crate::address::{Address, Cloud};
-use crate::error::BucketError;
+use crate::error::{BucketError, Part};
 
 /// All three clouds reject a signature whose time is further off.
 const SKEW_MS_MAX: u64 = 15 * 60_000;
@@ -44,7 +44,9 @@ pub(super) fn check(
         (404, _) if method != Method::PUT || code == "NoSuchKey" => return Ok(()),
         (304 | 412, _) | (409, "BlobAlreadyExists") => return Ok(()),
         (416, _) => {
-            return Err(BucketError::Damaged { object: String::new(), what: "is too short".to_owned() });
+            // The caller knows the object.
+            let (prefix, key, what) = (String::new(), String::new(), "is too short".to_owned());
+            return Err(BucketError::Damaged { prefix, key, part: Part::Backup, what });
         }
         (501, _) => format!("{responded}; the store lacks a feature, probably conditional writes"),
         (408 | 409 | 429 | 500.., _) | (_, "RequestTimeout") => {

@@ -18,9 +18,8 @@ use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 use serde::{Deserialize, Serialize};
 
+pub use crate::address::TIER_FOLDER;
 use crate::manifest::Object;
-
-pub const TIER_FOLDER: &str = "tiered";
 
 /// A partition's folder in the tier.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

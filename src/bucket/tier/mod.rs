@@ -17,7 +17,6 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 pub use self::manifest::{PartitionKey, RemoteSegment, TIER_FOLDER, TierManifest, TieredTopic};
-pub(crate) use self::reader::RemoteFile;
 pub use self::reader::RemoteLog;
 pub use self::rules::{Claimant, Mismatch, ReplicaLog};
 pub use self::upload::SegmentUpload;

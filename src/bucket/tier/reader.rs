@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use klamm_storage::checkpoint::{
     LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, render_epochs, render_partition_metadata,
 };
@@ -15,11 +16,13 @@ use klamm_storage::source::{SegmentFile, SegmentSource};
 use klamm_storage::{AbortedTransaction, StorageError, transaction_index};
 use klamm_types::Offset;
 
-use super::Tier;
 use super::manifest::{PartitionKey, RemoteSegment, TIER_FOLDER, TierManifest};
+use super::{CLUSTER_KEY, CONCURRENT_READS, Tier, read_manifest};
 use crate::cache::{Block, Found};
 use crate::error::BucketError;
+use crate::failures::Failures;
 use crate::manifest::{BLOCK_BYTES, Files};
+use crate::store::Store;
 
 const LISTS_MAX: usize = 256;
 /// More than the cache ever fetches ahead for one log.
@@ -36,6 +39,30 @@ pub struct RemoteLog {
     /// The segments that it shows.
     slots: Range<usize>,
     location: Arc<Path>,
+    /// Set for a command.
+    failures: Option<Arc<Failures>>,
+}
+
+/// A partition's folder, with its manifest or the damage to that.
+pub(crate) type Surveyed = (PartitionKey, Result<Arc<TierManifest>, BucketError>);
+
+/// `None` if the folder has just been removed.
+async fn survey(store: &Store, key: PartitionKey) -> Result<Option<Surveyed>, BucketError> {
+    let mut read = read_manifest(store, &key).await;
+    if matches!(read, Ok(None)) {
+        if store.list(&key.folder()).await?.0.is_empty() {
+            return Ok(None);
+        }
+        read = read_manifest(store, &key).await;
+    }
+    match read {
+        Err(error) if !error.is_damage() => Err(error),
+        read => {
+            let missing = || store.damage(&key.manifest_key(), "is missing");
+            let manifest = read.and_then(|it| Ok(it.ok_or_else(missing)?.0));
+            Ok(Some((key, manifest)))
+        }
+    }
 }
 
 impl Tier {
@@ -46,7 +73,27 @@ impl Tier {
             key: Arc::new(key.clone()),
             slots: 0..manifest.segments.len(),
             manifest,
+            failures: None,
         }
+    }
+
+    /// Whether it has the object that names its cluster, and the partitions that have objects.
+    pub(crate) async fn folders_in(store: &Store) -> Result<(bool, Vec<PartitionKey>), BucketError> {
+        let (objects, folders) = store.list(TIER_FOLDER).await?;
+        let keys = folders.iter().filter_map(|name| PartitionKey::parse(name));
+        Ok((objects.iter().any(|object| object.key == CLUSTER_KEY), keys.collect()))
+    }
+
+    /// Reads the manifests of many partitions at a time. Damage to one of them is no failure.
+    pub(crate) fn survey(&self, keys: Vec<PartitionKey>) -> Result<Vec<Surveyed>, BucketError> {
+        self.store.run(|store| async move {
+            let read = |key| {
+                let store = Arc::clone(&store);
+                async move { survey(&store, key).await }
+            };
+            let found: Vec<_> = stream::iter(keys).map(read).buffered(CONCURRENT_READS).try_collect().await?;
+            Ok(found.into_iter().flatten().collect())
+        })
     }
 
     fn files(&self, segment: &RemoteSegment) -> Result<Arc<Files>, BucketError> {
@@ -79,6 +126,11 @@ impl RemoteLog {
         &self.manifest
     }
 
+    /// The same log for a command, which names it `location`.
+    pub(crate) fn shown_at(self, location: &Path, failures: &Arc<Failures>) -> Self {
+        Self { location: location.into(), failures: Some(Arc::clone(failures)), ..self }
+    }
+
     /// The log of one segment, by its index in the manifest.
     #[must_use]
     pub fn only(&self, slot: usize) -> Self {
@@ -89,18 +141,16 @@ impl RemoteLog {
         &self.manifest.segments[self.slots.clone()]
     }
 
-    /// Each file of its segments, with its name and modification time.
-    pub(crate) fn files(&self) -> impl Iterator<Item = (String, i64, RemoteFile)> {
-        self.slots.clone().flat_map(|slot| Suffix::ALL.map(|suffix| (slot, suffix))).filter_map(
-            |(slot, suffix)| {
-                let segment = &self.manifest.segments[slot];
-                Some((segment.file_name(suffix), segment.modified_ms, self.file(slot, suffix)?))
-            },
-        )
+    /// The names of the files of its segments.
+    fn files(&self) -> impl Iterator<Item = String> {
+        self.shown().iter().flat_map(|segment| {
+            let suffixes = Suffix::ALL.into_iter().filter(|suffix| segment.size_of(*suffix).is_some());
+            suffixes.map(|suffix| segment.file_name(suffix))
+        })
     }
 
     /// The files that the manifest stands for.
-    pub(crate) fn checkpoints(&self) -> [(&'static str, Vec<u8>); 2] {
+    fn checkpoints(&self) -> [(&'static str, Vec<u8>); 2] {
         [
             (LEADER_EPOCH_FILE, render_epochs(self.manifest.leader_epochs().into_iter())),
             (PARTITION_METADATA_FILE, render_partition_metadata(self.key.topic_id)),
@@ -157,7 +207,7 @@ impl SegmentSource for RemoteLog {
 
     fn file_names(&self) -> Result<Vec<String>, StorageError> {
         let checkpoints = [LEADER_EPOCH_FILE, PARTITION_METADATA_FILE].map(str::to_owned);
-        Ok(self.files().map(|(name, ..)| name).chain(checkpoints).collect())
+        Ok(self.files().chain(checkpoints).collect())
     }
 
     fn segments(&self) -> Result<Vec<SegmentFile>, StorageError> {
@@ -187,7 +237,7 @@ impl SegmentSource for RemoteLog {
     }
 
     fn has_checksums(&self, _: Offset) -> bool {
-        true
+        !self.failures.as_ref().is_some_and(|it| it.skips_damage())
     }
 
     fn max_timestamp_ms(&self, base: Offset) -> Option<i64> {
@@ -196,16 +246,16 @@ impl SegmentSource for RemoteLog {
 }
 
 #[derive(Debug)]
-pub(crate) struct RemoteFile {
+struct RemoteFile {
     log: RemoteLog,
     slot: usize,
     suffix: Suffix,
-    pub(crate) len: u64,
+    len: u64,
 }
 
 impl RemoteFile {
     /// How far it is from `position` to the end of its block, and those bytes.
-    pub(crate) fn bytes_at(&self, position: u64) -> (usize, Result<Bytes, BucketError>) {
+    fn bytes_at(&self, position: u64) -> (usize, Result<Bytes, BucketError>) {
         let RemoteLog { tier, manifest, .. } = &self.log;
         let segment = &manifest.segments[self.slot];
         let rest = (self.len - position) as usize;
@@ -269,7 +319,15 @@ impl ReadFile for RemoteFile {
     }
 
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        let bytes = if position < self.len { self.bytes_at(position).1? } else { Bytes::new() };
+        let bytes = match &self.log.failures {
+            _ if position >= self.len => Bytes::new(),
+            None => self.bytes_at(position).1?,
+            Some(failures) => {
+                failures.check()?;
+                let (len, bytes) = self.bytes_at(position);
+                failures.or_zeros(bytes, len.min(buffer.len()))?
+            }
+        };
         let count = buffer.len().min(bytes.len());
         buffer[..count].copy_from_slice(&bytes[..count]);
         Ok(count)

@@ -243,7 +243,10 @@ impl Source {
             Self::Directory(stored) => {
                 let of = |partition: &TopicPartition| {
                     stored.directory.report_damage_at(partition, point);
-                    let found = stored.directory.offset_at(partition, point);
+                    let found = stored
+                        .directory
+                        .warn_of_remote([partition])
+                        .and_then(|()| stored.directory.offset_at(partition, point));
                     let offset = found.map(|found| found.offset.map_or(-1, |offset| offset.0));
                     (partition.clone(), offset.map_err(|error| in_one_line(&error)))
                 };

@@ -312,16 +312,31 @@ fn show_deletion<E: std::fmt::Display>(
             |of: fn(&view::PartitionView) -> Option<i64>| topic.partitions.iter().filter_map(of).sum::<i64>();
         let records = sum(|partition| Some(partition.end_offset? - partition.start_offset?));
         let bytes = sum(|partition| partition.size_bytes);
+        let remote_bytes = topic.remote_bytes();
+        let is_unknown = |it: &&view::PartitionView| {
+            it.end_offset.is_none() || it.tier.as_ref().is_some_and(|it| it.remote_bytes.is_none())
+        };
+        if let count @ 1.. = topic.partitions.iter().filter(is_unknown).count() {
+            let partitions = plural(count, "partition");
+            output.warn(format_args!(
+                "{}: what {partitions} of it would lose, on disks or in a tier, cannot be counted",
+                topic.topic
+            ));
+        }
         if args.json {
-            output.json(&json!({
+            let mut row = json!({
                 "topic": topic.topic,
                 "deleted": false,
                 "partitions": topic.partitions.len(),
                 "offsets": records,
                 "size_bytes": bytes,
-            }))?;
+            });
+            if let Some(remote_bytes) = remote_bytes {
+                row["remote_bytes"] = remote_bytes.into();
+            }
+            output.json(&row)?;
         } else {
-            let size = ByteSize(u64::try_from(bytes).unwrap_or(0));
+            let size = ByteSize(u64::try_from(bytes + remote_bytes.unwrap_or(0)).unwrap_or(0));
             let count = topic.partitions.len();
             // Scripts may match the form that a pipe gets.
             let partitions = if output.is_terminal() {

@@ -33,6 +33,8 @@ pub(super) struct Overview {
     records: Option<i64>,
     is_exact: bool,
     size_bytes: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remote_bytes: Option<i64>,
     /// Some of its records may be in a tier, beyond its size.
     #[serde(skip)]
     is_tiered: bool,
@@ -99,6 +101,7 @@ impl Overview {
             is_exact: offsets == Some(0),
             is_tiered: topic.partitions.iter().any(|it| it.tier.is_some()),
             size_bytes: topic.partitions.iter().map(|it| it.size_bytes).sum(),
+            remote_bytes: topic.remote_bytes(),
             oldest_ms: times.min(),
             ..Self::default()
         }
@@ -147,8 +150,9 @@ impl Overview {
 
 /// `topics` must be complete.
 pub(super) fn of_directory(directory: &Arc<Directory>, topics: &[TopicView]) -> Vec<Overview> {
-    let knows_defaults =
-        directory.image().is_some_and(|image| topic_defaults::are_known(directory.path(), image));
+    let knows_defaults = directory.image().is_some_and(|image| {
+        topic_defaults::are_known(&*directory.location().disk(), directory.path(), image)
+    });
     let count = |count: Option<Count>, position: Position| {
         let mut reader = PartitionReader::open(directory, assignment(position), READ_BYTES).ok()?;
         let events = std::iter::from_fn(|| reader.read(true).transpose());
@@ -226,7 +230,10 @@ pub(super) fn print(
             topic.topic.clone(),
             topic.partitions.len().to_string(),
             overview.records.map(|records| format!("{at_most}{records}")).unwrap_or_default(),
-            overview.size_bytes.map(|size| ByteSize(size.unsigned_abs()).to_string()).unwrap_or_default(),
+            overview
+                .size_bytes
+                .map(|size| ByteSize((size + overview.remote_bytes.unwrap_or(0)).unsigned_abs()).to_string())
+                .unwrap_or_default(),
             oldest.map(|time| time.to_zoned(zone.clone()).strftime("%FT%R").to_string()).unwrap_or_default(),
             overview.retention_text(),
         ]);

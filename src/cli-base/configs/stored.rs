@@ -40,7 +40,12 @@ pub fn configs_in(directory: &Directory, entity: &Entity) -> anyhow::Result<Vec<
 
 /// The defaults with the recorded and the dynamic broker configuration applied.
 fn broker_config(directory: &Directory, image: &Image, broker: Option<&str>) -> anyhow::Result<BrokerConfig> {
-    Ok(topic_defaults::broker_config(directory.path(), image, broker.map(str::parse).transpose()?))
+    Ok(topic_defaults::broker_config(
+        &*directory.location().disk(),
+        directory.path(),
+        image,
+        broker.map(str::parse).transpose()?,
+    ))
 }
 
 fn view_of(described: DescribedConfig) -> ConfigView {

@@ -11,7 +11,7 @@ pub use records::{
 };
 use serde_json::{Value, json};
 
-use crate::directory::findings;
+use crate::findings::findings;
 
 /// The sizes of the key and the value of a transaction marker. No coordinator record has both.
 const MARKER_SIZES: (usize, usize) = (4, 6);

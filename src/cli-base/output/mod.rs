@@ -58,7 +58,7 @@ pub struct Output {
     is_socket: bool,
     /// Data bytes written so far, including buffered ones.
     accepted_bytes: u64,
-    last_error: String,
+    has_printed_error: bool,
 }
 
 /// How much of stdout its reader has consumed.
@@ -83,7 +83,7 @@ impl Output {
             _ => None,
         };
         let (is_pipe, is_socket) = kind.map_or((false, false), |kind| (kind.is_fifo(), kind.is_socket()));
-        Self { sink, is_terminal, is_pipe, is_socket, accepted_bytes: 0, last_error: String::new() }
+        Self { sink, is_terminal, is_pipe, is_socket, accepted_bytes: 0, has_printed_error: false }
     }
 
     pub fn discard() -> Self {
@@ -93,7 +93,7 @@ impl Output {
             is_pipe: false,
             is_socket: false,
             accepted_bytes: 0,
-            last_error: String::new(),
+            has_printed_error: false,
         }
     }
 
@@ -203,13 +203,12 @@ impl Output {
 
     /// The caller is responsible for the exit code.
     pub fn error(&mut self, message: impl fmt::Display) {
-        let message = message.to_string();
-        self.emit("error: ", AnsiColor::Red.on_default().bold(), &printable(&message));
-        self.last_error = message;
+        self.emit("error: ", AnsiColor::Red.on_default().bold(), &printable(&message.to_string()));
+        self.has_printed_error = true;
     }
 
-    pub fn last_error(&self) -> &str {
-        &self.last_error
+    pub fn has_printed_error(&self) -> bool {
+        self.has_printed_error
     }
 
     /// A progress bar of `total` steps on stderr; hidden if stderr is not a terminal.
@@ -267,7 +266,7 @@ impl Output {
             is_pipe: false,
             is_socket: false,
             accepted_bytes: 0,
-            last_error: String::new(),
+            has_printed_error: false,
         }
     }
 

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_bucket::{ReadDisk, is_bucket};
+use klamm_bucket::{BucketDirectory, is_bucket};
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::buckets;
 use klamm_cli_base::exit::{Exit, usage};
@@ -148,7 +148,7 @@ async fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> a
     klamm_storage::disk::return_allocations_from(1);
     let mut attempts = 0;
     loop {
-        let bucket = klamm_bucket::open_for_writing(&args.backup)?;
+        let bucket = BucketDirectory::open_for_writing(&args.backup, buckets::on_failure)?;
         let target = DirectoryTarget::in_bucket(Arc::clone(&bucket), settings.clone(), warn_directly)?;
         let outcome = back_up(args, target, bucket.tier_owner(), output).await;
         attempts += 1;
@@ -176,7 +176,7 @@ async fn back_up(
         patience: if timeout.is_given { timeout.time } else { PATIENCE },
     };
     let selection = args.selection.selection();
-    let backup = Backup::open(ReadDisk::new(), &args.backup)?;
+    let backup = Backup::open(target.disk(), &args.backup)?;
     let last_run =
         backup.as_ref().filter(|_| args.metrics.is_some()).map(Backup::last_run).transpose()?.flatten();
     let success_ms = last_run.and_then(|run| run.last_success()).map_or(0, |(_, time_ms)| time_ms);

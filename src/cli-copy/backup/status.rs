@@ -6,7 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use klamm_bucket::ReadDisk;
+use klamm_bucket::Location;
+use klamm_cli_base::buckets::locate;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_copier::losses;
@@ -63,10 +64,11 @@ pub(super) fn run(
     json: bool,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let backup = Backup::open(ReadDisk::new(), dir)?;
+    let location = locate(dir);
+    let backup = Backup::open(location.disk(), dir)?;
     let backup =
         backup.with_context(|| format!("{} is not a backup: it has no {MARKER_FILE}", dir.display()))?;
-    let status = Status::of(&backup, dir)?;
+    let status = Status::of(&backup, &location)?;
     if json {
         output.json(&status)?;
     } else {
@@ -95,7 +97,7 @@ impl RunRow {
 }
 
 impl Status {
-    fn of(backup: &Backup, dir: &Path) -> anyhow::Result<Self> {
+    fn of(backup: &Backup, dir: &Location) -> anyhow::Result<Self> {
         let mut runs = Vec::new();
         let mut last = Run::default();
         let mut success = None;
@@ -190,13 +192,13 @@ fn unfinished_recopies(backup: &Backup, last: &Run) -> Vec<String> {
 }
 
 /// The records that a repair has dropped.
-fn repaired(backup: &Backup, dir: &Path, last: &Run) -> anyhow::Result<Vec<Finding>> {
-    let disk = ReadDisk::new();
+fn repaired(backup: &Backup, dir: &Location, last: &Run) -> anyhow::Result<Vec<Finding>> {
+    let disk = dir.disk();
     let mut found = Vec::new();
     for (name, topic) in backup.catalog.topics.iter().filter(|(_, topic)| topic.superseded.is_none()) {
         for (number, offsets) in (0..).zip(last.offsets.get(name).into_iter().flatten()) {
             let partition = TopicPartition::new(TopicName::new(name)?, number);
-            let reader = LogReader::in_dir(disk.clone(), &dir.join(partition.to_string()))
+            let reader = LogReader::in_dir(disk.clone(), &dir.path().join(partition.to_string()))
                 .of_topic(CleanupPolicy::Compact, false);
             // The topic may have been recreated with fewer partitions since.
             if number >= topic.partitions {

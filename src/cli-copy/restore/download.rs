@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use indicatif::ProgressBar;
-use klamm_bucket::ReadDisk;
-use klamm_cli_base::buckets::{UNFINISHED_RESTORE, WithTraffic, require_local};
-use klamm_cli_base::directory::open_directory;
-use klamm_cli_base::exit::{Exit, usage};
+use klamm_bucket::{BucketError, Location};
+use klamm_cli_base::buckets::{UNFINISHED_RESTORE, WithTraffic, locate, require_local};
+use klamm_cli_base::directory::findings;
+use klamm_cli_base::exit::{Exit, in_one_line, usage};
 use klamm_cli_base::output::Output;
-use klamm_directory::require_log_directory;
+use klamm_directory::{Directory, Finding, Severity, check_log_directory};
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::disk::{Access, DirectoryEntry, create_dir_durably};
@@ -40,29 +40,33 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
             "{flag} is for a restore into a cluster; '-d' restores the whole directory"
         )));
     }
-    let (source, target) = (ReadDisk::new(), RealDisk::new());
-    require_log_directory(&args.directory)?;
+    let (source, target) = (locate(&args.directory), RealDisk::new());
+    check_log_directory(&source)?;
     if !dir.join(UNFINISHED_RESTORE).is_dir() {
         leftovers_in(&*target, dir, &[])?;
     }
-    if klamm_bucket::tier_in(&args.directory)?.is_some_and(|(.., logs)| !logs.is_empty()) && !args.partial {
+    if source
+        .tier()
+        .is_some_and(|tier| tier.topics.iter().any(|it| it.deleted_ms.is_none() || source.shows_tier()))
+        && !args.partial
+    {
         bail!(
             "{} has a tier, which is restored only into a cluster: use '-b'. With '--partial', a backup there is downloaded without it",
             args.directory.display()
         );
     }
     if args.partial {
-        klamm_bucket::skip_damage(&args.directory);
+        source.skip_damage();
     } else {
-        require_whole(args, output)?;
+        require_whole(args, &source, output)?;
     }
-    let entries = entries_of(&*source, &args.directory, Path::new(""))?;
+    let entries = entries_of(&*source.disk(), &args.directory, Path::new(""))?;
     let files = entries.iter().filter(|entry| entry.bytes.is_some()).count();
     let bytes: u64 = entries.iter().filter_map(|entry| entry.bytes).sum();
     if args.execute {
         privacy::protect(dir);
         let bar = output.progress_bytes(bytes, "restoring");
-        let copied = copy_all(args, &entries, dir, &bar);
+        let copied = copy_all(args, &source, &entries, dir, &bar);
         bar.finish_and_clear();
         copied?;
     }
@@ -82,9 +86,10 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
 }
 
 /// Makes the checks of a restore into a cluster.
-fn require_whole(args: &Args, output: &mut Output) -> anyhow::Result<()> {
-    let choice = Choice { selection: &args.selection.selection(), run: None, until_ms: None };
-    let contents = contents::read(open_directory(&args.directory)?, choice)?;
+fn require_whole(args: &Args, source: &Location, output: &mut Output) -> anyhow::Result<()> {
+    let choice =
+        Choice { selection: &args.selection.selection(), run: None, until_ms: None, is_partial: false };
+    let contents = contents::read(Directory::open(source, findings())?.without_tier()?, choice)?;
     contents.warnings.iter().for_each(|warning| output.warn(warning));
     match contents.defects.first() {
         Some(defect) => bail!("{defect}; add '--partial' to restore what there is"),
@@ -141,8 +146,11 @@ fn entries_of(disk: &dyn Disk, root: &Path, dir: &Path) -> anyhow::Result<Vec<En
         let path = dir.join(&found.name);
         if found.is_dir {
             let inside = match entries_of(disk, root, &path) {
-                // Only '--partial' gets this far, and the damage is reported at the end.
-                Err(_) if klamm_bucket::failure().is_some_and(|(_, error)| error.is_damage()) => continue,
+                // Only '--partial' gets this far.
+                Err(error) if is_damaged_object(&error) => {
+                    findings().add(Finding::new(Severity::Damage, in_one_line(&error)));
+                    continue;
+                }
                 inside => inside?,
             };
             entries.push(Entry { path, bytes: None, modified_ms: 0 });
@@ -155,7 +163,18 @@ fn entries_of(disk: &dyn Disk, root: &Path, dir: &Path) -> anyhow::Result<Vec<En
     Ok(entries)
 }
 
-fn copy_all(args: &Args, entries: &[Entry], dir: &Path, bar: &ProgressBar) -> anyhow::Result<()> {
+fn is_damaged_object(error: &anyhow::Error) -> bool {
+    let inner = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
+    inner.and_then(|inner| inner.downcast_ref()).is_some_and(BucketError::is_damage)
+}
+
+fn copy_all(
+    args: &Args,
+    source: &Location,
+    entries: &[Entry],
+    dir: &Path,
+    bar: &ProgressBar,
+) -> anyhow::Result<()> {
     let disk = RealDisk::new();
     let cannot_write = || format!("cannot write to {}", dir.display());
     create_dir_durably(&*disk, dir).with_context(cannot_write)?;
@@ -175,18 +194,18 @@ fn copy_all(args: &Args, entries: &[Entry], dir: &Path, bar: &ProgressBar) -> an
         std::thread::park_timeout((began + due.unwrap_or_default()).saturating_sub(clock.elapsed()));
     };
     for entry in entries {
-        let (from, to) = (args.directory.join(&entry.path), dir.join(&entry.path));
+        let (from, to) = (source.join(&entry.path), dir.join(&entry.path));
         match entry.bytes {
             Some(_) => copy_file(&from, &to, entry.modified_ms, &pace),
             None => disk.create_dir(&to),
         }
-        .with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))?;
+        .with_context(|| format!("cannot copy {} to {}", from.path().display(), to.display()))?;
     }
     finish(&*disk, entries, dir).with_context(cannot_write)
 }
 
-fn copy_file(from: &Path, to: &Path, modified_ms: i64, pace: &dyn Fn(u64)) -> std::io::Result<()> {
-    let source = ReadDisk::new().open(from, Access::Read)?;
+fn copy_file(from: &Location, to: &Path, modified_ms: i64, pace: &dyn Fn(u64)) -> std::io::Result<()> {
+    let source = from.disk().open(from.path(), Access::Read)?;
     let target = RealDisk::new().open(to, Access::Replace)?;
     let mut chunk = vec![0; CHUNK_BYTES.min(source.len()? as usize)];
     let mut position = 0;

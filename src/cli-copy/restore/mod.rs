@@ -71,7 +71,7 @@ pub struct Args {
     #[arg(long)]
     produce: bool,
 
-    /// Restore what there is of a backup that was not finished, has a defect, or has lost records in a repair
+    /// Restore what there is of a backup that was not finished, has a defect, or has lost records in a repair or objects in its bucket
     #[arg(long)]
     partial: bool,
 
@@ -154,6 +154,7 @@ async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         selection: &args.selection.selection(),
         run: args.run,
         until_ms: args.until.map(|until| until.time_ms),
+        is_partial: args.partial,
     };
     let contents = contents::read(open_directory(&args.directory)?, choice)?;
     // Unlike a short command, a restore waits for an election, and for a broker that restarts while it writes.

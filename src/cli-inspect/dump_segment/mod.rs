@@ -26,7 +26,6 @@ mod transactions;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_bucket::ReadDisk;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::internal_topics::{GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS};
 use klamm_cli_base::output::Output;
@@ -258,15 +257,16 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     };
     let range = Range { from: bound(&args.from)?, to: bound(&args.to)? };
     let names: Vec<PathBuf> = args.paths.into_iter().chain(args.files).collect();
-    let paths = paths::resolve(args.dir.as_slice(), &names);
+    let (disk, paths) = paths::resolve(args.dir.as_slice(), &names);
     if paths.is_empty() {
         return Err(usage("nothing to dump: give files or directories, or a log directory with '-d DIR'"));
     }
     if args.summary {
-        return summary::run(&paths, args.json, output);
+        return summary::run(disk, &paths, args.json, output);
     }
     if args.hex {
         return hex::run(
+            disk,
             &paths,
             hex::Requested { position: args.position, from: range.from },
             args.json,
@@ -278,13 +278,8 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let runtime = Runtime::new(1)?;
     let url = args.registry.named().filter(|_| !args.decoding.no_schemas);
     let registry = url.map(|_| args.registry.registry(&ClientConfig::default())).transpose()?;
-    let mut dump = Dump::new(
-        ReadDisk::new(),
-        &args.kafka,
-        OutputOptions { json: args.json, raw: args.raw },
-        range,
-        output,
-    );
+    let mut dump =
+        Dump::new(disk, &args.kafka, OutputOptions { json: args.json, raw: args.raw }, range, output);
     dump.position = args.position;
     match &args.format {
         Some(format) => dump.show_records(FormatLines::new(format, records)?),

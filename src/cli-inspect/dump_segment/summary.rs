@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use klamm_bucket::ReadDisk;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_log_reader::inspect::{LogWalk, RawBatch, Step};
@@ -109,8 +108,13 @@ impl Segment {
 }
 
 /// Prints a row for each log in `paths`.
-pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow::Result<Exit> {
-    let disk: Arc<dyn Disk> = RegularFiles::on(ReadDisk::new());
+pub(super) fn run(
+    disk: Arc<dyn Disk>,
+    paths: &[PathBuf],
+    json: bool,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let disk: Arc<dyn Disk> = RegularFiles::on(disk);
     let Discovered { targets: mut logs, dirs, mut has_failed, .. } =
         Discovered::at(&*disk, paths, true, output);
     logs.retain(|target| target.content.holds_batches());

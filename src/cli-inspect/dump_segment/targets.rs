@@ -45,7 +45,10 @@ impl Discovered {
         let mut found = Self::default();
         for path in paths {
             let before = found.targets.len();
-            let is_dir = path.as_os_str() != "-" && (path.is_dir() || disk.list(path).is_ok());
+            // Only a directory has a list of files that a bucket can fail to give.
+            let is_listed =
+                || disk.list(path).map_or_else(|error| error.kind() == io::ErrorKind::Other, |_| true);
+            let is_dir = path.as_os_str() != "-" && (path.is_dir() || is_listed());
             if is_dir {
                 found.dir(disk, path, output);
             } else {

@@ -37,7 +37,7 @@ pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(KnownMetad
     }
     let log = LogReader::in_dir(Arc::clone(disk), &dir);
     let (mut known, finding) = match read_image(&**disk, &log) {
-        Ok(image) => (known(&image, directory), None),
+        Ok(image) => (known(&**disk, &image, directory), None),
         Err(error) => {
             let what = format!("the cluster's metadata cannot be read: {}", in_one_line(&error));
             let known = KnownMetadata { is_unreadable: true, ..KnownMetadata::default() };
@@ -123,8 +123,8 @@ fn known_partition(partition: &PartitionRegistration) -> KnownPartition {
     }
 }
 
-fn known(image: &Image, directory: &Path) -> KnownMetadata {
-    let broker = klamm_directory::topic_defaults::broker_config(directory, image, None);
+fn known(disk: &dyn Disk, image: &Image, directory: &Path) -> KnownMetadata {
+    let broker = klamm_directory::topic_defaults::broker_config(disk, directory, image, None);
     let compacts_by_default = broker.topic_defaults.cleanup_policy.compact;
     let topics = image.topics().iter().map(|topic| {
         let configs = image.configs(&ConfigResource::topic(topic.name.as_str()));

@@ -10,6 +10,7 @@ mod comparison;
 pub(crate) mod metadata;
 mod pass;
 pub(crate) mod paths;
+mod prefix;
 mod repair;
 mod replicas;
 mod report;
@@ -155,7 +156,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         output.info(format_args!("no such files: comparing topics of {bootstrap} (KLAMM_BOOTSTRAP)"));
         return compare(args, &bootstrap, output);
     }
-    let paths = paths::resolve(&args.dir, &args.paths);
+    let (disk, paths) = paths::resolve(&args.dir, &args.paths);
     if paths.is_empty() {
         return Err(usage(
             "nothing to check: give paths, a log directory with '-d DIR', or a cluster with '-b HOST:PORT'",
@@ -174,7 +175,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let real: Arc<dyn Disk> = RealDisk::new();
         return repair::run(&real, &paths, threads, shown, output);
     }
-    let mut pass = Pass::new(threads);
+    let mut pass = Pass::opened(disk, threads);
     for path in &paths {
         pass.add(path);
     }

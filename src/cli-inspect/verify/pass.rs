@@ -6,9 +6,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_bucket::{ReadDisk, is_bucket};
+use klamm_bucket::{Location, ReadDisk};
 use klamm_cli_base::buckets::{reject_download, reject_misspelled};
 use klamm_cli_base::output::Output;
+use klamm_directory::paths::shown;
 use klamm_log_reader::inspect::Content;
 use klamm_log_reader::verify::{
     Counts, DirectoryListing, Finding, Findings, KnownMetadata, LogCheck, LogOutcome, Node, Plan,
@@ -91,6 +92,8 @@ pub struct Checked {
     pub target: PathBuf,
     /// Whether its directory is clean, unclean, in use or a copy.
     pub state: State,
+    /// Its files are those of a tier, which has no state.
+    pub is_tier: bool,
     /// The number of logs read.
     pub logs: u64,
     /// The number of files checked.
@@ -112,6 +115,7 @@ impl Checked {
         Self {
             target: target.path().to_owned(),
             state,
+            is_tier: false,
             logs: 0,
             files: 0,
             counts: Counts::default(),
@@ -187,6 +191,8 @@ fn sort_key(finding: &Finding) -> impl Ord + '_ {
 
 pub struct Pass {
     disk: Arc<dyn Disk>,
+    /// Knows which paths are in buckets.
+    opened: Arc<ReadDisk>,
     threads: usize,
     targets: Vec<Target>,
     /// Errors for targets that could not be read.
@@ -194,24 +200,37 @@ pub struct Pass {
     missing: Vec<String>,
     /// The metadata of each directory's node.
     known: BTreeMap<PathBuf, Arc<KnownMetadata>>,
+    /// The directory with that metadata.
+    metadata_dirs: BTreeMap<PathBuf, PathBuf>,
     /// Findings from comparing a node's directories with each other, and from replaying its metadata log.
     together: BTreeMap<PathBuf, Vec<Finding>>,
 }
 
 impl Pass {
+    /// For local paths.
     pub fn new(threads: usize) -> Self {
-        Self::on(RegularFiles::on(ReadDisk::new()), threads)
+        Self::opened(ReadDisk::local(), threads)
+    }
+
+    pub fn opened(disk: Arc<ReadDisk>, threads: usize) -> Self {
+        Self { opened: Arc::clone(&disk), ..Self::on(RegularFiles::on(disk), threads) }
+    }
+
+    pub(super) fn location(&self, path: &Path) -> Location {
+        self.opened.at(path)
     }
 
     /// A pass on `disk`. Locks held through that disk count as the caller's own.
     pub fn on(disk: Arc<dyn Disk>, threads: usize) -> Self {
         Self {
             disk,
+            opened: ReadDisk::local(),
             threads,
             targets: Vec::new(),
             failed: Vec::new(),
             missing: Vec::new(),
             known: BTreeMap::new(),
+            metadata_dirs: BTreeMap::new(),
             together: BTreeMap::new(),
         }
     }
@@ -221,21 +240,20 @@ impl Pass {
         if let Err(error) = reject_misspelled(path).and_then(|()| reject_download(path)) {
             return self.missing.push(error.to_string());
         }
-        klamm_bucket::skip_damage(path);
+        let location = self.location(path);
+        location.skip_damage();
         match Target::of(&*self.disk, path) {
             Ok(target) => {
                 self.targets.push(target);
                 // A tier beside a backup is a directory of its own.
-                if let Some((tier, ..)) =
-                    klamm_bucket::tier_in(path).ok().flatten().filter(|(it, ..)| it != path)
-                {
-                    self.add(&tier);
+                if let Some(tier) = location.tier().filter(|_| !location.shows_tier()) {
+                    self.add(&tier.path);
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.missing.push(format!("{}: no such file or directory", path.display()));
             }
-            Err(error) => self.missing.push(format!("{}: {error}", path.display())),
+            Err(error) => self.missing.push(format!("{}: {error}", shown(path))),
         }
     }
 
@@ -250,9 +268,18 @@ impl Pass {
         let targets = self.targets.clone();
         let mut checked = Vec::with_capacity(targets.len());
         for target in &targets {
+            let (location, before) = (self.location(target.path()), self.failed.len());
+            let was_away = location.check().is_err();
             match self.check(target, output) {
                 Ok(one) => checked.push(one),
                 Err(error) => self.failed.push(format!("{}: {error}", target.path().display())),
+            }
+            // A store that is away is one cause, however many logs it has.
+            if let Err(error) = location.check() {
+                self.failed.truncate(before);
+                self.failed.extend(
+                    (!was_away || before == 0).then(|| format!("{}: {error}", target.path().display())),
+                );
             }
         }
         checked
@@ -276,6 +303,7 @@ impl Pass {
                 let findings = self.together.entry(directory.to_owned()).or_default();
                 findings.extend(finding);
                 known = Some(Arc::new(read));
+                self.metadata_dirs.extend(node.directories().map(|it| (it.to_owned(), directory.to_owned())));
             }
             for (directory, finding) in node.check(known.as_deref()) {
                 self.together.entry(directory).or_default().push(finding);
@@ -312,7 +340,9 @@ impl Pass {
         for entry in self.disk.list(dir).unwrap_or_default() {
             let path = dir.join(&entry.name);
             if entry.is_dir {
-                self.read_other_files(&path);
+                if !super::prefix::is_leaving(&self.location(dir), &path) {
+                    self.read_other_files(&path);
+                }
             } else if !entry.name.ends_with(".log")
                 && let Err(error) = read_small(&*self.disk, &path)
             {
@@ -332,7 +362,10 @@ impl Pass {
         let known = known.as_deref();
         let mut plan = target.plan(&self.disk, known)?;
         let mut checked = Checked::in_directory(target, plan.state());
+        let location = self.location(target.path());
+        checked.is_tier = location.is_bucket() && location.shows_tier();
         let mut logs = plan.take_logs();
+        logs.retain(|log| !super::prefix::is_leaving(&location, log.dir()));
         logs.retain(|log| dirs.is_none_or(|dirs| dirs.contains(log.dir())));
         for (log, error) in self.read_logs(&logs, output) {
             self.failed.push(format!("{}: {error}", logs[log].dir().display()));
@@ -346,7 +379,7 @@ impl Pass {
             checked.add_findings(findings);
             checked.outcomes.push(outcome);
         }
-        if matches!(target, Target::Directory(path) | Target::Partition(path) if is_bucket(path)) {
+        if location.is_bucket() && !matches!(target, Target::File { .. }) {
             self.read_other_files(target.path());
         }
         checked.files += plan.own_files();
@@ -359,14 +392,8 @@ impl Pass {
                 findings.push(finding.clone());
             }
         }
-        if let Target::Directory(dir) = target {
-            match super::tier::check_seams(dir) {
-                Ok(found) => found.into_iter().for_each(|finding| findings.push(finding)),
-                Err(error) => {
-                    self.failed
-                        .push(format!("{}: cannot compare it with its tier: {error:#}", dir.display()));
-                }
-            }
+        if matches!(target, Target::Directory(_)) {
+            self.check_tier(&location).into_iter().for_each(|finding| findings.push(finding));
         }
         checked.add_findings(findings);
         if let Target::File { file, .. } = target {
@@ -374,11 +401,29 @@ impl Pass {
             let damage = checked.findings.iter().filter(|finding| finding.severity == Severity::Damage);
             checked.damage = damage.count() as u64;
         }
-        if is_bucket(target.path()) && klamm_bucket::failure().is_some_and(|(_, error)| error.is_damage()) {
+        if location.has_damaged_object() {
             checked.findings.iter_mut().for_each(blame_the_object);
         }
         checked.findings.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
         Ok(checked)
+    }
+
+    /// Compares a directory with its tier.
+    fn check_tier(&mut self, location: &Location) -> Vec<Finding> {
+        let dir = location.path();
+        let is_prefix =
+            |it: &Target| Some(it.path()) == dir.parent() && self.location(it.path()).tier().is_some();
+        let found = match self.metadata_dirs.get(dir) {
+            // A tier beside a backup is checked together with that.
+            _ if self.targets.iter().any(is_prefix) => Ok(Vec::new()),
+            _ if location.is_bucket() => super::prefix::check(location),
+            Some(metadata_dir) => super::tier::check_seams(dir, metadata_dir),
+            None => Ok(Vec::new()),
+        };
+        found.unwrap_or_else(|error| {
+            self.failed.push(format!("{}: cannot compare it with its tier: {error:#}", dir.display()));
+            Vec::new()
+        })
     }
 
     fn read_logs(&self, logs: &[LogCheck], output: Option<&Output>) -> Vec<(usize, io::Error)> {

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use klamm_bucket::is_bucket;
 use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
@@ -37,9 +36,10 @@ pub(super) fn conclude(
             }
         }
         // A tier cannot be downloaded as a directory.
-        let is_tier =
-            || klamm_bucket::tier_in(&one.target).ok().flatten().is_some_and(|(it, ..)| it == one.target);
-        if one.damage > 0 && is_bucket(&one.target) && !is_tier() {
+        let is_repairable = one.findings.iter().any(|it| {
+            it.file.starts_with(&one.target) && !pass.location(&it.file).shows_tier() && it.file != one.target
+        });
+        if one.damage > 0 && pass.location(&one.target).is_bucket() && is_repairable {
             output.info("nothing is repaired in a bucket; '--repair' works on a copy from 'klamm restore BUCKET -d DIR --partial'");
         }
         if one.hidden > 0 {
@@ -61,11 +61,7 @@ pub(super) fn conclude(
         }
     }
     output.table(&table)?;
-    // A store that is away is one cause, however many logs it has, and is reported at the end.
-    let is_away = klamm_bucket::failure().is_some_and(|(_, error)| !error.is_damage());
-    for what in pass.failed.iter().filter(|what| !(is_away && is_bucket(Path::new(what)))) {
-        output.error(what);
-    }
+    pass.failed.iter().for_each(|what| output.error(what));
     for one in checked.iter().filter(|one| one.lacks_metadata()) {
         output.warn(format_args!(
             "{}: the given directories have no metadata log to compare with",
@@ -76,7 +72,8 @@ pub(super) fn conclude(
         output.warn(format_args!("{}: {}", near(&finding.file).display(), finding.what));
     }
     // A wrong path must not be mistaken for an intact directory.
-    let is_unrecognized = |one: &&Checked| one.files == 0 && one.counts.batches == 0 && one.damage == 0;
+    let is_unrecognized =
+        |one: &&Checked| one.files == 0 && one.counts.batches == 0 && one.damage == 0 && !one.is_tier;
     let unrecognized: Vec<&Checked> = checked.iter().filter(is_unrecognized).collect();
     for one in &unrecognized {
         output.error(format_args!("{}: no Kafka log files found", near(&one.target).display()));
@@ -119,6 +116,10 @@ fn as_json(finding: &Finding) -> serde_json::Value {
     })
 }
 
+fn state_name(one: &Checked) -> &'static str {
+    if one.is_tier { "a tier" } else { one.state.name() }
+}
+
 fn notes(one: &Checked) -> u64 {
     (one.findings.len() as u64 + one.hidden).saturating_sub(one.damage)
 }
@@ -126,7 +127,7 @@ fn notes(one: &Checked) -> u64 {
 fn summary(one: &Checked) -> serde_json::Value {
     json!({
         "path": one.target.display().to_string(),
-        "state": one.state.name(),
+        "state": state_name(one),
         "logs": one.logs,
         "files": one.files,
         "batches": one.counts.batches,
@@ -141,7 +142,7 @@ fn summary(one: &Checked) -> serde_json::Value {
 fn row(one: &Checked) -> [String; 10] {
     [
         near(&one.target).display().to_string(),
-        one.state.name().to_owned(),
+        state_name(one).to_owned(),
         one.logs.to_string(),
         one.files.to_string(),
         one.counts.batches.to_string(),

@@ -1,61 +1,97 @@
 //! Checks that the local logs of a broker's directory continue what its tier has. It reads only the manifests.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use klamm_bucket::TierManifest;
-use klamm_directory::{Directory, first_difference};
+use klamm_bucket::{Location, PartitionKey, TIER_FOLDER, Tier, TierManifest};
+use klamm_directory::{Directory, Findings, first_difference};
 use klamm_log_reader::DirectoryReader;
 use klamm_log_reader::LogReader;
-use klamm_log_reader::verify::{Finding, Remedy};
-use klamm_storage::RealDisk;
+use klamm_log_reader::verify::{Finding, Remedy, Severity};
 use klamm_storage::tier_file::TIER_FILE;
+use klamm_storage::{DirKind, PartitionDir, RealDisk};
 use klamm_types::Offset;
 
-/// Fails if the tier cannot be read.
-pub(super) fn check_seams(dir: &Path) -> anyhow::Result<Vec<Finding>> {
-    if !dir.join(TIER_FILE).is_file() {
+/// `metadata_dir` is the directory of the same node that has the metadata log. Fails if the tier cannot be read.
+pub(super) fn check_seams(dir: &Path, metadata_dir: &Path) -> anyhow::Result<Vec<Finding>> {
+    if !metadata_dir.join(TIER_FILE).is_file() {
         return Ok(Vec::new());
     }
     // Damage to the metadata has findings of its own.
-    let Ok(directory) = Directory::open(dir, &klamm_directory::Findings::ignored()) else {
+    let Ok(directory) = Directory::open(&Location::local(metadata_dir), &Findings::ignored()) else {
         return Ok(Vec::new());
     };
-    let partitions =
-        directory.own_partitions(|topic| directory.image().is_some_and(|it| it.is_tiered(topic)));
     let files = DirectoryReader::open(RealDisk::new(), dir)?;
     let mut findings = Vec::new();
-    for partition in partitions {
-        let (Some(log), Some(key)) = (files.log(&partition)?, directory.tier_key(&partition)) else {
-            continue;
-        };
-        let Some(tier) = directory.named_tier()? else { break };
-        // A broker deletes a segment after its upload, so the manifest is read last.
+    for PartitionDir { partition, .. } in files.dirs()?.into_iter().filter(|it| it.kind == DirKind::Current) {
+        let is_tiered = directory.image().is_some_and(|it| it.is_tiered(partition.topic.as_str()));
+        let Some(key) = directory.tier_key(&partition).filter(|_| is_tiered) else { continue };
+        let Some((log, tier)) = files.log(&partition)?.zip(directory.named_tier()?) else { continue };
         let log = log.of_topic(directory.cleanup_policy(&partition.topic), true);
-        let only_remote = log.remote_offsets()?;
-        let manifest =
-            tier.manifest(&key).map_err(|error| anyhow::anyhow!("{}: {error}", tier.url().display()))?;
-        let end =
-            manifest.as_ref().map_or(only_remote.start, |it| Offset(it.end_offset).max(only_remote.start));
-        let topic = directory.image().and_then(|image| image.topic(partition.topic.as_str()));
-        let is_only_replica = topic.is_some_and(|it| it.partitions.values().all(|it| it.replicas.len() == 1));
-        let what = match manifest.map(|it| difference(&log, &it, is_only_replica)).transpose()?.flatten() {
-            _ if end < only_remote.end => {
-                format!(
-                    "offsets {end} to {} are neither here nor in {}",
-                    only_remote.end + -1,
-                    tier.url().display()
-                )
-            }
-            Some(offset) if offset == log.log_end_offset()? => {
-                format!("{} has records from offset {offset} on, where this log ends", tier.url().display())
-            }
-            Some(offset) => {
-                format!("{} has other records at offset {offset} than this log", tier.url().display())
-            }
-            None => continue,
-        };
         let remedy = Remedy::Manual("see 'A log that does not fit its tier' in the manual");
-        findings.push(Finding::damage(log.dir(), what, remedy));
+        findings.extend(
+            check_seam(&directory, &log, &tier, &key)?.map(|what| Finding::damage(log.dir(), what, remedy)),
+        );
+    }
+    if dir == metadata_dir {
+        // They say nothing about this directory, so a tier that is out of reach is no failure.
+        findings.extend(unknown_topics(&directory).unwrap_or_default());
+    }
+    Ok(findings)
+}
+
+fn check_seam(
+    directory: &Directory,
+    log: &LogReader,
+    tier: &Tier,
+    key: &PartitionKey,
+) -> anyhow::Result<Option<String>> {
+    let url = tier.url();
+    let url = url.display();
+    // A broker deletes a segment after its upload, so the manifest is read last.
+    let only_remote = log.remote_offsets()?;
+    let manifest = match tier.manifest(key) {
+        Err(error) if error.is_damage() => return Ok(Some(error.to_string())),
+        manifest => manifest.map_err(|error| anyhow::anyhow!("{url}: {error}"))?,
+    };
+    let end = manifest.as_ref().map_or(only_remote.start, |it| Offset(it.end_offset).max(only_remote.start));
+    let topic = directory.image().and_then(|image| image.topic(key.partition.topic.as_str()));
+    let is_only_replica = topic.is_some_and(|it| it.partitions.values().all(|it| it.replicas.len() == 1));
+    Ok(match manifest.map(|it| difference(log, &it, is_only_replica)).transpose()?.flatten() {
+        _ if end < only_remote.end => {
+            Some(format!("offsets {end} to {} are neither here nor in {url}", only_remote.end + -1))
+        }
+        Some(offset) if offset == log.log_end_offset()? => {
+            Some(format!("{url} has records from offset {offset} on, where this log ends"))
+        }
+        Some(offset) => Some(format!("{url} has other records at offset {offset} than this log")),
+        None => None,
+    })
+}
+
+/// A note for each topic in the tier that is not in the metadata, and not marked as deleted.
+fn unknown_topics(directory: &Directory) -> anyhow::Result<Vec<Finding>> {
+    let Some((tier, image)) = directory.named_tier()?.zip(directory.image()) else { return Ok(Vec::new()) };
+    let mut keys = tier.partitions()?;
+    keys.retain(|key| {
+        directory.tier_key(&key.partition).as_ref() != Some(key)
+            || !image.is_tiered(key.partition.topic.as_str())
+    });
+    let mut topics = BTreeSet::new();
+    let mut findings = Vec::new();
+    for key in keys {
+        let is_new = topics.insert((key.partition.topic.clone(), key.topic_id, key.created_at));
+        if is_new && !tier.manifest(&key).is_ok_and(|it| it.is_some_and(|it| it.deleted_ms.is_some())) {
+            let what = format!(
+                "the metadata log has no tiered topic {} with the ID {}; 'klamm topics list -d {}' shows its name for readers \
+                 and restores",
+                key.partition.topic,
+                key.topic_id,
+                tier.url().display()
+            );
+            let folder = tier.url().join(TIER_FOLDER).join(key.to_string());
+            findings.push(Finding::damage(folder, what, Remedy::Nothing).with_severity(Severity::Note));
+        }
     }
     Ok(findings)
 }

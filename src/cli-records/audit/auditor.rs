@@ -61,6 +61,7 @@ impl Auditor {
         let target = connection.target()?;
         // Only a producer may create a new log directory.
         if let (Target::Dir(dir), Side::Consumed) = (&target, side) {
+            klamm_cli_base::buckets::require_local(dir)?;
             require_log_directory(dir)?;
         }
         let identity = Reporter {

@@ -62,6 +62,13 @@ fn consume(options: ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> 
         let mut spans = reader.spans(partitions, &options.range)?;
         if let Some(cursor) = &mut reader.sink.cursor {
             cursor.resume(&mut spans, &mut reader.notices, reader.output)?;
+            for span in &spans {
+                if let Source::Directory { directory, .. } = &reader.source
+                    && directory.is_out_of_reach(&span.partition, klamm_types::Offset(span.start))?
+                {
+                    cursor.hold(&span.partition);
+                }
+            }
         }
         for span in &spans {
             assignments.push(assignment_of(span, options.ends, reader.output)?);

@@ -2,10 +2,12 @@
 //! `--skip-damaged`.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use klamm_bucket::{exists, is_bucket};
+use klamm_bucket::{Location, ReadDisk};
 use klamm_cli_base::args::Target;
-use klamm_cli_base::directory::{findings, open_directory};
+use klamm_cli_base::buckets;
+use klamm_cli_base::directory::findings;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_directory::{Directory, is_log_path};
@@ -16,27 +18,57 @@ use klamm_types::TopicName;
 use super::Args;
 use crate::read::topics;
 
-/// Opens the files that are read as they are now, if there are any, and rewrites `args` to name their topics.
-pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Option<Directory>> {
+pub(super) struct Input {
+    /// Those that are read as they are now.
+    pub(super) files: Option<Directory>,
+    /// `-d`.
+    dir: Option<Location>,
+}
+
+impl Input {
+    /// `None` for a cluster.
+    pub(super) fn directory(self) -> anyhow::Result<Option<Directory>> {
+        let whole = || self.dir.map(|dir| Directory::open(&dir, findings()));
+        self.files.map(Ok).or_else(whole).transpose()
+    }
+}
+
+/// Opens what `args` name. If that is files, it rewrites them to name their topics.
+pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Input> {
     args.exit |= args.skip_damaged;
     let dir = match args.connection.target() {
         Ok(Target::Dir(dir)) => Some(dir),
         _ => None,
     };
-    let (paths, topic) = match &dir {
-        Some(dir) if dir.is_file() || is_log_path(dir) => (vec![dir.clone()], only_topic(&args.topics)?),
-        _ => (paths(args, dir.as_deref())?, None),
+    let disk = buckets::open(dir.as_deref().into_iter().chain(args.topics.iter().map(Path::new)));
+    let dir = dir.map(|dir| disk.at(&dir));
+    Ok(Input { files: open_files(args, &disk, dir.as_ref(), output)?, dir })
+}
+
+fn open_files(
+    args: &mut Args,
+    disk: &Arc<ReadDisk>,
+    dir: Option<&Location>,
+    output: &mut Output,
+) -> anyhow::Result<Option<Directory>> {
+    let (paths, topic) = match dir {
+        Some(dir) if dir.path().is_file() || is_log_path(dir) => {
+            (vec![dir.path().to_owned()], only_topic(&args.topics)?)
+        }
+        _ => (paths(args, disk, dir)?, None),
     };
-    paths.iter().chain(&dir).filter(|_| args.skip_damaged).for_each(|path| klamm_bucket::skip_damage(path));
+    if args.skip_damaged {
+        paths.iter().map(|path| disk.at(path)).chain(dir.cloned()).for_each(|it| it.skip_damage());
+    }
     let Some(first) = paths.first() else {
         if dir.is_none() && may_name_paths(args) {
-            for name in args.topics.iter().filter(|name| is_log_path(Path::new(name))) {
+            for name in args.topics.iter().filter(|name| is_log_path(&disk.at(Path::new(name)))) {
                 output.warn(format_args!(
                     "reading the topic {name}; to read the local log of that name, write ./{name}"
                 ));
             }
         }
-        return open_topics(args, dir.as_deref());
+        return open_topics(args, dir);
     };
     if args.group.is_some() || args.connection.bootstrap.is_some() {
         let first = first.display();
@@ -44,7 +76,8 @@ pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Optio
             "{first} is read directly, so '-g' and '-b' cannot be used: omit them, or name a topic"
         )));
     }
-    let (directory, topics) = Directory::of_paths(&paths, topic.as_ref(), args.skip_damaged, findings())?;
+    let (directory, topics) =
+        Directory::of_paths(disk, &paths, topic.as_ref(), args.skip_damaged, findings())?;
     if let Some((requested, found)) =
         topic.zip(topics.first()).filter(|(requested, found)| requested != *found)
     {
@@ -56,10 +89,10 @@ pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Optio
     Ok(Some(directory))
 }
 
-fn open_topics(args: &Args, dir: Option<&Path>) -> anyhow::Result<Option<Directory>> {
+fn open_topics(args: &Args, dir: Option<&Location>) -> anyhow::Result<Option<Directory>> {
     match dir {
         Some(dir) if args.topics.is_empty() => {
-            Err(usage(format!("name a topic; 'klamm topics list -d {}' lists them", dir.display())))
+            Err(usage(format!("name a topic; 'klamm topics list -d {}' lists them", dir.path().display())))
         }
         Some(dir) if args.skip_damaged => {
             let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
@@ -88,8 +121,8 @@ fn only_topic(names: &[String]) -> anyhow::Result<Option<TopicName>> {
 }
 
 /// The arguments as paths; none if they are topics.
-fn paths(args: &Args, dir: Option<&Path>) -> anyhow::Result<Vec<PathBuf>> {
-    let found: Vec<Option<PathBuf>> = args.topics.iter().map(|name| path(name, args, dir)).collect();
+fn paths(args: &Args, disk: &Arc<ReadDisk>, dir: Option<&Location>) -> anyhow::Result<Vec<PathBuf>> {
+    let found: Vec<Option<PathBuf>> = args.topics.iter().map(|name| path(name, args, disk, dir)).collect();
     let Some(first) = found.iter().flatten().next() else { return Ok(Vec::new()) };
     let first = first.display().to_string();
     let path = |(found, name): (Option<PathBuf>, &String)| {
@@ -106,21 +139,21 @@ fn may_name_paths(args: &Args) -> bool {
 
 /// A valid topic name stays a topic if the target may have it: in a cluster, unless it is `-` or the name that Kafka
 /// gives a segment, and in the directory `dir` if that has the topic.
-fn path(name: &str, args: &Args, dir: Option<&Path>) -> Option<PathBuf> {
-    if is_bucket(Path::new(name)) {
+fn path(name: &str, args: &Args, disk: &Arc<ReadDisk>, dir: Option<&Location>) -> Option<PathBuf> {
+    if disk.at(Path::new(name)).is_bucket() {
         return Some(name.into());
     }
-    let inside = dir.map(|dir| dir.join(name));
+    let inside = dir.map(|dir| dir.path().join(name));
     let candidates = || inside.clone().into_iter().chain([PathBuf::from(name)]);
     if TopicName::new(name).is_err() {
-        return candidates().find(|path| !name.is_empty() && exists(path));
+        return candidates().find(|path| !name.is_empty() && disk.at(path).exists());
     }
     let may_be_in_cluster = dir.is_none() && name != "-" && parse_file_name(name).is_none();
     if may_be_in_cluster || !may_name_paths(args) {
         return None;
     }
-    let path = candidates().find(|path| path.as_os_str() == "-" || is_log_path(path))?;
-    let is_topic =
-        dir.is_some_and(|dir| open_directory(dir).is_ok_and(|it| it.partitions_of(name).is_some()));
+    let path = candidates().find(|path| path.as_os_str() == "-" || is_log_path(&disk.at(path)))?;
+    let is_topic = dir
+        .is_some_and(|dir| Directory::open(dir, findings()).is_ok_and(|it| it.partitions_of(name).is_some()));
     (!is_topic).then_some(path)
 }

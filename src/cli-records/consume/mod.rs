@@ -164,7 +164,7 @@ pub struct Args {
 }
 
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let files = files::open(&mut args, output)?;
+    let input = files::open(&mut args, output)?;
     let args = &args;
     setup(args).run(sink(args, output.is_terminal())?, output, |mut config, sink, output| {
         config.consumer.skips_corrupt = args.skip_damaged;
@@ -173,7 +173,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         let group_id = args.group.clone().or_else(|| config.group.id.clone());
         let is_assigned =
-            files.is_some() || args.skip_damaged || args.cursor.is_some() || args.times.is_given();
+            input.files.is_some() || args.skip_damaged || args.cursor.is_some() || args.times.is_given();
         let group = group_id.as_deref().filter(|_| !is_assigned);
         if let Some(topic) =
             args.topics.iter().find(|it| group.is_some() && it.contains(':') && !it.starts_with('^'))
@@ -189,7 +189,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
                 sink.decoder.iter_mut().for_each(Decoder::join_group);
                 group::run(args, group, config, sink, output)
             }
-            None => assigned::run(args, files, config, sink, output),
+            None => assigned::run(args, input.directory()?, config, sink, output),
         };
         // Write the audit counts even if consuming failed.
         let counted = auditor.map_or(Ok(()), Auditor::close);

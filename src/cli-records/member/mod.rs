@@ -40,6 +40,7 @@ impl GroupSession {
         ends: bool,
     ) -> anyhow::Result<Self> {
         if let Target::Dir(dir) = connection.target()? {
+            klamm_cli_base::buckets::require_local(&dir)?;
             require_log_directory(&dir)?;
             // If its files cannot be read, the broker says why.
             if let Ok(directory) = open_directory(&dir) {

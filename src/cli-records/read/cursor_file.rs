@@ -4,7 +4,7 @@
 //! A position is saved only after the records before it have left stdout, so a killed command repeats records but loses
 //! none.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
@@ -42,6 +42,8 @@ pub(crate) struct CursorFile {
     /// With those of topics that this run does not read.
     entries: Entries,
     saved: Entries,
+    /// The partitions whose next records this run cannot reach. Their positions stay.
+    held: BTreeSet<PartitionId>,
     /// Whether a run has looked for its partitions. If it found none, the file has an empty line.
     has_run: bool,
     /// Positions that wait for the reader of stdout, each with the number of bytes that it must have taken.
@@ -72,8 +74,15 @@ impl CursorFile {
         // A link stays a link.
         let path = path.canonicalize().with_context(|| name.to_string())?;
         let has_run = !bytes.is_empty();
-        let mut cursor =
-            Self { path, file, saved: entries.clone(), entries, has_run, pending: VecDeque::new() };
+        let mut cursor = Self {
+            path,
+            file,
+            saved: entries.clone(),
+            entries,
+            held: BTreeSet::new(),
+            has_run,
+            pending: VecDeque::new(),
+        };
         // Whatever keeps it from being replaced shows before a record is printed.
         cursor.save(cursor.entries.clone())?;
         Ok(cursor)
@@ -131,12 +140,20 @@ impl CursorFile {
         let TopicPartition { topic, partition: number } = partition;
         let topic_id = id_text(*topic_id);
         let entry = Entry { topic: topic.to_string(), topic_id, partition: *number, offset: *start };
-        self.entries.insert(id_of(partition), entry);
+        if !(self.held.contains(&id_of(partition)) && self.entries.contains_key(&id_of(partition))) {
+            self.entries.insert(id_of(partition), entry);
+        }
+    }
+
+    /// Keeps the position from which `partition` is read.
+    pub(crate) fn hold(&mut self, partition: &TopicPartition) {
+        self.held.insert(id_of(partition));
     }
 
     /// Notes that the records before `offset` have been given to stdout.
     pub(super) fn advance(&mut self, partition_id: &PartitionId, offset: i64) {
-        if let Some(entry) = self.entries.get_mut(partition_id) {
+        if let Some(entry) = self.entries.get_mut(partition_id).filter(|_| !self.held.contains(partition_id))
+        {
             entry.offset = offset;
         }
     }

@@ -1,13 +1,11 @@
 //! Finds the topics and partitions that appear while a command follows.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_bucket::ReadDisk;
 use klamm_client::{Cluster, Topics};
-use klamm_directory::has_segments;
+use klamm_directory::{Directory, has_segments};
 use klamm_log_reader::DirectoryReader;
 use klamm_protocol::ErrorCode;
 use klamm_storage::{DirKind, METADATA_TOPIC};
@@ -75,7 +73,7 @@ impl Discovery {
                 task::spawn(in_cluster(cluster.clone(), requested, interval, Arc::clone(&refresh), sender))
             }
             Source::Directory { directory, clock, .. } => {
-                task::spawn(in_directory(directory.path().to_owned(), requested, Arc::clone(clock), sender))
+                task::spawn(in_directory(Arc::clone(directory), requested, Arc::clone(clock), sender))
             }
         };
         Self { listings, refresh }
@@ -140,20 +138,25 @@ async fn in_cluster(
 }
 
 async fn in_directory(
-    path: PathBuf,
+    directory: Arc<Directory>,
     requested: Requested,
     clock: Arc<dyn Clock>,
     sender: watch::Sender<Listing>,
 ) {
-    let mut watch = Watch::new(Arc::clone(&clock));
-    watch.add_log_dir(&path);
+    let location = directory.location();
+    let mut watch = Watch::new(location.clone(), Arc::clone(&clock));
+    watch.add_log_dir(location.path());
+    let tiered = directory
+        .tiered_topics()
+        .flat_map(|it| (0..it.partitions).map(|number| TopicPartition::new(it.name.clone(), number)));
+    let tiered: Listing = tiered.filter(|it| requested.includes(it)).map(|it| (it, Uuid::ZERO)).collect();
     while !sender.is_closed() {
-        let dirs = DirectoryReader::open(ReadDisk::new(), &path).and_then(|reader| reader.dirs());
-        let mut listing = Listing::new();
+        let dirs = DirectoryReader::open(location.disk(), location.path()).and_then(|reader| reader.dirs());
+        let mut listing = tiered.clone();
         for dir in dirs.unwrap_or_default() {
             if dir.kind == DirKind::Current
                 && requested.includes(&dir.partition)
-                && (sender.borrow().contains_key(&dir.partition) || has_segments(&dir.path))
+                && (sender.borrow().contains_key(&dir.partition) || has_segments(&location.at(&dir.path)))
             {
                 listing.insert(dir.partition, Uuid::ZERO);
             }

@@ -1,11 +1,14 @@
 //! The part of one partition's log that is restored, and reading its batches.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::{Buf as _, Bytes};
 use klamm_log_reader::{LogCursor, LogReader};
 use klamm_record::{Batch, BatchError, BatchHeader, DecompressionLimits, batches};
+use klamm_storage::fillers::{fill_offsets, new_marker};
+use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome};
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Offset, Uuid};
 
@@ -33,6 +36,8 @@ pub struct StoredLog {
     until_ms: Option<i64>,
     /// The offsets that were left out for their timestamps.
     cut_off: Range<Offset>,
+    /// Set if damage is skipped. For each piece, the transactions that may have lost their markers, once that is needed.
+    interrupted: Option<Arc<[OnceLock<Vec<InterruptedTransaction>>]>>,
 }
 
 impl StoredLog {
@@ -44,12 +49,47 @@ impl StoredLog {
             is_whole: false,
             until_ms: None,
             cut_off: Offset::ZERO..Offset::ZERO,
+            interrupted: None,
         }
     }
 
     pub fn whole(topic_id: Uuid, reader: LogReader, offsets: Range<Offset>) -> Self {
         let piece = Piece { reader, offsets: offsets.clone() };
         Self { is_whole: true, ..Self::new(topic_id, vec![piece], offsets) }
+    }
+
+    /// From now on, offsets that cannot be read are read as a repair would leave them.
+    pub fn skip_damage(&mut self) {
+        self.interrupted = Some(self.pieces.iter().map(|_| OnceLock::new()).collect());
+    }
+
+    /// The batches in place of `lost` offsets; `None` unless damage is skipped.
+    fn stand_in(&self, lost: Range<Offset>) -> Result<Option<Bytes>, StorageError> {
+        let mut pieces = self.pieces.iter().zip(self.interrupted.iter().flat_map(|it| it.iter()));
+        let Some((Piece { reader, .. }, known)) =
+            pieces.find(|(it, _)| it.offsets.contains(&lost.start) && !lost.is_empty())
+        else {
+            return Ok(None);
+        };
+        if known.get().is_none() {
+            let outcomes = reader.transaction_outcomes()?;
+            known.get_or_init(|| outcomes.interrupted().to_vec());
+        }
+        let is_open = |it: &&InterruptedTransaction| {
+            it.offsets.end <= lost.start && it.next_batch.is_none_or(|next| next >= lost.end)
+        };
+        let mut markers = BTreeMap::new();
+        for (slot, open) in (0..).zip(known.get().into_iter().flatten().filter(is_open)) {
+            if lost.start + slot >= lost.end {
+                return Err(
+                    Damage::new(DamageKind::Missing, reader.dir(), lost, open.describe_unknown()).into()
+                );
+            }
+            let marker =
+                new_marker(open.producer_id, open.epoch, open.outcome == TransactionOutcome::Committed);
+            markers.insert(lost.start + slot, marker.map_err(StorageError::io("read", reader.dir()))?);
+        }
+        Ok(Some(fill_offsets(lost, &reader.leader_epochs()?, &markers).into()))
     }
 
     /// Logs with the same identity have the same records.
@@ -175,7 +215,14 @@ impl StoredLog {
     pub fn timestamps(&self) -> Result<Option<(i64, i64)>, ReadError> {
         let mut newest = None;
         for (reader, _) in self.parts() {
-            newest = newest.max(reader.max_timestamp()?.map(|found| found.timestamp_ms));
+            let found = match reader.max_timestamp() {
+                // An age that is too high only makes the restore keep more.
+                Err(StorageError::Damaged(_)) if self.interrupted.is_some() => {
+                    reader.offset_for_timestamp(0).ok().flatten()
+                }
+                found => found?,
+            };
+            newest = newest.max(found.map(|found| found.timestamp_ms));
         }
         let Some(newest) = newest.map(|ms| ms.min(self.until_ms.unwrap_or(ms))) else { return Ok(None) };
         let first = self.header_at(self.offsets.start)?.map(|header| header.max_timestamp_ms);
@@ -244,12 +291,22 @@ impl Batches {
                     return self.check(at, &bytes).map(|()| Some(bytes));
                 }
                 Ok(None) => {
-                    self.next = *end;
+                    let rest = std::mem::replace(&mut self.next, *end)..*end;
                     self.cursor = None;
+                    if let Some(bytes) = self.log.stand_in(rest)? {
+                        return Ok(Some(bytes));
+                    }
                 }
                 // `StoredLog::check` has judged the former.
                 Err(StorageError::Damaged(it))
                     if it.kind == DamageKind::Possible || it.offsets.start >= *end => {}
+                Err(StorageError::Damaged(_)) if self.log.interrupted.is_some() => {
+                    let next = cursor.next_offset().min(*end);
+                    if let Some(bytes) = self.log.stand_in(self.next..next)? {
+                        self.next = next;
+                        return Ok(Some(bytes));
+                    }
+                }
                 Err(error) => return Err(error.into()),
             }
         }

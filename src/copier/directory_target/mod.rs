@@ -117,6 +117,10 @@ impl DirectoryTarget {
         Ok(Self { bucket: Some(bucket), ..target })
     }
 
+    pub fn disk(&self) -> Arc<dyn Disk> {
+        Arc::clone(&self.disk)
+    }
+
     /// Closes the logs and marks the directory clean. Returns the gaps that an earlier process stored but did not live to
     /// report.
     pub fn close(mut self) -> Result<Vec<Gap>, CopyError> {

@@ -81,6 +81,7 @@ impl Store {
             format!("{}-{} is not copied to its end: {}", it.topic, it.partition, it.error)
         };
         let run = Run {
+            omitted: Vec::new(),
             number: self.runs.last_number() + 1,
             time_ms: description.time_ms,
             is_complete: report.complete,

@@ -3,11 +3,11 @@
 
 mod backup;
 mod plain;
+mod tiered;
 
 use std::collections::BTreeMap;
 
 use anyhow::bail;
-use klamm_bucket::ReadDisk;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Selection};
 use klamm_log_reader::backup::{Backup, Run};
@@ -15,6 +15,7 @@ use klamm_storage::StorageError;
 use klamm_storage::backup::Stage;
 use klamm_types::{TopicName, Uuid, plural};
 
+pub use crate::findings::time_text;
 use crate::reader::Directory;
 
 /// Which part of the directory is restored.
@@ -23,6 +24,8 @@ pub struct Choice<'a> {
     pub selection: &'a Selection,
     pub run: Option<u64>,
     pub until_ms: Option<i64>,
+    /// Whether what a bucket has lost is left out, and does not end the restore.
+    pub is_partial: bool,
 }
 
 impl Choice<'_> {
@@ -60,7 +63,16 @@ pub struct Contents {
 
 pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents> {
     let dir = &directory.path().to_owned();
-    let mut contents = match (Backup::open(ReadDisk::new(), dir)?, choice.run) {
+    let location = directory.location().clone();
+    let skips_damage = choice.is_partial && location.is_bucket();
+    if skips_damage {
+        location.skip_damage();
+    } else if location.backup_damage().is_some() {
+        bail!(Incomplete(
+            "the backup cannot be read; add '--partial' to restore the tier without it".to_owned()
+        ));
+    }
+    let mut contents = match (Backup::open(location.disk(), dir)?, choice.run) {
         // The lists of a backup do not cover what a broker has written to it since.
         (Some(backup), run) if run.is_some() || backup.marker.stage == Stage::Backup => {
             backup::read(&directory, &backup, choice)?
@@ -79,8 +91,12 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
         bail!("{dir} has no topic {missing} to restore; 'klamm topics list -d {dir}' lists its topics");
     }
     for stored in &mut contents.topics {
-        for log in &stored.logs {
-            contents.warnings.extend(log.check()?.iter().map(ToString::to_string));
+        for log in &mut stored.logs {
+            if skips_damage {
+                log.skip_damage();
+            } else {
+                contents.warnings.extend(log.check()?.iter().map(ToString::to_string));
+            }
         }
         stored.clamp();
         if stored.logs.iter().all(|log| log.offsets.is_empty()) && stored.logs.iter().any(StoredLog::is_cut) {
@@ -107,10 +123,16 @@ fn earlier_records_cut_off(stored: &StoredTopic) -> impl Iterator<Item = String>
     })
 }
 
+/// Records or groups that a bucket should have are lost, as the findings say.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Incomplete(String);
+
 /// Whether an error says that the directory is damaged.
 pub fn is_damage(error: &anyhow::Error) -> bool {
     error.chain().any(|cause| {
         matches!(cause.downcast_ref(), Some(StorageError::Damaged(_)))
+            || cause.is::<Incomplete>()
             || cause.downcast_ref().is_some_and(ReadError::is_damage)
     })
 }
@@ -140,9 +162,4 @@ pub fn unselected_topics(run: &Run) -> impl Iterator<Item = (TopicName, String)>
         let time = time_text(copied_ms / 1_000 * 1_000);
         Some((topic, format!("topic {name} was not selected, so its copy is as of {time}")))
     })
-}
-
-/// A time in UTC, in a form that `--until` takes.
-pub fn time_text(time_ms: i64) -> String {
-    jiff::Timestamp::from_millisecond(time_ms).unwrap_or_default().to_string()
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, anyhow};
-use klamm_bucket::ReadDisk;
 use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_copier::{Group, GroupKind, GroupOffset, Quota, Topic, acl_of, kafka_default};
@@ -12,7 +11,7 @@ use klamm_log_reader::backup::Backup;
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
-use super::{Choice, Contents, groups_by_topic};
+use super::{Choice, Contents, groups_by_topic, tiered};
 use crate::groups::{StoredGroup, StoredGroups};
 use crate::reader::Directory;
 use crate::topic_defaults::broker_config;
@@ -30,8 +29,9 @@ pub(super) fn read(
     let (groups, idle_groups) =
         groups_of(&stored).into_iter().partition::<Vec<_>, _>(|group| !group.offsets.is_empty());
     let mut groups = groups_by_topic(groups);
-    let meta = DirectoryReader::open(ReadDisk::new(), directory.path())?.meta_properties()?;
-    let tier_owner = directory.tier_topics().map(|(cluster_id, _)| cluster_id.to_owned());
+    let (disk, tier) = (directory.location().disk(), directory.location().tier());
+    let meta = DirectoryReader::open(disk.clone(), directory.path())?.meta_properties()?;
+    let tier_owner = tier.and_then(|tier| tier.owner.clone().ok());
     let mut contents = Contents {
         cluster_id: meta.and_then(|meta| meta.cluster_id).or(tier_owner),
         idle_groups,
@@ -43,13 +43,13 @@ pub(super) fn read(
             "the directory has no metadata log, so it has no settings, ACLs or quotas, and may lack partitions".to_owned(),
         ),
     }
-    if directory.tier_topics().is_some() {
+    if tier.is_some() && directory.location().backup_damage().is_none() {
         contents.warnings.push(
             "the prefix has a tier but no backup, so it has no other topics, groups, schemas or ACLs"
                 .to_owned(),
         );
     }
-    if backup.is_some() && !klamm_storage::backup::is_complete(&*ReadDisk::new(), directory.path()) {
+    if backup.is_some() && !klamm_storage::backup::is_complete(&*disk, directory.path()) {
         let defect =
             "the directory was a backup whose last run did not finish, so it may lack records and groups";
         contents.defects.push(defect.to_owned());
@@ -61,6 +61,11 @@ pub(super) fn read(
     }
     for view in directory.topics()? {
         let name = TopicName::new(&view.topic)?;
+        if let Some(topic) = directory.tiered_topic(&name) {
+            let stored = tiered::choose(directory, topic, choice, &mut contents)?;
+            contents.topics.extend(stored);
+            continue;
+        }
         let listed = backup.and_then(|backup| backup.catalog.topics.get(&view.topic));
         let is_superseded = listed.is_some_and(|listed| listed.superseded.is_some());
         if choice.selection.includes(&name) && (!is_superseded || choice.is_named(&name)) {
@@ -69,7 +74,7 @@ pub(super) fn read(
             topic.topic.replication_factor =
                 listed.map_or(topic.topic.replication_factor, |it| it.replication_factor);
             topic.cut(choice.until_ms_of(&name))?;
-            note_tier(directory, &mut topic, &mut contents)?;
+            note_remote(directory, &topic, &mut contents);
             let defects = listed.into_iter().flat_map(|listed| &listed.defects);
             contents
                 .defects
@@ -80,21 +85,9 @@ pub(super) fn read(
     Ok(contents)
 }
 
-/// Says what a tiered topic lacks.
-pub(super) fn note_tier(
-    directory: &Directory,
-    stored: &mut StoredTopic,
-    contents: &mut Contents,
-) -> anyhow::Result<()> {
-    let name = stored.name().clone();
-    if let Some(manifest) = directory.tier_manifest(&TopicPartition::new(name.clone(), 0)) {
-        stored.topic.replication_factor = i16::try_from(manifest.topic.replication_factor)?;
-        contents.notes.push(format!(
-            "topic {name} comes from the tier, which lacks the records that were not uploaded yet; '--config \
-             remote.storage.enable=true' tiers it again"
-        ));
-        return Ok(());
-    }
+/// Says what a topic lacks whose tier cannot be read.
+fn note_remote(directory: &Directory, stored: &StoredTopic, contents: &mut Contents) {
+    let name = stored.name();
     for (_, log) in stored.partitions() {
         if log.parts().map(|(reader, _)| reader.remote_offsets()).any(|it| it.is_ok_and(|it| !it.is_empty()))
         {
@@ -105,14 +98,9 @@ pub(super) fn note_tier(
             break;
         }
     }
-    Ok(())
 }
 
-pub(super) fn topic_of(
-    directory: &Directory,
-    name: &TopicName,
-    view: &TopicView,
-) -> anyhow::Result<StoredTopic> {
+fn topic_of(directory: &Directory, name: &TopicName, view: &TopicView) -> anyhow::Result<StoredTopic> {
     let id: Option<Uuid> = view.id.as_deref().map(str::parse).transpose()?;
     let count = view.partitions.last().map_or(0, |last| last.partition + 1);
     let log = |number| {
@@ -125,24 +113,37 @@ pub(super) fn topic_of(
         let offsets = reader.log_start_offset()?..end;
         Ok(StoredLog::whole(id.unwrap_or_default(), reader, offsets))
     };
+    let mut stored = described(directory, name, id, (0..count).map(log).collect::<anyhow::Result<_>>()?);
+    stored.topic.replication_factor = i16::try_from(view.replication_factor())?;
+    stored.topic.leader_epochs = view.partitions.iter().map(|it| it.leader_epoch.unwrap_or(-1)).collect();
+    Ok(stored)
+}
+
+/// A topic with the settings in the directory's metadata, and one replica.
+pub(super) fn described(
+    directory: &Directory,
+    name: &TopicName,
+    id: Option<Uuid>,
+    logs: Vec<StoredLog>,
+) -> StoredTopic {
     let own = directory.image().map(|image| settings_of(image, &ConfigResource::topic(name.as_str())));
-    Ok(StoredTopic {
+    StoredTopic {
         topic: Topic {
             name: name.clone(),
             id,
-            replication_factor: i16::try_from(view.replication_factor())?,
+            replication_factor: 1,
             partitions: Vec::new(),
-            leader_epochs: view.partitions.iter().map(|it| it.leader_epoch.unwrap_or(-1)).collect(),
+            leader_epochs: Vec::new(),
             settings: Some(own.unwrap_or_default()),
             inherited_settings: inherited_settings(directory),
             mirrored_ends: BTreeMap::new(),
         },
         source_name: name.clone(),
-        logs: (0..count).map(log).collect::<anyhow::Result<_>>()?,
+        logs,
         groups: Vec::new(),
         gaps: Vec::new(),
         replaced_after_run: None,
-    })
+    }
 }
 
 fn settings_of(image: &Image, resource: &ConfigResource) -> Settings {
@@ -152,7 +153,8 @@ fn settings_of(image: &Image, resource: &ConfigResource) -> Settings {
 /// The directory's topic defaults, where they are not Kafka's.
 fn inherited_settings(directory: &Directory) -> Settings {
     let Some(image) = directory.image() else { return Settings::new() };
-    let described = broker_config(directory.path(), image, None).describe_topic(&Default::default());
+    let described = broker_config(&*directory.location().disk(), directory.path(), image, None)
+        .describe_topic(&Default::default());
     let values = described.into_iter().filter_map(|config| Some((config.name, config.value?)));
     values.filter(|(key, value)| kafka_default(key).is_some_and(|default| default != value)).collect()
 }

@@ -5,6 +5,7 @@
 
 mod shares;
 mod streams;
+mod tiered;
 pub mod view;
 
 use std::collections::{BTreeMap, HashMap};
@@ -120,8 +121,9 @@ impl StoredGroups {
         for partition in stored.directory.coordinator_partitions(OFFSETS_TOPIC)? {
             stored.read_partition(&partition).with_context(|| partition.to_string())?;
         }
-        stored.groups.retain(|_, group| !group.is_empty());
         shares::add(&mut stored)?;
+        tiered::add(&mut stored);
+        stored.groups.retain(|_, group| !group.is_empty());
         Ok(stored)
     }
 

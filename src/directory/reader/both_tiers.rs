@@ -1,6 +1,5 @@
 //! The log of a tiered partition in a broker's directory: its segments in the tier, and then the local ones.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,7 +8,7 @@ use klamm_log_reader::LogReader;
 use klamm_storage::StorageError;
 use klamm_storage::disk::ReadFile;
 use klamm_storage::log_files::{Suffix, parse_file_name};
-use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource};
+use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource, Window};
 use klamm_types::Offset;
 use parking_lot::Mutex;
 
@@ -109,7 +108,9 @@ impl SegmentSource for BothTiers {
         let Some(part) = self.part_with(base) else { return self.local.open(base, suffix) };
         let file = part.log.open(base, suffix)?;
         Ok(match part.segments.last().filter(|last| last.base == base && suffix == Suffix::Log) {
-            Some(last) => file.map(|file| Arc::new(Beginning { file, len: last.bytes }) as Arc<dyn ReadFile>),
+            Some(last) => {
+                file.map(|file| Arc::new(Window { file, bytes: 0..last.bytes }) as Arc<dyn ReadFile>)
+            }
             None => file,
         })
     }
@@ -131,24 +132,5 @@ impl SegmentSource for BothTiers {
 
     fn max_timestamp_ms(&self, base: Offset) -> Option<i64> {
         self.part_with(base)?.log.max_timestamp_ms(base)
-    }
-}
-
-/// The first `len` bytes of a file.
-#[derive(Debug)]
-struct Beginning {
-    file: Arc<dyn ReadFile>,
-    len: u64,
-}
-
-impl ReadFile for Beginning {
-    fn len(&self) -> io::Result<u64> {
-        Ok(self.len)
-    }
-
-    fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        let count =
-            usize::try_from(self.len.saturating_sub(position)).unwrap_or(usize::MAX).min(buffer.len());
-        if count == 0 { Ok(0) } else { self.file.read_some_at(&mut buffer[..count], position) }
     }
 }

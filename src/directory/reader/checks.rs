@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anyhow::bail;
-use klamm_bucket::{ReadDisk, canonicalize, exists};
+use klamm_bucket::Location;
 use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
@@ -15,16 +15,22 @@ use super::{Directory, TRANSACTION_LOG};
 use crate::findings::in_one_line;
 use crate::findings::{Finding, Severity};
 
-/// Fails if `dir` is a partition directory, and suggests its log directory instead.
+/// Fails if the local `dir` is a partition directory, and suggests its log directory instead.
 pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
-    let Ok(path) = canonicalize(dir) else { return Ok(()) };
+    reject_partition_at(&Location::local(dir))
+}
+
+fn reject_partition_at(location: &Location) -> anyhow::Result<()> {
+    let Ok(path) = location.canonical() else { return Ok(()) };
     let (Some(partition_dir), Some(parent)) = (PartitionDir::parse(&path), path.parent()) else {
         return Ok(());
     };
-    if !has_segments(dir) || exists(&dir.join(META_PROPERTIES_FILE)) {
+    if !has_segments(location) || location.join(META_PROPERTIES_FILE).exists() {
         return Ok(());
     }
-    let as_typed = dir.parent().filter(|typed| canonicalize(typed).is_ok_and(|typed| typed == parent));
+    let dir = location.path();
+    let as_typed =
+        dir.parent().filter(|typed| location.at(typed).canonical().is_ok_and(|typed| typed == parent));
     let dir = dir.display();
     let parent = as_typed.unwrap_or(parent).display();
     bail!(
@@ -33,17 +39,23 @@ pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
     )
 }
 
-pub fn has_segments(partition_dir: &Path) -> bool {
-    LogReader::in_dir(ReadDisk::new(), partition_dir).segments().is_ok_and(|all| !all.is_empty())
+pub fn has_segments(partition_dir: &Location) -> bool {
+    LogReader::in_dir(partition_dir.disk(), partition_dir.path()).segments().is_ok_and(|all| !all.is_empty())
 }
 
-/// Fails unless `dir` has `meta.properties` or partitions.
+/// Like [`check_log_directory`], for a local `dir`.
 pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
+    check_log_directory(&Location::local(dir))
+}
+
+/// Fails unless `location` has `meta.properties`, partitions or a tier.
+pub fn check_log_directory(location: &Location) -> anyhow::Result<()> {
+    let dir = location.path();
     crate::paths::reject_misspelled(dir)?;
     crate::paths::reject_download(dir)?;
-    let reader = DirectoryReader::open(ReadDisk::new(), dir)?;
-    if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() {
-        reject_partition_directory(dir)?;
+    let reader = DirectoryReader::open(location.disk(), dir)?;
+    if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() && location.tier().is_none() {
+        reject_partition_at(location)?;
         bail!("{} is not a log directory: it has neither meta.properties nor partitions", dir.display());
     }
     Ok(())
@@ -227,6 +239,11 @@ impl Directory {
 
     /// Explains why a partition is not in this directory, with a remedy.
     pub fn absence(&self, partition: &TopicPartition) -> Finding {
+        let tiered =
+            self.tiered_topic(&partition.topic).and_then(|it| self.tiered_log(it, partition.partition).ok());
+        if let Some(finding) = tiered.and_then(|it| it.lost_manifest) {
+            return finding;
+        }
         let not_here = format!("{partition} is not in {}", self.path().display());
         match self.absence_reason(partition) {
             AbsenceReason::OtherBrokers => Finding::new(
@@ -255,13 +272,11 @@ impl Directory {
     }
 
     fn has_partition_dir(&self, partition: &TopicPartition) -> bool {
-        self.tier_manifest(partition).is_some() || exists(&self.path().join(partition.to_string()))
+        self.tiered_topic(&partition.topic).is_some() || self.location.join(partition.to_string()).exists()
     }
 
     fn absence_reason(&self, partition: &TopicPartition) -> AbsenceReason {
-        if self.bucket_tier.is_some()
-            && self.image.as_ref().is_some_and(|it| it.is_tiered(partition.topic.as_str()))
-        {
+        if self.tiered_topic(&partition.topic).is_some() {
             return AbsenceReason::Lost;
         }
         let (Some(registered), Some(node)) = (self.registration(partition), self.node()) else {
@@ -335,11 +350,13 @@ impl Directory {
             }
             return Ok(());
         };
-        let mut unlisted =
-            self.current_partition_dirs().filter(|it| image.topic(it.partition.topic.as_str()).is_none());
+        let is_renamed = |topic: &TopicName| self.tiered_topics().any(|it| it.tier.shown_name() == *topic);
+        let mut unlisted = self.current_partition_dirs().filter(|it| {
+            image.topic(it.partition.topic.as_str()).is_none() && !is_renamed(&it.partition.topic)
+        });
         let Some(first) = unlisted.next() else { return Ok(()) };
         // A deleted topic's directories are removed shortly afterwards, or at the next start.
-        if self.is_metadata_damaged || (!self.reader.is_in_use()? && exists(&first.path)) {
+        if self.is_metadata_damaged || (!self.reader.is_in_use()? && self.location.at(&first.path).exists()) {
             let severity = if self.is_metadata_damaged { Severity::Damage } else { Severity::Warning };
             let text = format!(
                 "{}: the metadata log has no topic {}: the topic was deleted, or the metadata log is incomplete. 'klamm \
@@ -356,6 +373,6 @@ impl Directory {
     fn has_served(&self) -> anyhow::Result<bool> {
         Ok(self.reader.is_clean()?
             || self.reader.is_in_use()?
-            || exists(&self.path().join(HIGH_WATERMARK_FILE)))
+            || self.location.join(HIGH_WATERMARK_FILE).exists())
     }
 }

@@ -1,10 +1,9 @@
 //! Tells the segments that the user did not name from those that are missing.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 
-use klamm_bucket::ReadDisk;
+use klamm_bucket::Location;
 use klamm_log_reader::{
     LogReader, LoneSegment, LoneSegments, PartitionFiles, SegmentSource, has_original_name,
 };
@@ -23,11 +22,11 @@ pub(super) struct ChosenSegments {
 
 impl ChosenSegments {
     pub(super) fn new(
-        partition_dir: &Path,
+        partition_dir: &Location,
         partition: &TopicPartition,
         named: &BTreeMap<Offset, LoneSegment>,
     ) -> Result<Self, StorageError> {
-        let files = PartitionFiles::new(ReadDisk::new(), partition_dir);
+        let files = PartitionFiles::new(partition_dir.disk(), partition_dir.path());
         let mut all = named.clone();
         if named.values().all(|segment| has_original_name(&segment.path)) {
             for file in files.segments()?.iter().filter(|file| named.range(..file.base).next().is_some()) {
@@ -51,10 +50,10 @@ impl ChosenSegments {
 }
 
 pub(super) fn log_of_segments(
-    partition_dir: &Path,
+    partition_dir: &Location,
     partition: &TopicPartition,
     segments: BTreeMap<Offset, LoneSegment>,
 ) -> LogReader {
-    let source = LoneSegments::new(PartitionFiles::new(ReadDisk::new(), partition_dir), segments);
-    LogReader::detached(ReadDisk::new(), Arc::new(source), partition.clone())
+    let source = LoneSegments::new(PartitionFiles::new(partition_dir.disk(), partition_dir.path()), segments);
+    LogReader::detached(partition_dir.disk(), Arc::new(source), partition.clone())
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klamm_client::{Assignment, ConsumerEvent, Position, Unread};
-use klamm_types::{TopicPartition, Uuid};
+use klamm_types::{Offset, TopicPartition, Uuid};
 
 use super::{Directory, PartitionReader};
 use crate::findings::in_one_line;
@@ -22,6 +22,11 @@ fn first_unread(
     start: i64,
     end: i64,
 ) -> anyhow::Result<Unread> {
+    if let Some(remote) = directory.log(partition)?.map(|log| log.remote_offsets()).transpose()?
+        && let Some(finding) = directory.unreachable(&remote).filter(|_| remote.contains(&Offset(start)))
+    {
+        return Ok(Unread::Unknown(finding.text));
+    }
     let assignment = Assignment {
         partition: partition.clone(),
         topic_id: Uuid::ZERO,

@@ -10,8 +10,10 @@
 mod both_tiers;
 mod checks;
 mod chosen;
+mod joined;
 mod lag;
 mod metadata;
+mod prefix;
 mod records;
 mod salvage;
 mod skipped;
@@ -20,11 +22,11 @@ mod tier;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 use anyhow::Context;
-pub use checks::{has_segments, reject_partition_directory, require_log_directory};
-use klamm_bucket::{ReadDisk, exists};
+pub use checks::{check_log_directory, has_segments, reject_partition_directory, require_log_directory};
+use klamm_bucket::Location;
 use klamm_client::admin::{
     EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, QuotaEntity, Quotas, ReplicaSize,
 };
@@ -33,10 +35,12 @@ use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration};
 use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
-use klamm_storage::{Damage, DamageKind, DirKind, Disk, METADATA_TOPIC, PartitionDir, StorageError};
+use klamm_storage::{Damage, DamageKind, DirKind, METADATA_TOPIC, PartitionDir, StorageError};
 use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 pub use lag::unread;
 pub use metadata::read_image;
+pub(crate) use prefix::has_skipped;
+pub use prefix::{TieredLog, TieredTopic};
 pub use records::{PartitionReader, added_readers, note_whole_topics};
 pub use salvage::{BadPaths, is_log_path};
 pub use stream::copy_of_stream;
@@ -49,6 +53,7 @@ const TRANSACTION_LOG: &str = "__transaction_state";
 
 #[derive(Debug)]
 pub struct Directory {
+    location: Location,
     reader: DirectoryReader,
     findings: Findings,
     meta: Option<MetaProperties>,
@@ -61,33 +66,42 @@ pub struct Directory {
     /// If set, only these logs are read.
     salvage: Option<salvage::Salvage>,
     named_tier: tier::NamedTier,
-    bucket_tier: Option<tier::BucketTier>,
+    prefix_tier: Option<prefix::PrefixTier>,
 }
 
 impl Directory {
-    /// Opens `dir` for reading. Fails if it is not a log directory.
-    pub fn open(dir: &Path, findings: &Findings) -> anyhow::Result<Self> {
-        let (directory, damage) = Self::load(dir, findings)?;
+    /// Fails if `location` is not a log directory.
+    pub fn open(location: &Location, findings: &Findings) -> anyhow::Result<Self> {
+        let (directory, damage) = Self::load(location, findings)?;
         if let Some(damage) = damage {
             findings.add(Finding::of(&damage).about("the cluster's metadata is incomplete"));
+        }
+        if let Some(error) = location.backup_damage() {
+            findings.add(Finding::new(Severity::Damage, error.to_string()).about("only the tier is read"));
+        }
+        if let Some(Err(error)) = location.tier().map(|tier| &tier.owner) {
+            findings.add(
+                Finding::new(Severity::Warning, error.to_string()).about("the tier's cluster is unknown"),
+            );
         }
         Ok(directory)
     }
 
     /// Like [`Self::open`], with the files as they are now.
     pub fn reopen(&self) -> anyhow::Result<Self> {
-        Self::open(self.path(), &self.findings)
+        Self::open(&self.location, &self.findings)
     }
 
     /// Leaves out a tier in the same prefix.
-    pub(crate) fn without_tier(&self) -> anyhow::Result<Self> {
-        Ok(Self::load_files(self.path(), &self.findings)?.0)
+    pub fn without_tier(&self) -> anyhow::Result<Self> {
+        Ok(Self::load_files(&self.location, &self.findings)?.0)
     }
 
     /// A directory of which nothing is known yet.
-    fn blank(dir: &Path, findings: &Findings) -> anyhow::Result<Self> {
+    fn blank(location: &Location, findings: &Findings) -> anyhow::Result<Self> {
         Ok(Self {
-            reader: DirectoryReader::open(ReadDisk::new(), dir)?,
+            reader: DirectoryReader::open(location.disk(), location.path())?,
+            location: location.clone(),
             findings: findings.clone(),
             meta: None,
             partition_dirs: Vec::new(),
@@ -97,24 +111,24 @@ impl Directory {
             high_watermarks: BTreeMap::new(),
             salvage: None,
             named_tier: tier::NamedTier::default(),
-            bucket_tier: None,
+            prefix_tier: None,
         })
     }
 
     /// Also returns the damage to the metadata log.
-    fn load(dir: &Path, findings: &Findings) -> anyhow::Result<(Self, Option<Damage>)> {
-        let (mut directory, damage) = Self::load_files(dir, findings)?;
-        if let Some(tier) = tier::BucketTier::open(dir)? {
+    fn load(location: &Location, findings: &Findings) -> anyhow::Result<(Self, Option<Damage>)> {
+        let (mut directory, damage) = Self::load_files(location, findings)?;
+        if let Some(tier) = prefix::PrefixTier::open(location)? {
             directory.image = Some(tier.add_to(&directory.image.take().unwrap_or_default())?);
-            directory.bucket_tier = Some(tier);
+            directory.prefix_tier = Some(tier);
         }
         Ok((directory, damage))
     }
 
-    fn load_files(dir: &Path, findings: &Findings) -> anyhow::Result<(Self, Option<Damage>)> {
-        let disk: Arc<dyn Disk> = ReadDisk::new();
-        require_log_directory(dir)?;
-        let mut directory = Self::blank(dir, findings)?;
+    fn load_files(location: &Location, findings: &Findings) -> anyhow::Result<(Self, Option<Damage>)> {
+        let disk = location.disk();
+        check_log_directory(location)?;
+        let mut directory = Self::blank(location, findings)?;
         directory.meta = directory.reader.meta_properties()?;
         directory.partition_dirs = directory.reader.dirs()?;
         directory.high_watermarks = directory.reader.checkpoint(HIGH_WATERMARK_FILE)?;
@@ -149,6 +163,10 @@ impl Directory {
         self.findings.add(finding);
     }
 
+    pub fn location(&self) -> &Location {
+        &self.location
+    }
+
     pub fn path(&self) -> &Path {
         self.reader.path()
     }
@@ -168,13 +186,22 @@ impl Directory {
         if let Some(salvage) = &self.salvage {
             return Ok(salvage.log(partition).cloned());
         }
+        self.tier_warnings(&partition.topic)
+            .into_iter()
+            .for_each(|it| self.report(Finding::new(Severity::Warning, it)));
+        if let Some(topic) = self.tiered_topic(&partition.topic) {
+            let found = self.tiered_log(topic, partition.partition)?;
+            found.findings().for_each(|finding| self.report(finding.clone()));
+            return Ok(found.log);
+        }
+        let Some(log) = self.reader.log(partition)? else { return Ok(None) };
         let topic = partition.topic.as_str();
         // A snapshot stands for the first records of the metadata log.
-        let is_tiered =
-            topic == METADATA_TOPIC || self.image.as_ref().is_some_and(|image| image.is_tiered(topic));
+        let is_tiered = topic == METADATA_TOPIC
+            || self.image.as_ref().is_some_and(|image| image.is_tiered(topic))
+            || self.has_moved_to_tier(partition, &log)?;
         let is_single_node = self.meta.is_some()
             && self.image.as_ref().is_some_and(|image| image.brokers().iter().count() == 1);
-        let Some(log) = self.log_in_bucket(partition)? else { return Ok(None) };
         let log =
             log.of_topic(self.cleanup_policy(&partition.topic), is_tiered).on_single_node(is_single_node);
         Ok(Some(if is_tiered && topic != METADATA_TOPIC {
@@ -189,7 +216,12 @@ impl Directory {
             match image.configs(&ConfigResource::topic(topic.as_str())).get("cleanup.policy") {
                 Some(policy) => policy.contains("compact"),
                 None => *self.compacts_by_default.get_or_init(|| {
-                    let broker = crate::topic_defaults::broker_config(self.path(), image, None);
+                    let broker = crate::topic_defaults::broker_config(
+                        &*self.location.disk(),
+                        self.path(),
+                        image,
+                        None,
+                    );
                     broker.topic_defaults.cleanup_policy.compact
                 }),
             }
@@ -209,8 +241,9 @@ impl Directory {
         &self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
     ) -> anyhow::Result<()> {
-        let Some(image) = &self.image else { return Ok(()) };
-        for partition in partitions.into_iter().filter(|it| image.is_tiered(it.topic.as_str())) {
+        let may_be_tiered =
+            |it: &&TopicPartition| self.image.as_ref().is_none_or(|image| image.is_tiered(it.topic.as_str()));
+        for partition in partitions.into_iter().filter(may_be_tiered) {
             let Some(log) = self.log(partition)? else { continue };
             if let Some(finding) = self.unreachable(&log.remote_offsets()?) {
                 self.report(Finding::new(Severity::Warning, finding.text).about(&partition.to_string()));
@@ -244,8 +277,8 @@ impl Directory {
         let never_had_transactions = !self.is_metadata_damaged
             && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_LOG).is_none())
             // A backup has the transactions of its source, without their coordinator.
-            && !exists(&self.path().join(MARKER_FILE))
-            && self.bucket_tier.is_none();
+            && !self.location.join(MARKER_FILE).exists()
+            && self.prefix_tier.is_none();
         // A salvage continues after an open transaction.
         if never_had_transactions || self.salvage.is_some() {
             return Ok(end);
@@ -351,7 +384,8 @@ impl Directory {
 
     fn complete_partition(&self, partition: &TopicPartition, view: &mut PartitionView) -> anyhow::Result<()> {
         let Some(log) = self.log(partition)? else { return Ok(()) };
-        view.start_offset = Some(log.log_start_offset()?.0);
+        self.warn_of_remote([partition])?;
+        view.start_offset = Some(self.start_offset(&log)?.0);
         view.end_offset = Some(self.end_offset(partition, &log)?.0);
         view.size_bytes = Some(i64::try_from(log.size_bytes()?)?);
         Ok(())
@@ -400,7 +434,7 @@ impl Directory {
         };
         let found = match timestamp {
             EARLIEST => {
-                let start = log.log_start_offset()?;
+                let start = self.start_offset(&log)?;
                 let listed = epochs.iter().rev().find(|(_, from)| *from <= start).map(|(epoch, _)| *epoch);
                 return Ok(known(start, log.epoch_at(start)?.or(listed), None));
             }
@@ -443,7 +477,7 @@ impl Directory {
             if is_metadata || !(is_future || partition_dir.kind == DirKind::Current) {
                 continue;
             }
-            let log = LogReader::in_dir(ReadDisk::new(), &partition_dir.path);
+            let log = LogReader::in_dir(self.location.disk(), &partition_dir.path);
             replicas.push(ReplicaSize {
                 partition: partition_dir.partition.clone(),
                 size_bytes: i64::try_from(log.size_bytes()?)?,

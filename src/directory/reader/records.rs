@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use klamm_bucket::{ReadDisk, exists};
 use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, TransactionWait, up_convert};
 use klamm_log_reader::{LogCursor, LogReader, LogTransactions, TransactionOutcome};
 use klamm_record::{BatchHeader, batches};
@@ -354,7 +353,7 @@ impl PartitionReader {
         let now_ms = SystemClock::new().now_ms();
         let is_futile = || self.assignment.end.is_some() || !self.log.is_in_use().unwrap_or(true);
         if self.transaction_wait.is_due(offset.0, now_ms, is_futile) {
-            let text = open_transaction_in(self.directory.path(), offset.0);
+            let text = open_transaction_in(&self.directory.location, offset.0);
             self.notices.push_back(Finding::new(Severity::Warning, text));
         }
     }
@@ -363,7 +362,8 @@ impl PartitionReader {
     fn is_replaced(&mut self) -> bool {
         let current = self.log.topic_id().ok().flatten();
         self.topic_id = self.topic_id.or(current);
-        self.topic_id != current || (current.is_none() && !exists(self.log.dir()))
+        self.topic_id != current
+            || (current.is_none() && !self.directory.location.at(self.log.dir()).exists())
     }
 
     fn note_deletion(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
@@ -394,7 +394,10 @@ impl PartitionReader {
     /// A reader for another partition of this topic, whose directory may not exist yet.
     fn waiting_for(&self, number: i32) -> Self {
         let partition = TopicPartition::new(self.assignment.partition.topic.clone(), number);
-        let log = LogReader::in_dir(ReadDisk::new(), &self.directory.path().join(partition.to_string()));
+        let log = LogReader::in_dir(
+            self.directory.location.disk(),
+            &self.directory.path().join(partition.to_string()),
+        );
         let assignment = Assignment { partition, ..self.assignment.clone() };
         Self {
             stage: Stage::Deleted,

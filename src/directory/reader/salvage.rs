@@ -10,18 +10,18 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, bail};
-use klamm_bucket::{ReadDisk, canonicalize, exists, is_dir};
+use klamm_bucket::{Location, ReadDisk};
 use klamm_log_reader::inspect::{Content, first_intact};
 use klamm_log_reader::{LogReader, LoneSegment, PartitionFiles, TransactionOutcome, TransactionOutcomes};
 use klamm_record::{BatchFrame, BatchHeader, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::Access;
-use klamm_storage::{Damage, DamageKind, DirKind, Disk as _, PartitionDir, StorageError};
+use klamm_storage::{Damage, DamageKind, DirKind, Disk, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition};
 
 use super::checks::has_segments;
 use super::chosen::{ChosenSegments, log_of_segments};
-use super::{Directory, Finding, Severity, copy_of_stream, require_log_directory};
+use super::{Directory, Finding, Severity, check_log_directory, copy_of_stream};
 use crate::findings::{Findings, in_one_line};
 use crate::suggestions::no_such_topic;
 
@@ -95,7 +95,7 @@ impl Directory {
     /// Opens the partitions of `topics` in the log directory `dir` that `is_requested` selects, to read every
     /// intact batch. Damage to the directory's other files is reported, and does not prevent that.
     pub fn for_salvage(
-        dir: &Path,
+        dir: &Location,
         topics: &[TopicName],
         is_requested: impl Fn(&TopicPartition) -> bool,
         findings: &Findings,
@@ -103,11 +103,24 @@ impl Directory {
         let mut directory = Self::blank(dir, findings)?;
         let partition_dirs = directory.reader.dirs()?;
         if partition_dirs.is_empty() {
-            require_log_directory(dir)?;
+            check_log_directory(dir)?;
         }
         let whole = Self::load_if_possible(dir, Severity::Damage, findings);
         let mut salvage = Salvage { skips_damage: true, topics: topics.to_vec(), ..Salvage::default() };
         for topic in topics {
+            if let Some((whole, tiered)) = whole.as_ref().and_then(|it| Some((it, it.tiered_topic(topic)?))) {
+                let partitions =
+                    (0..tiered.partitions).map(|number| TopicPartition::new(topic.clone(), number));
+                for partition in partitions.filter(&is_requested) {
+                    let added = whole
+                        .log(&partition)
+                        .and_then(|log| log.map_or(Ok(()), |log| salvage.add(partition, log)));
+                    if let Err(error) = added {
+                        findings.add(Finding::new(Severity::Damage, in_one_line(&error)));
+                    }
+                }
+                continue;
+            }
             let is_own = |partition_dir: &&PartitionDir| {
                 partition_dir.kind == DirKind::Current && partition_dir.partition.topic == *topic
             };
@@ -136,7 +149,7 @@ impl Directory {
                 }
                 let log = log_of_partition_dir(
                     whole.as_ref(),
-                    &partition_dir.path,
+                    &dir.at(&partition_dir.path),
                     &partition_dir.partition,
                     findings,
                 );
@@ -152,6 +165,7 @@ impl Directory {
     /// Opens partition directories and segment files, of any name. `-` is standard input. The files of one directory form
     /// one log. `topic` is used where the name of the directory does not give one. Also returns the topics.
     pub fn of_paths(
+        disk: &Arc<ReadDisk>,
         paths: &[PathBuf],
         topic: Option<&TopicName>,
         skips_damage: bool,
@@ -159,40 +173,44 @@ impl Directory {
     ) -> anyhow::Result<(Self, Vec<TopicName>)> {
         let unnamed =
             TopicPartition::new(topic.cloned().map_or_else(|| TopicName::new(UNKNOWN_TOPIC), Ok)?, 0);
-        let named = |partition_dir: &Path| PartitionDir::parse(&canonicalize(partition_dir).ok()?);
+        let named = |partition_dir: &Path| PartitionDir::parse(&disk.at(partition_dir).canonical().ok()?);
         let mut salvage = Salvage { skips_damage, ..Salvage::default() };
         let mut parents: BTreeMap<PathBuf, Option<Self>> = BTreeMap::new();
         let (partition_dirs, files): (Vec<&PathBuf>, Vec<&PathBuf>) =
-            paths.iter().partition(|path| is_dir(path));
+            paths.iter().partition(|path| disk.at(path).is_dir());
         for path in &partition_dirs {
-            require_segments(path)?;
+            require_segments(&disk.at(path))?;
             let partition_dir = named(path);
             let parent = partition_dir
                 .as_ref()
                 .filter(|it| it.kind == DirKind::Current)
                 .and_then(|it| it.path.parent());
-            let whole =
-                parent.filter(|parent| exists(&parent.join(META_PROPERTIES_FILE))).and_then(|parent| {
-                    let load = || Self::load_if_possible(parent, Severity::Warning, findings);
+            let whole = parent.filter(|parent| disk.at(parent).join(META_PROPERTIES_FILE).exists()).and_then(
+                |parent| {
+                    let load = || Self::load_if_possible(&disk.at(parent), Severity::Warning, findings);
                     parents.entry(parent.to_owned()).or_insert_with(load).as_ref()
-                });
+                },
+            );
             let partition =
                 partition_dir.map_or_else(|| unnamed.clone(), |partition_dir| partition_dir.partition);
-            salvage.add(partition.clone(), log_of_partition_dir(whole, path, &partition, findings))?;
+            salvage
+                .add(partition.clone(), log_of_partition_dir(whole, &disk.at(path), &partition, findings))?;
         }
-        let by_dir = lone_segments(&files, findings)?;
+        let by_dir = lone_segments(&**disk, &files, findings)?;
         let first =
             partition_dirs.first().copied().or(by_dir.keys().next()).context("no segment was named")?;
-        let mut directory = Self::blank(first, findings)?;
+        let mut directory = Self::blank(&disk.at(first), findings)?;
         for (partition_dir, segments) in by_dir {
             let is_piped = segments.values().all(|segment| segment.copy.is_some());
             let partition = named(&partition_dir)
                 .filter(|_| !is_piped)
                 .map_or_else(|| unnamed.clone(), |it| it.partition);
+            salvage.chosen.insert(
+                partition.clone(),
+                ChosenSegments::new(&disk.at(&partition_dir), &partition, &segments)?,
+            );
             salvage
-                .chosen
-                .insert(partition.clone(), ChosenSegments::new(&partition_dir, &partition, &segments)?);
-            salvage.add(partition.clone(), log_of_segments(&partition_dir, &partition, segments))?;
+                .add(partition.clone(), log_of_segments(&disk.at(&partition_dir), &partition, segments))?;
         }
         let mut topics: Vec<TopicName> =
             salvage.logs.keys().map(|partition| partition.topic.clone()).collect();
@@ -202,7 +220,7 @@ impl Directory {
     }
 
     /// Reports, with `severity`, what is wrong with the directory's own files.
-    fn load_if_possible(dir: &Path, severity: Severity, findings: &Findings) -> Option<Self> {
+    fn load_if_possible(dir: &Location, severity: Severity, findings: &Findings) -> Option<Self> {
         let loaded = Self::load(dir, findings);
         let why = match &loaded {
             Ok((_, damage)) => damage.as_ref().map(Damage::description),
@@ -239,7 +257,7 @@ impl Directory {
 /// The log in `partition_dir`, with what its log directory `whole` knows about it if that can be read.
 fn log_of_partition_dir(
     whole: Option<&Directory>,
-    partition_dir: &Path,
+    partition_dir: &Location,
     partition: &TopicPartition,
     findings: &Findings,
 ) -> LogReader {
@@ -265,15 +283,15 @@ fn log_of_partition_dir(
         None
     });
     log.flatten().unwrap_or_else(|| {
-        let source = Arc::new(PartitionFiles::new(ReadDisk::new(), partition_dir));
-        LogReader::detached(ReadDisk::new(), source, partition.clone())
+        let source = Arc::new(PartitionFiles::new(partition_dir.disk(), partition_dir.path()));
+        LogReader::detached(partition_dir.disk(), source, partition.clone())
     })
 }
 
-fn require_segments(partition_dir: &Path) -> anyhow::Result<()> {
-    let shown = partition_dir.display();
-    if LogReader::in_dir(ReadDisk::new(), partition_dir).segments()?.is_empty() {
-        if require_log_directory(partition_dir).is_ok() {
+fn require_segments(partition_dir: &Location) -> anyhow::Result<()> {
+    let shown = partition_dir.path().display();
+    if LogReader::in_dir(partition_dir.disk(), partition_dir.path()).segments()?.is_empty() {
+        if check_log_directory(partition_dir).is_ok() {
             return Err(bad_paths(format!("{shown} is a log directory: name a topic, and add '-d {shown}'")));
         }
         bail!("{shown} has no segments: name a partition directory, or segment files");
@@ -281,14 +299,15 @@ fn require_segments(partition_dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether `path` is a directory with segments in it, or a file that has the name or the first bytes of a segment.
-pub fn is_log_path(path: &Path) -> bool {
-    if !path.is_file() && (!klamm_bucket::is_bucket(path) || is_dir(path) || !exists(path)) {
-        return has_segments(path) && !exists(&path.join(META_PROPERTIES_FILE));
+/// Whether `location` is a directory with segments in it, or a file that has the name or the first bytes of a segment.
+pub fn is_log_path(location: &Location) -> bool {
+    let path = location.path();
+    if !path.is_file() && (!location.is_bucket() || location.is_dir() || !location.exists()) {
+        return has_segments(location) && !location.join(META_PROPERTIES_FILE).exists();
     }
     let starts_with_batch = || {
         let mut head = [0; FRAME_SIZE];
-        ReadDisk::new().open(path, Access::Read).and_then(|file| file.read_at(&mut head, 0)).ok()?;
+        location.disk().open(path, Access::Read).and_then(|file| file.read_at(&mut head, 0)).ok()?;
         BatchFrame::parse(&head).ok().filter(|frame| frame.magic == MAGIC)
     };
     content_of(path).is_some_and(Content::holds_batches) || starts_with_batch().is_some()
@@ -300,6 +319,7 @@ fn content_of(path: &Path) -> Option<Content> {
 
 /// Groups `files` by their directory. Indexes and checkpoints among them, as from `orders-0/*`, are ignored.
 fn lone_segments(
+    disk: &dyn Disk,
     files: &[&PathBuf],
     findings: &Findings,
 ) -> anyhow::Result<BTreeMap<PathBuf, BTreeMap<Offset, LoneSegment>>> {
@@ -309,7 +329,7 @@ fn lone_segments(
     for path in files.iter().filter(|path| !has_any || is_segment(path)) {
         let shown = if path.as_os_str() == "-" { Path::new("standard input") } else { path };
         let (base, segment) =
-            lone_segment(path, shown, findings).with_context(|| shown.display().to_string())?;
+            lone_segment(disk, path, shown, findings).with_context(|| shown.display().to_string())?;
         let partition_dir = path
             .parent()
             .filter(|partition_dir| !partition_dir.as_os_str().is_empty())
@@ -327,10 +347,14 @@ fn lone_segments(
 }
 
 /// Opens a file or pipe, and finds its base offset in its name or else in its first batch.
-fn lone_segment(path: &Path, shown: &Path, findings: &Findings) -> anyhow::Result<(Offset, LoneSegment)> {
-    let disk = ReadDisk::new();
+fn lone_segment(
+    disk: &dyn Disk,
+    path: &Path,
+    shown: &Path,
+    findings: &Findings,
+) -> anyhow::Result<(Offset, LoneSegment)> {
     let is_stream = path.as_os_str() == "-" || disk.is_special(path)?;
-    let file = if is_stream { copy_of_stream(&*disk, path)? } else { disk.open(path, Access::Read)? };
+    let file = if is_stream { copy_of_stream(disk, path)? } else { disk.open(path, Access::Read)? };
     let copy = is_stream.then(|| file.clone());
     let segment = LoneSegment { path: shown.to_owned(), bytes: file.len()?, copy };
     if let Some(Content::Log(base)) = Content::of(&path.file_name().unwrap_or_default().to_string_lossy()) {

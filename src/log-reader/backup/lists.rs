@@ -19,7 +19,7 @@ pub struct Catalog {
     pub group_settings: BTreeMap<String, BTreeMap<String, String>>,
     pub acls: Vec<Acl>,
     pub quotas: Vec<Quota>,
-    /// The IDs of the topics whose records were left to the tier beside the backup, which has their groups.
+    /// The IDs of the topics that were being uploaded to the tier beside the backup. Version 0.2.0 did not copy them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tiered_topics: BTreeMap<String, String>,
 }
@@ -70,6 +70,9 @@ pub struct Topic {
     /// Where the copy differs from what the source had, in a way that no run can make up for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub defects: Vec<Defect>,
+    /// Whether its older records were left to the tier beside the backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_tail: bool,
     /// Whether the last run could not read the settings, so that `settings` keep every record.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_settings: bool,
@@ -236,6 +239,9 @@ pub struct Run {
     /// What the run could not read or copy, one sentence each.
     #[serde(rename = "omissions")]
     pub skipped: Vec<String>,
+    /// What those sentences are about; see [`Run::omissions`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omitted: Vec<Omitted>,
     /// The partitions that it could not copy to their ends.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stopped: Vec<StoppedPartition>,
@@ -259,7 +265,51 @@ pub struct StoppedPartition {
     pub error: String,
 }
 
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Omitted {
+    pub kind: OmittedKind,
+    /// Empty if all of this kind are meant.
+    pub name: String,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OmittedKind {
+    Topic,
+    TopicSettings,
+    User,
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+impl Omitted {
+    /// Versions up to 0.2.0 stored only sentences, in these words.
+    fn of_earlier_version(sentence: &str) -> Self {
+        let beginnings = [
+            ("topic ", OmittedKind::Topic),
+            ("the settings of topic ", OmittedKind::TopicSettings),
+            ("user ", OmittedKind::User),
+            ("users ", OmittedKind::User),
+        ];
+        let parse = |(beginning, kind): (&str, OmittedKind)| {
+            let rest = sentence.strip_prefix(beginning)?;
+            let subject = rest.split_once(" is not copied").or(rest.split_once(" are not copied"));
+            Some(Self { kind, name: subject.map_or("", |(name, _)| name).to_owned() })
+        };
+        beginnings.into_iter().find_map(parse).unwrap_or_default()
+    }
+}
+
 impl Run {
+    /// Each sentence of `skipped`, with its subject.
+    pub fn omissions(&self) -> impl Iterator<Item = (Omitted, &str)> {
+        self.skipped.iter().enumerate().map(|(at, sentence)| {
+            let omitted = self.omitted.get(at).cloned();
+            (omitted.unwrap_or_else(|| Omitted::of_earlier_version(sentence)), sentence.as_str())
+        })
+    }
+
     pub fn has_succeeded(&self) -> bool {
         self.is_complete && !self.has_failed
     }
@@ -338,6 +388,8 @@ mod tests {
         });
         let run: Run = serde_json::from_value(written.clone()).unwrap();
         assert!(!run.catalog.topics["old.1.t"].is_current());
+        let anna = Omitted { kind: OmittedKind::User, name: "anna".to_owned() };
+        assert_eq!(Vec::from_iter(run.omissions()), [(anna, "user anna is not copied")]);
         assert_eq!(serde_json::to_value(run).unwrap(), written);
     }
 }

@@ -14,8 +14,8 @@ use klamm_storage::backup::{CATALOG_FILE, Marker, parse_run_file_name, run_file_
 use klamm_storage::disk::read_small;
 use klamm_storage::{Disk, StorageError};
 pub use lists::{
-    Acl, Catalog, Cut, Defect, DefectKind, Gap, Group, GroupOffset, Offsets, Quota, Run, StoppedPartition,
-    SupersededLog, Topic,
+    Acl, Catalog, Cut, Defect, DefectKind, Gap, Group, GroupOffset, Offsets, Omitted, OmittedKind, Quota,
+    Run, StoppedPartition, SupersededLog, Topic,
 };
 use serde::de::DeserializeOwned;
 use thiserror::Error;

@@ -3,6 +3,7 @@
 
 use klamm_record::BATCH_HEADER_SIZE;
 use klamm_storage::disk::ReadFile;
+use klamm_storage::gaps::is_filler;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use klamm_storage::source::SegmentFile;
@@ -121,12 +122,17 @@ impl LogReader {
         }
     }
 
-    /// The checksum of the batch that has `offset`, if the log has it and no compaction can have changed it.
+    /// The first batch that ends at or after `offset`, in the segment that should have it.
+    pub fn batch_at(&self, offset: Offset) -> Result<Option<ScannedBatch>, StorageError> {
+        let segment = self.segments()?.into_iter().rfind(|it| it.base <= offset);
+        Ok(segment.map(|it| self.header_at(&it, offset)).transpose()?.flatten())
+    }
+
+    /// The checksum of the batch that has `offset`, if the log has it and no compaction or loss can have changed it.
     pub fn crc_at(&self, offset: Offset) -> Result<Option<u32>, StorageError> {
         let is_compacted = self.compaction_state()?.is_none_or(|it| it.cleaner_point > Some(offset));
-        let segment = self.segments()?.into_iter().rfind(|it| it.base <= offset && !is_compacted);
-        let batch = segment.map(|it| self.header_at(&it, offset)).transpose()?.flatten();
-        Ok(batch.and_then(|batch| Some(batch.header?.crc)))
+        let batch = if is_compacted { None } else { self.batch_at(offset)? };
+        Ok(batch.and_then(|batch| batch.header).filter(|it| !is_filler(it)).map(|it| it.crc))
     }
 
     /// The last indexed position in `file` of a complete batch that ends at or before `offset`, or 0.

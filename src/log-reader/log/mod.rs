@@ -9,6 +9,7 @@ mod foreign;
 mod indexes;
 mod salvage;
 mod segment_read;
+mod splice;
 mod transactions;
 
 use std::collections::BTreeSet;
@@ -27,6 +28,7 @@ use klamm_storage::log_files::Suffix;
 use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource, bases_in};
 use klamm_storage::{Damage, DamageKind, METADATA_TOPIC, StorageError};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
+pub use splice::{Splice, Stretch};
 pub use transactions::{LogTransactions, OpenTransactions, ReadAhead};
 
 use crate::directory::{DirectoryReader, parse_file};

@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use tokio::net::TcpStream;
 
-use super::handshake_error::explain_to_client;
+use super::handshake_error::ConnectError;
 use super::stream::{Failure, TlsStream};
 use super::trust::{ServerTrust, Trust};
 use super::{CLIENT_GROUPS, ReadFile, TlsError, provider, signing, stores, versions};
@@ -35,7 +35,7 @@ impl TlsClient {
         let name = ServerName::try_from(host.to_owned())
             .map_err(|_| rejected(format!("{host:?} is not a valid host name for a certificate")))?;
         ClientConnection::new(self.current.load_full(), name)
-            .map_err(|error| rejected(explain_to_client(&error)))
+            .map_err(|error| rejected(ConnectError::Tls(error)))
     }
 
     /// Wraps a blocking socket. The handshake happens on first use.
@@ -52,24 +52,20 @@ impl TlsClient {
         let mut stream = TlsStream::new(tcp, self.session(host)?);
         stream.handshake().await.map_err(|failure| match failure {
             Failure::Io(error) => error,
-            Failure::Closed { .. } | Failure::NotTls(_) => rejected(
-                "it closed the connection during the TLS handshake; this may be the port of a PLAINTEXT or SASL_PLAINTEXT \
-                listener, and not of one with TLS"
-                    .to_owned(),
-            ),
-            Failure::Tls(error) => rejected(explain_to_client(&error)),
+            Failure::Closed { .. } | Failure::NotTls(_) => rejected(ConnectError::Closed),
+            Failure::Tls(error) => rejected(ConnectError::Tls(error)),
         })?;
         Ok(stream)
     }
 }
 
-fn rejected(why: String) -> io::Error {
+fn rejected(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
 /// Rewords a failed handshake of a blocking stream.
 fn explained(error: io::Error) -> io::Error {
-    let why = error.get_ref().and_then(|inner| inner.downcast_ref()).map(explain_to_client);
+    let why = error.get_ref().and_then(|inner| inner.downcast_ref()).cloned().map(ConnectError::Tls);
     why.map_or(error, rejected)
 }
 

@@ -36,6 +36,36 @@ impl HandshakeError {
     }
 }
 
+/// A failed handshake, as a client sees it. Its text names the settings of a Kafka client.
+#[derive(Debug, thiserror::Error)]
+pub enum ConnectError {
+    #[error(
+        "it closed the connection during the TLS handshake; this may be the port of a PLAINTEXT or SASL_PLAINTEXT listener, \
+        and not of one with TLS"
+    )]
+    Closed,
+    #[error("{}", explain_to_client(.0))]
+    Tls(Error),
+}
+
+impl ConnectError {
+    /// Without advice, for a client of something else than Kafka.
+    pub fn cause(&self) -> String {
+        match self {
+            Self::Closed | Self::Tls(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
+                "it does not use TLS".to_owned()
+            }
+            Self::Tls(Error::InvalidCertificate(
+                CertificateError::UnknownIssuer | CertificateError::BadSignature,
+            )) => "its certificate is not signed by a trusted authority".to_owned(),
+            Self::Tls(Error::InvalidCertificate(why)) => {
+                format!("its certificate is rejected: {}", cause(why))
+            }
+            Self::Tls(error) => format!("the TLS handshake failed: {error}"),
+        }
+    }
+}
+
 fn cause(error: &CertificateError) -> String {
     match error {
         CertificateError::Other(other) => other.to_string(),

@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 pub use authority::Authority;
 pub use client::{BlockingTlsStream, TlsClient};
-pub use handshake_error::HandshakeError;
+pub use handshake_error::{ConnectError, HandshakeError};
 use klamm_config::{TlsSettings, TlsVersion};
 use klamm_security::mapping::InvalidRules;
 use rustls::SupportedProtocolVersion;

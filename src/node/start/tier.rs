@@ -1,4 +1,4 @@
-//! Notes the address of the tier in the log directory, for readers. Only the configuration lets a broker write to a tier, so that
+//! Notes the address of the tier in each log directory, for readers. Only the configuration lets a broker write to a tier, so that
 //! a broker on a copy of the directory does not.
 
 use klamm_config::{BrokerConfig, TIER_URL};
@@ -30,8 +30,14 @@ pub(super) fn note(
         }
         _ => {}
     }
-    if let Some(url) = config.tier.url.as_ref().filter(|url| noted.as_ref() != Some(url)) {
-        replace_file(disk, &path, format!("{url}\n").as_bytes()).map_err(StorageError::io("write", &path))?;
+    for (url, directory) in
+        config.tier.url.iter().flat_map(|url| directories.all().iter().map(move |it| (url, it)))
+    {
+        let (disk, path) = (&*directory.context().disk, directory.path().join(TIER_FILE));
+        if read_tier_url(disk, directory.path())?.as_ref() != Some(url) {
+            replace_file(disk, &path, format!("{url}\n").as_bytes())
+                .map_err(StorageError::io("write", &path))?;
+        }
     }
     Ok(config.tier.url.clone().or(noted.filter(|_| topic.is_some())))
 }

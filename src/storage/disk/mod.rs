@@ -131,9 +131,9 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn has_checksums(&self, _dir: &Path) -> bool {
         false
     }
-    /// The largest timestamp of a segment in `dir`, if it is listed with that.
-    fn max_timestamp_ms(&self, _dir: &Path, _base: klamm_types::Offset) -> Option<i64> {
-        None
+    /// Whether the files in `dir` have changed while they were being read, although nobody holds its lock.
+    fn may_change(&self, _dir: &Path) -> bool {
+        false
     }
     fn space(&self, dir: &Path) -> io::Result<DiskSpace>;
     /// Whether `bytes` of records may be written. Some space is reserved for the node's own files.

@@ -8,7 +8,7 @@ use crate::support::{Server, eventually_blocking};
 const TIER_AGAIN: &str = "--config remote.storage.enable=true --config local.retention.ms=1";
 
 /// An empty broker with a tier of its own.
-fn new_cluster(scene: &Scene) -> (Server, User<'_>) {
+pub(super) fn new_cluster(scene: &Scene) -> (Server, User<'_>) {
     let new = serve(&scene.bucket, &scene.home.path().join("new"), &SERVE.replace("b/p", "b/q"));
     let user = User { bucket: &scene.bucket, bootstrap: new.address().to_owned() };
     (new, user)

@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use klamm_bucket::ReadDisk;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_log_reader::verify::RegularFiles;
@@ -20,12 +19,13 @@ use crate::dump_segment::range::Bound;
 use crate::dump_segment::targets::Discovered;
 
 pub(super) fn run(
+    disk: Arc<dyn Disk>,
     paths: &[PathBuf],
     requested: Requested,
     json: bool,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let disk: Arc<dyn Disk> = RegularFiles::on(ReadDisk::new());
+    let disk: Arc<dyn Disk> = RegularFiles::on(disk);
     let mut found = Discovered::at(&*disk, paths, true, output);
     found.keep_logs(output);
     if found.has_failed {

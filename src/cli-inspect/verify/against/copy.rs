@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use klamm_bucket::ReadDisk;
 use klamm_client::mirror::{MirrorState, Mirrors};
 use klamm_storage::backup::Marker;
 use klamm_types::TopicName;
@@ -86,8 +85,7 @@ impl Copies {
 fn cluster_id(side: &Side) -> anyhow::Result<Option<String>> {
     Ok(match &side.store {
         Store::Cluster(cluster) => cluster.latest().cluster_id.as_ref().map(ToString::to_string),
-        Store::Directory(directory) => {
-            Marker::read(&*ReadDisk::new(), directory.path())?.map(|marker| marker.source_cluster_id)
-        }
+        Store::Directory(directory) => Marker::read(&*directory.location().disk(), directory.path())?
+            .map(|marker| marker.source_cluster_id),
     })
 }

@@ -96,7 +96,7 @@ async fn describe(of: &Side, side: usize, compared: &Compared<'_>) -> anyhow::Re
         Store::Cluster(cluster) => {
             return Ok(ClusterSource::new(cluster.clone(), Selection::exactly(names)).describe().await?);
         }
-        Store::Directory(directory) => contents_of(directory.path(), names)?,
+        Store::Directory(directory) => contents_of(directory, names)?,
     };
     let groups = contents
         .topics

@@ -3,14 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::Path;
 
-use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::output::Output;
 use klamm_client::Cluster;
 use klamm_client::admin::concurrently;
 use klamm_copier::producing_target::{PartitionContents, ProducingTarget, compare_all};
 use klamm_copier::{Group, Selection};
+use klamm_directory::Directory;
 use klamm_directory::contents::{self, Choice, Contents};
 use klamm_types::{TopicName, TopicPartition};
 
@@ -23,22 +22,22 @@ use crate::verify::comparison::read::{Finding, Kind};
 /// The partitions that are compared at a time.
 const CONCURRENCY: usize = 8;
 
-/// The side that is the directory, its path, and the cluster.
-pub(super) fn directory_and_cluster(sides: &[Side; 2]) -> Option<(usize, &Path, &Cluster)> {
+/// The side that is the directory, that directory, and the cluster.
+pub(super) fn directory_and_cluster(sides: &[Side; 2]) -> Option<(usize, &Directory, &Cluster)> {
     (0..2).find_map(|side| match (&sides[side].store, &sides[1 - side].store) {
-        (Store::Directory(directory), Store::Cluster(cluster)) => Some((side, directory.path(), cluster)),
+        (Store::Directory(directory), Store::Cluster(cluster)) => Some((side, &**directory, cluster)),
         _ => None,
     })
 }
 
 /// What a restore of these topics would write.
 pub(super) fn contents_of<'a>(
-    dir: &Path,
+    dir: &Directory,
     names: impl Iterator<Item = &'a TopicName>,
 ) -> anyhow::Result<Contents> {
     contents::read(
-        open_directory(dir)?,
-        Choice { selection: &Selection::exactly(names), run: None, until_ms: None },
+        dir.reopen()?,
+        Choice { selection: &Selection::exactly(names), run: None, until_ms: None, is_partial: false },
     )
 }
 

@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use klamm_bucket::{ReadDisk, canonicalize};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::in_one_line;
@@ -75,9 +74,10 @@ impl Side {
                 };
                 one.cluster_id == other.cluster_id && addresses(&one) == addresses(&other)
             }
-            (Store::Directory(one), Store::Directory(other)) => {
-                canonicalize(one.path()).is_ok_and(|one| canonicalize(other.path()).is_ok_and(|it| it == one))
-            }
+            (Store::Directory(one), Store::Directory(other)) => one
+                .location()
+                .canonical()
+                .is_ok_and(|one| other.location().canonical().is_ok_and(|it| it == one)),
             _ => false,
         }
     }
@@ -154,11 +154,14 @@ async fn topics_of_cluster(
 
 fn topics_of_directory(directory: &Directory) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
     let mut topics = BTreeMap::new();
-    let backup = Backup::open(ReadDisk::new(), directory.path())?;
+    let backup = Backup::open(directory.location().disk(), directory.path())?;
     for view in directory.topics()? {
         let listed = backup.as_ref().and_then(|backup| backup.catalog.topics.get(&view.topic));
-        let is_superseded = listed.is_some_and(|topic| !topic.is_current());
         let name = TopicName::new(&view.topic)?;
+        let is_superseded = match directory.tiered_topic(&name).filter(|it| !it.is_listed()) {
+            Some(topic) => topic.is_former() || topic.tier.deleted_ms.is_some(),
+            None => listed.is_some_and(|topic| !topic.is_current()),
+        };
         let partitions = view.partitions.iter().map(|one| one.partition + 1).max().unwrap_or(0);
         let is_compacted = directory.cleanup_policy(&name) == CleanupPolicy::Compact;
         let stored_id = view.id.as_deref().and_then(|id| id.parse().ok()).unwrap_or_default();

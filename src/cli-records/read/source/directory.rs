@@ -31,7 +31,8 @@ pub(super) fn start(
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Consumer> {
     let follows = assignments.iter().any(|assignment| assignment.end.is_none());
-    let is_in_order = !follows && share.is_none() && klamm_bucket::is_bucket(directory.path());
+    let location = directory.location().clone();
+    let is_in_order = !follows && share.is_none() && location.is_bucket();
     let bytes_max = share.map_or(READ_BYTES, |share| share.min(READ_BYTES));
     let open = move |assignment| PartitionReader::open(&directory, assignment, bytes_max);
     let mut readers = assignments.into_iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
@@ -44,7 +45,7 @@ pub(super) fn start(
     if is_in_order {
         task::spawn(run_in_order(readers, is_committed_only, sender));
     } else {
-        task::spawn(run(readers, is_committed_only, follows.then(|| Watch::new(clock)), sender));
+        task::spawn(run(readers, is_committed_only, follows.then(|| Watch::new(location, clock)), sender));
     }
     Ok(Consumer::from_channel(events, count))
 }

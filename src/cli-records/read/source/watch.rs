@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_bucket::Location;
 use klamm_storage::checkpoint::HIGH_WATERMARK_FILE;
 use klamm_types::Clock;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
@@ -42,6 +43,7 @@ impl Changes {
 }
 
 pub(crate) struct Watch {
+    location: Location,
     inotify: Option<AsyncFd<OwnedFd>>,
     log_dirs: BTreeSet<PathBuf>,
     partitions: BTreeSet<PathBuf>,
@@ -55,7 +57,7 @@ pub(crate) struct Watch {
 
 impl Watch {
     /// Must be called within a runtime.
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(location: Location, clock: Arc<dyn Clock>) -> Self {
         let inotify = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok();
         #[allow(
             deprecated,
@@ -63,6 +65,7 @@ impl Watch {
         )]
         let inotify = inotify.and_then(|descriptor| AsyncFd::new(descriptor).ok());
         Self {
+            location,
             is_complete: inotify.is_some(),
             inotify,
             log_dirs: BTreeSet::new(),
@@ -107,7 +110,7 @@ impl Watch {
 
     /// Renews the watches too, since a directory may have been replaced unnoticed.
     fn poll(&mut self) -> Changes {
-        klamm_bucket::refresh();
+        self.location.refresh();
         self.polled_at = self.clock.elapsed();
         self.is_complete = self.inotify.is_some();
         let all: Vec<PathBuf> = self.log_dirs.union(&self.partitions).cloned().collect();
@@ -116,7 +119,7 @@ impl Watch {
     }
 
     fn install(&mut self, path: &Path) {
-        let Some(inotify) = self.inotify.as_ref().filter(|_| !klamm_bucket::is_bucket(path)) else { return };
+        let Some(inotify) = self.inotify.as_ref().filter(|_| !self.location.is_bucket()) else { return };
         let is_partition = self.partitions.contains(path);
         match inotify::add_watch(inotify, path, if is_partition { NAMES | WatchFlags::MODIFY } else { NAMES })
         {
@@ -180,7 +183,7 @@ mod tests {
         let later = log_dir.path().join("t-1");
         std::fs::create_dir(&quiet).unwrap();
         // Its time stands still, so there is no poll.
-        let mut watch = Watch::new(ManualClock::new(0));
+        let mut watch = Watch::new(Location::local(log_dir.path()), ManualClock::new(0));
         watch.add_partition(&quiet);
         watch.add_partition(&later);
         let steps: [&dyn Fn() -> std::io::Result<()>; 3] =
@@ -198,8 +201,11 @@ mod tests {
 
     #[tokio::test]
     async fn without_inotify_everything_is_polled() {
-        let mut watch =
-            Watch { inotify: None, is_complete: false, ..Watch::new(klamm_types::SystemClock::new()) };
+        let mut watch = Watch {
+            inotify: None,
+            is_complete: false,
+            ..Watch::new(Location::local(Path::new("d")), klamm_types::SystemClock::new())
+        };
         watch.add_partition(Path::new("d/t-0"));
         assert!(watch.changes(BTreeSet::new()).await.includes(Path::new("d/t-0")));
     }

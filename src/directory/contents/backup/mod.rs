@@ -5,7 +5,6 @@ mod tiered;
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
-use klamm_bucket::ReadDisk;
 use klamm_copier::directory_source::{Piece, StoredLog, StoredTopic};
 use klamm_copier::losses;
 use klamm_copier::{Gap, Group, GroupKind, GroupOffset, Topic};
@@ -19,7 +18,10 @@ use super::{Choice, Contents, groups_by_topic, time_text, unselected_topics};
 use crate::reader::Directory;
 
 struct Reader<'a> {
+    /// The backup alone.
     directory: &'a Directory,
+    /// With the tier beside it.
+    prefix: &'a Directory,
     backup: &'a Backup,
     choice: Choice<'a>,
     /// The chosen run's, or the present one.
@@ -36,11 +38,13 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     let chosen = choice.run.map(|number| kept_run(backup, number)).transpose()?;
     let run = chosen.as_ref().unwrap_or(&last_run);
     let catalog = chosen.as_ref().map_or(&backup.catalog, |run| &run.catalog);
-    let files = DirectoryReader::open(ReadDisk::new(), directory.path())?;
+    let files = DirectoryReader::open(directory.location().disk(), directory.path())?;
     let starts = files.checkpoint(LOG_START_OFFSET_FILE)?;
-    let copied = directory.tier_topics().map(|_| directory.without_tier()).transpose()?;
+    let tiered: Vec<TopicName> = directory.tiered_topics().map(|it| it.tier.name.clone()).collect();
+    let copied = tiered.first().map(|_| directory.without_tier()).transpose()?;
     let reader = Reader {
         directory: copied.as_ref().unwrap_or(directory),
+        prefix: directory,
         backup,
         choice,
         catalog,
@@ -48,7 +52,6 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         starts,
         groups: groups_of(run),
     };
-    let tiered = directory.tier_topics().map_or(Vec::new(), |(_, topics)| topics);
     let (notes, warnings) = omissions_of(run, &tiered);
     let mut contents = Contents {
         cluster_id: Some(backup.marker.source_cluster_id.clone()),
@@ -71,7 +74,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     }
     let unselected = unselected_topics(run).filter(|(name, _)| choice.selection.includes(name));
     contents.warnings.extend(unselected.map(|(_, message)| format!("in run {}, {message}", run.number)));
-    let from_tier = reader.add_tiered(directory, &tiered, &mut contents)?;
+    let from_tier = reader.add_unlisted(&mut contents)?;
     for (name, listed) in catalog.topics.iter().filter(|(name, _)| !from_tier.contains(name)) {
         let name = TopicName::new(name)?;
         let was_deleted =
@@ -79,9 +82,11 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         let is_current = listed.superseded.is_none() && !was_deleted;
         if choice.selection.includes(&name) && (is_current || choice.is_named(&name)) {
             let stored = reader.topic(&name, listed)?;
-            contents.warnings.extend(reader.expired(&stored));
+            contents.warnings.extend(reader.expired(&stored).filter(|_| reader.tier_of(listed).is_none()));
             let stored = reader.topic_at_time(stored, &mut contents)?;
-            reader.check_finished(&stored, &mut contents);
+            if !reader.note_tier(&stored, &mut contents) {
+                reader.check_finished(&stored, &mut contents);
+            }
             contents.defects.extend(reader.losses(&stored)?);
             if let Some(deleted_ms) = listed.deleted_ms.filter(|_| !choice.is_named(&name)) {
                 let time = time_text(deleted_ms / 1_000 * 1_000);
@@ -289,15 +294,23 @@ impl Reader<'_> {
     }
 
     fn losses(&self, stored: &StoredTopic) -> anyhow::Result<Vec<String>> {
-        let disk = ReadDisk::new();
+        let disk = self.directory.location().disk();
         let mut found = Vec::new();
         for (partition, log) in stored.partitions() {
             for (reader, offsets) in log.parts() {
-                let holder = PartitionDir::parse(reader.dir());
-                let holder =
-                    holder.and_then(|it| self.backup.catalog.topics.get(it.partition.topic.as_str()));
+                let topics = &self.backup.catalog.topics;
+                let is_joined = self.directory.location().at(reader.dir()).shows_tier();
+                let holder = match PartitionDir::parse(reader.dir()) {
+                    _ if is_joined => topics.values().find(|it| Some(it.id) == stored.topic.id),
+                    dir => dir.and_then(|it| topics.get(it.partition.topic.as_str())),
+                };
                 let Some(holder) = holder else { continue };
-                let lost = losses::find(&*disk, reader, &offsets, holder, partition.partition)?;
+                // Nothing is repaired in a bucket.
+                let lost = if is_joined {
+                    Vec::new()
+                } else {
+                    losses::find(&*disk, reader, &offsets, holder, partition.partition)?
+                };
                 found.extend(
                     lost.iter().map(|lost| format!("in the backup, {}", losses::describe(&partition, lost))),
                 );
@@ -323,7 +336,11 @@ impl Reader<'_> {
             Some(_) => self.log_of_run(name, listed.id, number),
             None => self.whole_log(&TopicPartition::new(name.clone(), number), listed.id, in_run),
         };
-        let logs = (0..listed.partitions).map(log).collect::<anyhow::Result<Vec<_>>>()?;
+        let tiered = self.tier_of(listed);
+        let logs = match tiered {
+            Some(topic) => self.joined_logs(topic, name, listed)?,
+            None => (0..listed.partitions).map(log).collect::<anyhow::Result<Vec<_>>>()?,
+        };
         let gap = |it: &lists::Gap| Gap {
             topic: name.clone(),
             partition: it.partition,
@@ -351,6 +368,7 @@ impl Reader<'_> {
             gaps: listed.gaps.iter().map(gap).collect(),
             replaced_after_run: self.catalog.cuts_of(listed.id).map(|(_, log, _)| log.last_run).max(),
         };
+        tiered.into_iter().for_each(|topic| self.describe_joined(topic, &mut stored));
         stored.rename(name);
         Ok(stored)
     }

@@ -1,70 +1,145 @@
-//! The topics of a tier in the backup's prefix. The backup has their groups, and may have an earlier topic of the same name.
+//! The topics of a tier in the backup's prefix. The backup has their groups, and may have some of their records, or another
+//! topic of the same name.
 
-use klamm_copier::directory_source::StoredTopic;
-use klamm_types::TopicName;
+use klamm_copier::directory_source::{StoredLog, StoredTopic};
+use klamm_log_reader::backup as lists;
+use klamm_types::{Offset, TopicName};
 
 use super::Reader;
-use crate::contents::{Contents, plain};
-use crate::reader::Directory;
+use crate::contents::{Contents, tiered};
+use crate::reader::{TieredTopic, has_skipped};
 
 impl Reader<'_> {
-    /// Adds the topics with these `names` from `prefix`, which shows the tier. Returns those for which the backup's own copy
-    /// does not count.
-    pub(super) fn add_tiered(
+    /// The tier's topic that `listed` is restored together with. A run that has copied the whole topic needs none.
+    pub(super) fn tier_of(&self, listed: &lists::Topic) -> Option<&TieredTopic> {
+        let topic = self.prefix.tiered_topics().find(|it| it.tier.id == listed.id && it.has_own_id())?;
+        (self.choice.run.is_none() || listed.is_tail || self.was_left_to_tier(topic)).then_some(topic)
+    }
+
+    /// Whether the run knew `topic`, and has copied nothing of it.
+    fn was_left_to_tier(&self, topic: &TieredTopic) -> bool {
+        let name = &topic.tier.name;
+        self.run.catalog.id_of(name.as_str()) == Some(topic.tier.id) && has_skipped(self.run, name)
+    }
+
+    pub(super) fn joined_logs(
         &self,
-        prefix: &Directory,
-        names: &[TopicName],
-        contents: &mut Contents,
-    ) -> anyhow::Result<Vec<String>> {
+        topic: &TieredTopic,
+        name: &TopicName,
+        listed: &lists::Topic,
+    ) -> anyhow::Result<Vec<StoredLog>> {
+        let is_limited = self.choice.run.is_some() && !self.was_left_to_tier(topic);
+        let end_of = |number| {
+            self.run.offsets_of(name.as_str(), number).filter(|_| is_limited).map(|it| Offset(it.end))
+        };
+        let mut logs = tiered::logs_of(self.prefix, topic, listed.id, self.choice, end_of)?;
+        if is_limited {
+            logs.truncate(usize::try_from(listed.partitions)?);
+        }
+        Ok(logs)
+    }
+
+    /// Takes what the tier knows better than the backup.
+    pub(super) fn describe_joined(&self, topic: &TieredTopic, stored: &mut StoredTopic) {
+        for (number, epoch) in (0..).zip(&mut stored.topic.leader_epochs) {
+            *epoch = topic.tier.leader_epoch(number).unwrap_or(0).max(*epoch);
+        }
+        if let Some(manifest) = topic.tier.manifest.as_ref().filter(|_| topic.is_described_by_tier) {
+            stored.topic.settings = Some(manifest.topic.settings.clone());
+        }
+        // The tier's records stand in for the backup's empty batches.
+        let is_in_tier = |gap: &klamm_copier::Gap| {
+            let folder = topic.tier.folders.get(&gap.partition).and_then(|it| it.as_ref().ok());
+            folder.map(|it| it.log()).is_some_and(|it| {
+                it.manifest().start_offset <= gap.from && gap.to <= it.manifest().end_offset
+            })
+        };
+        stored.gaps.retain(|gap| !is_in_tier(gap));
+    }
+
+    /// Says where a listed topic comes from, if that is a tier too. Returns whether it does.
+    pub(super) fn note_tier(&self, stored: &StoredTopic, contents: &mut Contents) -> bool {
+        let Some(listed) = self.catalog.topics.values().find(|it| Some(it.id) == stored.topic.id) else {
+            return false;
+        };
+        let Some(topic) = self.tier_of(listed) else {
+            if listed.is_tail && stored.logs.iter().any(|log| log.offsets.start > Offset::ZERO) {
+                let list = if listed.is_current() { &mut contents.defects } else { &mut contents.warnings };
+                list.push(format!(
+                    "the older records of topic {} were left to a tier, which is not here",
+                    stored.name()
+                ));
+            }
+            return false;
+        };
+        contents.notes.push(tiered::note(topic));
+        contents.warnings.extend(self.unlimited(topic));
+        true
+    }
+
+    fn unlimited(&self, topic: &TieredTopic) -> Option<String> {
+        (self.choice.run.is_some() && self.was_left_to_tier(topic)).then(|| {
+            format!("'--run' does not limit topic {}, which is in the tier; '--until' does", topic.tier.name)
+        })
+    }
+
+    /// Adds the topics that the backup does not list. Returns the names for which its own topic does not count.
+    pub(super) fn add_unlisted(&self, contents: &mut Contents) -> anyhow::Result<Vec<String>> {
         let mut replaced = Vec::new();
-        let views = if names.is_empty() { Vec::new() } else { prefix.topics()? };
-        for view in views {
-            let name = TopicName::new(&view.topic)?;
-            if !names.contains(&name) || !self.choice.selection.includes(&name) {
+        for topic in self.prefix.tiered_topics() {
+            let stored = match self.choice.run {
+                Some(_) if !(topic.is_former() && self.choice.is_named(&topic.name)) => {
+                    self.unlisted_in_run(topic, contents)?
+                }
+                _ if topic.is_listed() => None,
+                _ => tiered::choose(self.prefix, topic, self.choice, contents)?,
+            };
+            let Some(mut stored) = stored else { continue };
+            let (name, own) = (stored.name().clone(), &topic.tier.name);
+            // The chosen time is that of an earlier topic.
+            if self.choice.until_ms.is_some()
+                && tiered::is_empty(&stored)
+                && self.catalog.topics.contains_key(name.as_str())
+            {
                 continue;
             }
-            let mut stored = plain::topic_of(prefix, &name, &view)?;
-            stored.cut(self.choice.until_ms_of(&name))?;
-            if self.is_copy_chosen(&stored) {
-                continue;
+            let known = self.run.catalog.id_of(own.as_str());
+            if known == stored.topic.id {
+                stored.groups = self.groups.get(own).cloned().unwrap_or_default();
+                stored.rename(&name);
+            } else if known.is_some() && !topic.is_former() && self.choice.until_ms.is_none() {
+                contents.warnings.push(format!(
+                    "topic {name} was created again after run {}, so the earlier one and its groups are left out",
+                    self.run.number
+                ));
             }
-            replaced.push(view.topic);
-            if self.join_run(&mut stored, contents) {
-                plain::note_tier(prefix, &mut stored, contents)?;
-                let stored = self.topic_at_time(stored, contents)?;
-                contents.topics.push(stored);
-            }
+            let stored = self.topic_at_time(stored, contents)?;
+            contents.topics.push(stored);
+            replaced.push(name.to_string());
         }
         Ok(replaced)
     }
 
-    /// Whether the chosen run has copied the topic itself, or the chosen time is that of an earlier topic.
-    fn is_copy_chosen(&self, tiered: &StoredTopic) -> bool {
-        let name = tiered.name().as_str();
-        let Some(copy) = self.catalog.topics.get(name) else { return false };
-        if self.choice.run.is_some() {
-            return !self.catalog.tiered_topics.contains_key(name);
+    /// `topic` under the name that it had, if the chosen run knew it and has no copy.
+    fn unlisted_in_run(
+        &self,
+        topic: &TieredTopic,
+        contents: &mut Contents,
+    ) -> anyhow::Result<Option<StoredTopic>> {
+        let name = &topic.tier.name;
+        if !self.choice.selection.includes(name)
+            || self.catalog.topics.values().any(|it| it.id == topic.tier.id)
+        {
+            return Ok(None);
         }
-        let is_empty = tiered.logs.iter().all(|log| log.offsets.is_empty());
-        self.choice.until_ms.is_some() && is_empty && tiered.topic.id != Some(copy.id)
-    }
-
-    /// Gives it the groups of the run, if that knew the topic. Returns whether it is restored.
-    fn join_run(&self, tiered: &mut StoredTopic, contents: &mut Contents) -> bool {
-        let (name, run) = (tiered.name().clone(), self.run.number);
-        let known = self.run.catalog.id_of(name.as_str());
-        let is_known = known == tiered.topic.id;
-        if is_known {
-            tiered.groups = self.groups.get(&name).cloned().unwrap_or_default();
+        if self.catalog.id_of(name.as_str()) != Some(topic.tier.id) || !topic.has_own_id() {
+            let absent =
+                || format!("run {} did not have the tier's topic {name}, so it is left out", self.run.number);
+            contents.warnings.extend((!topic.is_former()).then(absent));
+            return Ok(None);
         }
-        contents.warnings.extend(match (is_known, self.choice.run) {
-            (true, Some(_)) => Some(format!("'--run' does not limit topic {name}, which is in the tier; '--until' does")),
-            (false, Some(_)) => Some(format!("run {run} did not have the tier's topic {name}, so it is left out")),
-            (false, None) if known.is_some() => Some(format!(
-                "topic {name} was created again after run {run}, so the earlier one and its groups are left out"
-            )),
-            _ => None,
-        });
-        is_known || self.choice.run.is_none()
+        contents.notes.push(tiered::note(topic));
+        contents.warnings.extend(self.unlimited(topic));
+        Ok(Some(tiered::renamed(tiered::topic_of(self.prefix, topic, self.choice)?, name)))
     }
 }

@@ -1,12 +1,15 @@
 //! Commands that read a tier without a broker, or through one that does not write to it.
 
+mod damage;
+mod joining;
+
 use std::process::Command;
 
 use nix::sys::signal::Signal;
 
-use super::{Scene, TIERED, User, lines, manifest_of, serve};
-use crate::support::bucket::Fault;
-use crate::support::{Process, eventually_blocking, run};
+use super::{SERVE, Scene, TIERED, User, lines, manifest_of, serve};
+use crate::support::bucket::{Bucket, Fault};
+use crate::support::{Process, Server, eventually_blocking, run};
 
 #[test]
 fn a_directory_and_a_bucket_read_as_the_broker_does() {
@@ -106,4 +109,63 @@ fn a_served_copy_follows_the_start_of_the_tier() {
     let served = serve(&scene.bucket, &copy, "");
     let user = User { bucket: &scene.bucket, bootstrap: served.address().to_owned() };
     assert_eq!(user.run("consume t -e -X auto.offset.reset=earliest").out, lines(150..200));
+}
+
+#[test]
+fn a_cursor_stays_before_the_records_that_cannot_be_reached() {
+    let scene = Scene::filled("");
+    let consume = "consume t -e -d DIR --cursor DIR.cursor";
+    assert_eq!(scene.offline(&format!("{consume} -c 5")).succeeded(), lines(0..5));
+    scene.run("configs set topic:t local.retention.ms=-2").succeeded();
+    scene.user().produce("t", 200..210);
+    scene.bucket.fail(|_| Some(Fault::Status(403, "AccessDenied")));
+    scene.offline(consume).failed(1);
+    scene.bucket.recover();
+    assert_eq!(scene.offline(consume).succeeded(), lines(5..210));
+}
+
+#[test]
+fn previews_count_remote_records_also_without_the_store() {
+    let scene = Scene::filled("");
+    scene.run("consume t -g g -c 5").succeeded();
+    let preview = &scene.run("topics delete t --json").json()[0];
+    assert!(preview["offsets"] == 200 && preview["remote_bytes"].as_i64() > Some(20_000), "{preview}");
+    for line in ["topics delete t", "topics list -l t"] {
+        assert!(scene.run(line).succeeded().contains("KiB"), "{line}");
+    }
+    scene.bucket.fail(|_| Some(Fault::Status(403, "AccessDenied")));
+    for (line, count) in [
+        ("topics delete t", "200 offsets"),
+        ("offsets trim t:0=90", "90 offsets"),
+        ("groups lag g", "195"),
+        ("topics list -l t", "200"),
+    ] {
+        let shown = scene.offline(&format!("{line} -d DIR"));
+        assert!(shown.out.contains(count) && shown.err.contains("only in the tier"), "{line}: {shown:?}");
+    }
+}
+
+#[test]
+fn a_partition_on_a_second_disk_is_read_and_compared_with_its_tier() {
+    let (bucket, home) = (Bucket::start(), tempfile::tempdir().unwrap());
+    let [first, second] = ["d1", "d2"].map(|name| home.path().join(name).display().to_string());
+    let mut server = Server::of(
+        &mut bucket.command(&format!("serve -d {first} -d {second} --listen 127.0.0.1:0 {SERVE}")),
+    );
+    let user = User { bucket: &bucket, bootstrap: server.address().to_owned() };
+    user.run(&format!("topics create t -p 2 {TIERED}")).succeeded();
+    let number = (0..2).find(|number| home.path().join(format!("d2/t-{number}")).exists()).unwrap();
+    user.produce(&format!("t -p {number}"), 0..100);
+    eventually_blocking("all records are only in the tier", || {
+        user.run("topics describe t --json").json()[0]["partitions"][number]["size_bytes"] == 0
+    });
+    server.stop_with(Signal::SIGTERM);
+    let offline = |line: String| run(&mut bucket.command(&line));
+    assert_eq!(offline(format!("consume t:{number} -e -d {second}")).succeeded(), lines(0..100));
+    offline(format!("verify {first} {second}")).succeeded();
+    std::fs::remove_file(format!("{second}/tier-url")).unwrap();
+    assert!(offline(format!("consume t:{number} -e -d {second}")).failed(1).contains("in remote storage"));
+    bucket.store.lock().objects.retain(|key, _| !key.starts_with(&format!("p/tiered/t-{number}.")));
+    let verified = offline(format!("verify {first} {second}"));
+    assert!(verified.code == Some(3) && verified.out.contains("neither here nor in"), "{verified:?}");
 }

@@ -1,0 +1,68 @@
+//! Checks what the objects of a prefix do not show one by one: that no manifest is lost, and that the backup fits the tier.
+
+use std::path::Path;
+
+use klamm_bucket::{Location, TIER_FOLDER};
+use klamm_directory::{Directory, Findings, TieredTopic};
+use klamm_log_reader::verify::{Finding, Remedy, Severity};
+use klamm_storage::PartitionDir;
+
+const PUT_BACK: Remedy = Remedy::Manual("nothing is repaired in a bucket");
+
+/// Whether `dir` is the log of a deleted topic in the tier at `location`. Brokers may remove its objects at any time.
+pub(super) fn is_leaving(location: &Location, dir: &Path) -> bool {
+    let Some((tier, dir)) = location.tier().filter(|_| location.shows_tier()).zip(PartitionDir::parse(dir))
+    else {
+        return false;
+    };
+    tier.topics.iter().any(|topic| topic.deleted_ms.is_some() && topic.shown_name() == dir.partition.topic)
+}
+
+pub(super) fn check(location: &Location) -> anyhow::Result<Vec<Finding>> {
+    let owner = location.tier().and_then(|tier| tier.owner.as_ref().err());
+    let lost = owner.into_iter().chain(location.backup_damage());
+    let mut findings: Vec<_> =
+        lost.map(|error| Finding::damage(location.path(), error.to_string(), PUT_BACK)).collect();
+    // Damage to the backup's own files has findings of its own.
+    let Ok(directory) = Directory::open(location, &Findings::ignored()) else {
+        return Ok(findings);
+    };
+    let folder = location.tier().map_or_else(|| location.path().join(TIER_FOLDER), |tier| tier.path.clone());
+    for topic in directory.tiered_topics() {
+        let note = |what| Finding::damage(&*folder, what, Remedy::Nothing).with_severity(Severity::Note);
+        let warnings =
+            [&topic.name, &topic.tier.name].into_iter().flat_map(|name| directory.tier_warnings(name));
+        for finding in warnings.map(note) {
+            if !findings.contains(&finding) {
+                findings.push(finding);
+            }
+        }
+        if topic.tier.deleted_ms.is_none() {
+            check_logs(&directory, topic, &folder, &mut findings)?;
+        }
+    }
+    Ok(findings)
+}
+
+fn check_logs(
+    directory: &Directory,
+    topic: &TieredTopic,
+    folder: &Path,
+    findings: &mut Vec<Finding>,
+) -> anyhow::Result<()> {
+    for number in 0..topic.partitions {
+        let found = match directory.tiered_log(topic, number) {
+            // Reading that log reports it.
+            Err(_) if directory.location().has_damaged_object() => continue,
+            found => found?,
+        };
+        findings.extend(found.lost_manifest.map(|it| Finding::damage(folder, it.text, PUT_BACK)));
+        findings.extend(found.lacks.into_iter().map(|it| match it.severity {
+            klamm_directory::Severity::Warning => {
+                Finding::damage(folder, it.text, Remedy::Nothing).with_severity(Severity::Note)
+            }
+            _ => Finding::damage(folder, it.text, PUT_BACK),
+        }));
+    }
+    Ok(())
+}
