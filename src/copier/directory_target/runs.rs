@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use klamm_log_reader::backup::{Offsets, Run, StoppedPartition};
+use klamm_log_reader::backup::{Offsets, Omitted, OmittedKind, Run, StoppedPartition};
 use klamm_storage::Disk;
 use klamm_storage::backup::run_file_name;
 use klamm_storage::disk::{Access, replace_file};
 
 use super::store::{Store, partitions_of};
-use crate::{Checkpoint, Context as _, CopyError, SkippedItem};
+use crate::{Checkpoint, Context as _, CopyError, SkippedItem, SkippedKind};
 
 const NEWEST_KEPT: usize = 10;
 const HOUR_MS: i64 = 3_600_000;
@@ -76,19 +76,23 @@ impl Store {
             })
         });
         let stopped: Vec<_> = stopped.collect();
-        let skipped = SkippedItem::condensed(&report.skipped).into_iter().map(|item| item.to_string());
+        let skipped = SkippedItem::condensed(&report.skipped);
         let sentence = |it: &StoppedPartition| {
             format!("{}-{} is not copied to its end: {}", it.topic, it.partition, it.error)
         };
         let run = Run {
-            omitted: Vec::new(),
             number: self.runs.last_number() + 1,
             time_ms: description.time_ms,
             is_complete: report.complete,
             catalog: self.catalog.clone(),
             offsets: self.offsets()?,
             groups: std::mem::take(&mut self.groups.0),
-            skipped: skipped.chain(stopped.iter().map(sentence)).collect(),
+            skipped: skipped.iter().map(SkippedItem::to_string).chain(stopped.iter().map(sentence)).collect(),
+            omitted: skipped
+                .iter()
+                .map(subject_of)
+                .chain(stopped.iter().map(|_| Omitted::default()))
+                .collect(),
             stopped,
             has_failed: report.has_failed(),
             earlier_success: self.last_success,
@@ -123,6 +127,16 @@ impl Store {
         }
         Ok(all)
     }
+}
+
+fn subject_of(item: &SkippedItem) -> Omitted {
+    let kind = match item.kind {
+        SkippedKind::Topic => OmittedKind::Topic,
+        SkippedKind::TopicSettings => OmittedKind::TopicSettings,
+        SkippedKind::User => OmittedKind::User,
+        _ => OmittedKind::Other,
+    };
+    Omitted { kind, name: item.name.clone() }
 }
 
 #[cfg(test)]

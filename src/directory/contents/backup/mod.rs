@@ -8,7 +8,7 @@ use anyhow::{Context as _, bail};
 use klamm_copier::directory_source::{Piece, StoredLog, StoredTopic};
 use klamm_copier::losses;
 use klamm_copier::{Gap, Group, GroupKind, GroupOffset, Topic};
-use klamm_log_reader::backup::{self as lists, Backup, Catalog, Run};
+use klamm_log_reader::backup::{self as lists, Backup, Catalog, Omitted, OmittedKind, Run};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
 use klamm_storage::{Damage, DamageKind, PartitionDir, StorageError};
@@ -109,12 +109,16 @@ fn idle_groups_of(run: &Run) -> Vec<Group> {
 
 /// The notes and the warnings about what a run has left out, without the `tiered` topics.
 fn omissions_of(run: &Run, tiered: &[TopicName]) -> (Vec<String>, Vec<String>) {
-    let is_note = |item: &&String| ["user ", "users "].iter().any(|noun| item.starts_with(noun));
-    let is_in_tier =
-        |item: &String| tiered.iter().any(|it| item.starts_with(&format!("topic {it} is not copied")));
-    let (notes, warnings) = run.skipped.iter().filter(|item| !is_in_tier(item)).partition(is_note);
-    let in_backup = |items: Vec<&String>| items.iter().map(|item| format!("in the backup, {item}")).collect();
-    (in_backup(notes), in_backup(warnings))
+    let (mut notes, mut warnings) = (Vec::new(), Vec::new());
+    for (Omitted { kind, name }, sentence) in run.omissions() {
+        let list = match kind {
+            OmittedKind::Topic if tiered.iter().any(|it| it.as_str() == name) => continue,
+            OmittedKind::User => &mut notes,
+            _ => &mut warnings,
+        };
+        list.push(format!("in the backup, {sentence}"));
+    }
+    (notes, warnings)
 }
 
 fn kept_run(backup: &Backup, number: u64) -> anyhow::Result<Run> {
@@ -348,9 +352,8 @@ impl Reader<'_> {
             to: it.end,
         };
         // An older klamm has only noted that it could not read them.
-        let unread = format!("the settings of topic {name} are not copied");
-        let is_unread =
-            listed.settings.is_empty() && self.run.skipped.iter().any(|item| item.starts_with(&unread));
+        let unread = Omitted { kind: OmittedKind::TopicSettings, name: name.to_string() };
+        let is_unread = listed.settings.is_empty() && self.run.omissions().any(|(it, _)| it == unread);
         let mut stored = StoredTopic {
             topic: Topic {
                 name: name.clone(),
