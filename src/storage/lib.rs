@@ -53,6 +53,7 @@ pub use disk::{Disk, DiskFile, FileKind, RealDisk, Region};
 pub use error::{AppendError, DirectoryOffline, ReadError, StorageError, disk_full_hint};
 pub use guard::{DirectoryHealth, GuardedDisk};
 pub use index_builder::IndexBuilder;
+pub use klamm_config::Tiering;
 pub use leader_epochs::{EpochEnd, LeaderEpochs};
 pub use log::{
     Appended, CopyChunk, Deleted, Dirtiness, FlushTicket, Log, LogDirContext, ReadSlice, ReadStart,

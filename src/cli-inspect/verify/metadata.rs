@@ -16,6 +16,7 @@ use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_protocol::{Decoder, Message};
 use klamm_record::{Batch, ControlKey, ControlType, DecompressionLimits};
 use klamm_storage::disk::read_small;
+use klamm_storage::tier_file::read_tier_url;
 use klamm_storage::{Disk, METADATA_TOPIC};
 use klamm_types::{Offset, Uuid};
 
@@ -44,6 +45,7 @@ pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(KnownMetad
             (known, Some(Finding::damage(dir.clone(), what, Remedy::Manual(ADVICE))))
         }
     };
+    known.tier_url = read_tier_url(&**disk, directory).unwrap_or_default();
     known.quorum = quorum_of(&log);
     if let Some(voters) = voters_of_snapshots(&**disk, &dir) {
         known.quorum.ever.extend(&voters);
@@ -133,6 +135,7 @@ fn known(disk: &dyn Disk, image: &Image, directory: &Path) -> KnownMetadata {
             id: topic.id,
             is_compacted: policy.map_or(compacts_by_default, |policy| policy.contains("compact")),
             is_tiered: image.is_tiered(topic.name.as_str()),
+            created_at: topic.created_at(),
             partitions: topic
                 .partitions
                 .iter()

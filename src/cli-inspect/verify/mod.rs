@@ -15,6 +15,7 @@ mod repair;
 mod replicas;
 mod report;
 mod tier;
+mod tier_repair;
 mod workers;
 
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! `klamm verify --repair`: locks the directory, repairs it as log recovery would, and reports each change.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use anyhow::{Context, bail};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_log_reader::verify::{
-    DirectoryInfo, Finding, RegularFiles, Remedy, RepairAction, repair_checkpoints, repair_directory_files,
-    repair_partition,
+    DirectoryInfo, Finding, LogOutcome, RegularFiles, Remedy, RepairAction, repair_checkpoints,
+    repair_directory_files, repair_partition, restore_batches,
 };
-use klamm_log_reader::{State, state_of};
+use klamm_log_reader::{LogReader, State, state_of};
 use klamm_storage::Disk;
 use klamm_storage::checkpoint::{
     CLEAN_SHUTDOWN_FILE, LOCK_FILE, parse_clean_shutdown, render_clean_shutdown,
@@ -21,6 +21,7 @@ use klamm_types::{Clock, SystemClock};
 
 use crate::verify::pass::{Checked, Pass, Target};
 use crate::verify::report;
+use crate::verify::tier_repair::tier_of;
 
 /// A repaired metadata log can enable further repairs, so a second round may be needed.
 const ROUNDS_MAX: usize = 2;
@@ -50,6 +51,12 @@ pub(super) fn run(
         pass.add(path);
     }
     let mut found = pass.run(output);
+    let targets = with_whole_metadata(&targets, &found, &pass);
+    let (tiers, done) = Tiers::restore(disk, &targets, &found, &pass);
+    if !done.is_empty() {
+        report::done(&done, shown, output)?;
+        found = pass.run(output);
+    }
     let mut undecided: Vec<(PathBuf, Finding)> = Vec::new();
     for _ in 0..ROUNDS_MAX {
         let is_repairable = |finding: &Finding| finding.remedy.is_repairable();
@@ -65,6 +72,7 @@ pub(super) fn run(
                 disk,
                 directory,
                 state,
+                tiers: &tiers,
                 done: Vec::new(),
                 undecided: Vec::new(),
                 mended: BTreeSet::new(),
@@ -83,7 +91,22 @@ pub(super) fn run(
             checked.findings.push(finding);
         }
     }
+    pass.failed.extend(tiers.failed.into_values());
     report::conclude(&found, &pass, shown, output)
+}
+
+/// Leaves out the nodes whose metadata log has lost its end. A repair by its rest would overwrite newer files.
+fn with_whole_metadata<'a>(
+    targets: &'a [LockedTarget],
+    found: &[Checked],
+    pass: &Pass,
+) -> Vec<&'a LockedTarget> {
+    let ends = found.iter().flat_map(|one| &one.findings).filter(|it| it.remedy == Remedy::LostMetadataEnd);
+    let nodes: Vec<_> = ends.filter_map(|it| pass.known(it.file.parent()?.parent()?)).collect();
+    let is_whole = |it: &&LockedTarget| {
+        pass.known(&it.directory).is_none_or(|known| !nodes.iter().any(|node| Arc::ptr_eq(node, &known)))
+    };
+    targets.iter().filter(is_whole).collect()
 }
 
 /// A target to repair, and the lock on its log directory.
@@ -110,10 +133,60 @@ impl LockedTarget {
     }
 }
 
-struct Repair {
+/// The tiered logs that need a repair, by their directories.
+#[derive(Default)]
+struct Tiers {
+    logs: BTreeMap<PathBuf, LogReader>,
+    /// These are left as they are, because their tier may have what a repair would give up.
+    failed: BTreeMap<PathBuf, String>,
+}
+
+impl Tiers {
+    /// Gives those logs back what their tiers have.
+    fn restore(
+        disk: &Arc<dyn Disk>,
+        targets: &[&LockedTarget],
+        found: &[Checked],
+        pass: &Pass,
+    ) -> (Self, Vec<RepairAction>) {
+        let mut tiers = Self::default();
+        let mut done = Vec::new();
+        for locked in targets {
+            let Some(one) = found.iter().find(|one| one.target == locked.target) else { continue };
+            let known = pass.known(&locked.directory);
+            for (log, findings) in repairable_logs(one) {
+                let restored = tier_of(disk, log, &findings, known.as_deref()).and_then(|tier| {
+                    let Some(tier) = tier else { return Ok(()) };
+                    done.extend(restore_batches(&**disk, &findings, log, &tier)?);
+                    tiers.logs.insert(log.dir.clone(), tier);
+                    Ok(())
+                });
+                if let Err(error) = restored {
+                    let dir = log.dir.display();
+                    let why = format!(
+                        "{dir} is not repaired, because its tier may have what it has lost: {error:#}"
+                    );
+                    tiers.failed.insert(log.dir.clone(), why);
+                }
+            }
+        }
+        (tiers, done)
+    }
+}
+
+/// Each with all of its findings.
+fn repairable_logs(one: &Checked) -> impl Iterator<Item = (&LogOutcome, Vec<&Finding>)> {
+    one.outcomes.iter().filter_map(|log| {
+        let findings = Vec::from_iter(one.findings.iter().filter(|it| it.file.parent() == Some(&*log.dir)));
+        findings.iter().any(|finding| finding.remedy.is_repairable()).then_some((log, findings))
+    })
+}
+
+struct Repair<'a> {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
     state: State,
+    tiers: &'a Tiers,
     done: Vec<RepairAction>,
     /// The transactions that were aborted although they may have been committed.
     undecided: Vec<Finding>,
@@ -121,7 +194,7 @@ struct Repair {
     mended: BTreeSet<PathBuf>,
 }
 
-impl Repair {
+impl Repair<'_> {
     fn run(&mut self, pass: &mut Pass, found: &Checked, output: &Output) -> anyhow::Result<()> {
         if !found.findings.iter().any(|finding| finding.remedy.is_repairable()) {
             return Ok(());
@@ -153,14 +226,20 @@ impl Repair {
     }
 
     fn repair_logs(&mut self, one: &Checked, facts: Option<&DirectoryInfo>) -> anyhow::Result<()> {
-        for log in &one.outcomes {
-            let of_log = |finding: &&Finding| finding.file.parent() == Some(&*log.dir);
-            let findings: Vec<&Finding> = one.findings.iter().filter(of_log).collect();
-            if !findings.iter().any(|finding| finding.remedy.is_repairable()) {
+        for (log, findings) in repairable_logs(one) {
+            if self.tiers.failed.contains_key(&log.dir) {
                 continue;
             }
             let now_ms = SystemClock::new().now_ms();
-            let repaired = repair_partition(&self.disk, &log.dir, &findings, log, facts, now_ms)?;
+            let repaired = repair_partition(
+                &self.disk,
+                &log.dir,
+                &findings,
+                log,
+                facts,
+                self.tiers.logs.get(&log.dir),
+                now_ms,
+            )?;
             if !repaired.done.is_empty() {
                 self.mended.insert(log.dir.clone());
             }

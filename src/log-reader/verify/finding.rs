@@ -84,6 +84,8 @@ pub enum Remedy {
         first: Offset,
         last: Offset,
     },
+    /// The metadata log has lost its end. Nothing of the node is repaired by what is left of it.
+    LostMetadataEnd,
 }
 
 impl Remedy {
@@ -97,6 +99,16 @@ impl Remedy {
             Self::Fill { first: offsets.start, last: offsets.end + -1 }
         } else {
             Self::RESTORE
+        }
+    }
+
+    /// The offsets that a repair would give up.
+    pub fn lost_offsets(&self) -> Option<std::ops::Range<Offset>> {
+        match *self {
+            Self::RemoveRange { first, last, .. } | Self::Fill { first, last } if first <= last => {
+                Some(first..last.next())
+            }
+            _ => None,
         }
     }
 
@@ -118,7 +130,11 @@ impl Remedy {
     pub(super) fn blocks_repair(&self) -> bool {
         matches!(
             self,
-            Self::NeedsOperator | Self::LostMetadata { .. } | Self::BrokenLink | Self::ForeignSegment
+            Self::NeedsOperator
+                | Self::LostMetadata { .. }
+                | Self::LostMetadataEnd
+                | Self::BrokenLink
+                | Self::ForeignSegment
         )
     }
 }
@@ -168,6 +184,10 @@ impl fmt::Display for Remedy {
                 write!(f, "--repair writes {text}")
             }
             Self::Manual(advice) => write!(f, "--repair cannot fix it: {advice}"),
+            Self::LostMetadataEnd => f.write_str(
+                "--repair changes nothing on this node: put the lost files back, or replace the node if it is \
+                in a cluster. For a standalone node, 'klamm serve' says how to continue without them",
+            ),
             Self::LostMetadata { first, last } => write!(
                 f,
                 "--repair cannot fix it: what the cluster decided at offsets {first} to {last} is lost, no snapshot \

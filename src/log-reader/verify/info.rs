@@ -26,6 +26,8 @@ pub struct KnownTopic {
     pub is_compacted: bool,
     /// Some of its records may exist only in remote storage.
     pub is_tiered: bool,
+    /// Tells its folders in the tier from those of an earlier topic with its ID.
+    pub created_at: i64,
     pub partitions: BTreeMap<i32, KnownPartition>,
 }
 
@@ -73,6 +75,8 @@ pub struct KnownMetadata {
     pub topics: BTreeMap<String, KnownTopic>,
     pub brokers: BTreeMap<i32, KnownBroker>,
     pub quorum: KnownQuorum,
+    /// The address of klamm's own tier. Without one, remote records are in Apache Kafka's.
+    pub tier_url: Option<String>,
     /// The metadata could not be replayed, so topics and brokers are unknown.
     pub is_unreadable: bool,
     /// The ids of the directories that are verified together.
@@ -90,6 +94,11 @@ impl KnownMetadata {
     pub(super) fn needs_no_vote(&self, node_id: Option<i32>) -> bool {
         let (Some(voters), Some(node_id)) = (&self.quorum.voters, node_id) else { return false };
         *voters == [node_id] || !voters.contains(&node_id)
+    }
+
+    /// Whether the node is its cluster's only voter and broker.
+    pub(super) fn is_standalone(&self) -> bool {
+        matches!(self.quorum.voters.as_deref(), Some([only]) if self.brokers.keys().eq([only]))
     }
 
     pub fn partition(&self, partition: &TopicPartition) -> Option<&KnownPartition> {

@@ -38,6 +38,7 @@ pub struct LogCheck {
     context: Context,
     kind: DirKind,
     is_tiered: bool,
+    has_own_tier: bool,
     units: Vec<Unit>,
     files: u64,
     /// Findings about the small files and file names.
@@ -57,6 +58,8 @@ pub struct LogOutcome {
     pub start: Offset,
     /// Records before the first segment may be in remote storage. The checkpoints have their epochs and start offset.
     pub is_tiered: bool,
+    /// Those records are in klamm's tier, from which a repair can take what it needs.
+    pub has_own_tier: bool,
     /// The partition has no other replica, according to the metadata log.
     pub is_only_copy: bool,
     /// The base offset of the first segment.
@@ -84,9 +87,9 @@ impl LogOutcome {
     }
 
     /// Whether recovery would discard information that exists only in other files: the offsets of a log that it
-    /// restarts empty, or the epochs of records in remote storage, which Kafka would then delete.
+    /// restarts empty, or the epochs of records in Kafka's remote storage, which it would then delete.
     pub(super) fn is_unrepairable(&self) -> bool {
-        self.ends_before_its_start() || self.is_tiered
+        self.ends_before_its_start() || (self.is_tiered && (!self.has_own_tier || self.first_base.is_none()))
     }
 
     /// If a repair would skip the whole partition, changes the remedies so that no finding promises one.
@@ -162,14 +165,19 @@ impl LogCheck {
         load_epochs(&mut context, &mut findings)?;
         check_snapshots(&context, &mut findings)?;
         check_orphans(&context, &names, &mut findings);
-        check_topic_id(&context, topic.map(|topic| topic.id), &mut findings)?;
+        check_topic_id(
+            &context,
+            known.filter(|_| kind == DirKind::Current),
+            topic.map(|it| it.id),
+            &mut findings,
+        )?;
         let is_quorum = context.is_metadata_log();
         let mut files = names.files;
         if is_quorum {
             let node_id = info.and_then(|info| info.meta.as_ref()?.node_id);
             files += quorum::check_state(&context, node_id, known, &mut findings)?;
         }
-        let mut snapshots = MetadataSnapshots::default();
+        let mut snapshots = MetadataSnapshots::new(known);
         for (offset, epoch, path) in &names.metadata_snapshots {
             snapshots.check(&*context.disk, path, *offset, *epoch)?;
         }
@@ -183,7 +191,18 @@ impl LogCheck {
             let what = format!("the records before offset {first_base} are in remote storage");
             findings.push(Finding::damage(dir, what, Remedy::Unread).with_severity(Severity::Note));
         }
-        Ok(Self { context, kind, is_tiered, units, files, findings, metadata, merge: Mutex::default() })
+        let has_own_tier = is_tiered && known.is_some_and(|it| it.tier_url.is_some() && !it.is_unreadable);
+        Ok(Self {
+            context,
+            kind,
+            is_tiered,
+            has_own_tier,
+            units,
+            files,
+            findings,
+            metadata,
+            merge: Mutex::default(),
+        })
     }
 
     pub fn unit_count(&self) -> usize {
@@ -222,13 +241,14 @@ impl LogCheck {
 
     /// Call this after all units were read.
     pub fn finish(self) -> LogOutcome {
-        let Self { context, kind, is_tiered, files, mut findings, metadata, merge, .. } = self;
+        let Self { context, kind, is_tiered, has_own_tier, files, mut findings, metadata, merge, .. } = self;
         let merged = merge.into_inner().finish(&context);
         findings.append(merged.findings);
         check_foreign_segments(&context, &mut findings);
         let end = merged.end.unwrap_or(context.log_start);
         match metadata {
             Some(snapshots) => {
+                snapshots.check_end(&context, end, &mut findings);
                 snapshots.conclude(context.segments.first().map(|first| first.base), end, &mut findings);
             }
             None if kind == DirKind::Current => check_last_snapshot(&context, end, &mut findings),
@@ -238,6 +258,7 @@ impl LogCheck {
             missing_at_start: lost_first_segments(&context),
             start: context.log_start,
             is_tiered,
+            has_own_tier,
             is_only_copy: context.is_only_copy,
             first_base: context.segments.first().map(|first| first.base),
             last_segment: context.segments.last().map(|last| (last.base, last.bytes)),
@@ -404,7 +425,7 @@ fn check_snapshots(context: &Context, findings: &mut Findings) -> io::Result<()>
 /// A clean shutdown leaves a producer snapshot at the log end offset. Without one, Kafka's next startup forgets the
 /// producers, and treats their next batches as out of order or new.
 fn check_last_snapshot(context: &Context, end: Offset, findings: &mut Findings) {
-    let has_batches = context.segments.iter().any(|segment| segment.bytes > 0);
+    let has_batches = end > context.log_start && context.segments.iter().any(|segment| segment.bytes > 0);
     if context.state == State::Clean && has_batches && context.snapshots.last() != Some(&end) {
         let what = "the producer snapshot at the end of the log is missing";
         let path = context.path(end, Suffix::Snapshot);
@@ -452,15 +473,20 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
     }
 }
 
-fn check_topic_id(context: &Context, known: Option<Uuid>, findings: &mut Findings) -> io::Result<()> {
+fn check_topic_id(
+    context: &Context,
+    metadata: Option<&KnownMetadata>,
+    known: Option<Uuid>,
+    findings: &mut Findings,
+) -> io::Result<()> {
     let path = context.dir.join(PARTITION_METADATA_FILE);
     let Some(partition) = &context.partition else { return Ok(()) };
     let is_quorum = partition.topic.as_str() == METADATA_TOPIC;
     let due = if is_quorum { Some(METADATA_TOPIC_ID) } else { known };
     let remedy = due.map_or(Remedy::Nothing, Remedy::WriteTopicId);
     let severity = context.severity_of_files();
+    let has_batches = context.segments.iter().any(|segment| segment.bytes > 0);
     let Some(bytes) = read_bounded(&*context.disk, &path)? else {
-        let has_batches = context.segments.iter().any(|segment| segment.bytes > 0);
         if due.is_some() && has_batches {
             findings.push(Finding::damage(path, "the topic's id is missing", remedy).with_severity(severity));
         }
@@ -476,8 +502,26 @@ fn check_topic_id(context: &Context, known: Option<Uuid>, findings: &mut Finding
         // Startup would treat the directory as another topic's, and rename it as stray.
         let what = format!("the topic's id is {found}, in the metadata log it is {due}");
         findings.push(Finding::damage(path, what, remedy));
+    } else if due.is_none()
+        && has_batches
+        && context.state == State::Clean
+        && metadata.zip(value).is_some_and(|(metadata, id)| has_lost_topic(metadata, id))
+    {
+        const ADVICE: &str = "restore the metadata log from a backup, or move the folder out of the log directory; \
+        'klamm consume FOLDER' reads it";
+        let what =
+            "the folder has records of a topic that the metadata log lacks: that log is truncated or older";
+        findings.push(Finding::damage(&*context.dir, what, Remedy::Manual(ADVICE)));
     }
     Ok(())
+}
+
+/// A standalone node with one directory misses no deletion, so it stops with no folder of a deleted topic.
+fn has_lost_topic(metadata: &KnownMetadata, id: Uuid) -> bool {
+    metadata.is_standalone()
+        && metadata.claimed.len() == 1
+        && metadata.brokers.values().all(|broker| broker.directories.len() == 1)
+        && metadata.topics.values().all(|topic| topic.id != id)
 }
 
 /// Splits a segment into units, at positions from its offset index.

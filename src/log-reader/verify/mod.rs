@@ -1,5 +1,5 @@
 //! Verifies a log directory for `klamm verify`: reads every byte of every file once, and cross-checks all redundant
-//! information. It uses pread, takes no lock, and works next to a running broker. Only the `repair_*` functions write.
+//! information. It uses pread, takes no lock, and works next to a running broker. Only the functions of `repair` write.
 //!
 //! A [`Plan`] lists the logs of a directory. Each [`LogCheck`] is read in units (a segment, or part of a large one) on
 //! the caller's threads, and yields a [`LogOutcome`]. [`Plan::conclude`] checks the directory's checkpoints against the
@@ -41,5 +41,7 @@ pub use info::{
 pub use log::{LogCheck, LogOutcome};
 pub use producers::read_marker;
 pub use regular::RegularFiles;
-pub use repair::{RepairAction, repair_checkpoints, repair_directory_files, repair_partition};
+pub use repair::{
+    RepairAction, repair_checkpoints, repair_directory_files, repair_partition, restore_batches,
+};
 pub use unit::{Counts, ScanBuffers};

@@ -199,6 +199,8 @@ struct ProducerEntry {
     open_since: Option<Offset>,
     /// The open transaction has records in the log, so it has not been cleaned.
     has_records: bool,
+    /// Its earlier batches of this epoch may have been deleted, so that any sequence number can follow.
+    may_lack_batches: bool,
     /// The producer was seen in this log, not only in a snapshot.
     was_seen: bool,
 }
@@ -258,6 +260,7 @@ impl Producers {
                     last_timestamp_ms: entry.timestamp_ms,
                     open_since: entry.transaction_first_offset,
                     has_records: false,
+                    may_lack_batches: entry.last_sequence == NO_SEQUENCE,
                     was_seen: false,
                 },
             );
@@ -283,6 +286,7 @@ impl Producers {
                 last_timestamp_ms: run.last_timestamp_ms,
                 open_since,
                 has_records,
+                may_lack_batches: false,
                 was_seen: true,
             },
         );
@@ -304,6 +308,7 @@ impl Producers {
             last_timestamp_ms: i64::MIN,
             open_since: None,
             has_records: false,
+            may_lack_batches: true,
             was_seen: true,
         };
         let known = self.known.entry(producer_id).or_insert(fresh);
@@ -342,6 +347,7 @@ impl Producers {
                 last_timestamp_ms: end.timestamp_ms,
                 open_since: None,
                 has_records: false,
+                may_lack_batches: known.is_none() || kept.is_some_and(|known| known.may_lack_batches),
                 was_seen: true,
             },
         );
@@ -403,6 +409,9 @@ fn sequence_anomaly(known: &ProducerEntry, run: &Run) -> Option<String> {
     let is_silent = run.first_timestamp_ms.saturating_sub(known.last_timestamp_ms) > SILENCE_MS_MAX;
     // A coordinator's own writes have no sequence numbers.
     if run.first_sequence == NO_SEQUENCE || is_silent || known.epoch == ProducerEpoch::NONE {
+        return None;
+    }
+    if known.may_lack_batches && run.epoch == known.epoch {
         return None;
     }
     let due = if run.epoch == known.epoch { advance_sequence(known.last_sequence, 1) } else { 0 };

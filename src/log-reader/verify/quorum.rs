@@ -6,6 +6,8 @@ use std::path::Path;
 use klamm_record::{BatchRef, ControlKey, ControlType, DecompressionLimits, Scratch, check_records};
 use klamm_storage::METADATA_TOPIC;
 use klamm_storage::disk::{Access, Disk};
+use klamm_storage::gaps::has_time_entries;
+use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{SCAN_WINDOW, ScanError, Scanner};
 use klamm_types::{LeaderEpoch, Offset};
 use serde_json::Value;
@@ -49,14 +51,46 @@ pub(super) fn check_state(
     Ok(1)
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct MetadataSnapshots {
+    /// No other voter makes it truncate its log, or sends it a snapshot.
+    is_standalone: bool,
     /// The end offsets of the intact snapshots.
     sound: Vec<Offset>,
     damaged: Vec<(Offset, Finding)>,
 }
 
 impl MetadataSnapshots {
+    pub(super) fn new(known: Option<&KnownMetadata>) -> Self {
+        let is_standalone = known.is_some_and(KnownMetadata::is_standalone);
+        Self { is_standalone, sound: Vec::new(), damaged: Vec::new() }
+    }
+
+    /// No checkpoint has the end of the metadata log, but its other files show how far it had come.
+    pub(super) fn check_end(&self, context: &Context, end: Offset, findings: &mut Findings) {
+        let is_clean = context.state == State::Clean;
+        let is_settled = is_clean || (context.state == State::Unclean && self.is_standalone);
+        let Some(last) = context.segments.last().filter(|_| is_settled) else { return };
+        let has = |is_meant: fn(&Remedy) -> bool| findings.list().iter().any(|it| is_meant(&it.remedy));
+        // A damaged last batch explains the snapshot of the shutdown, and has a finding of its own.
+        let is_torn = is_clean && has(|it| matches!(it, Remedy::Truncate | Remedy::SetBaseOffset(_)));
+        let snapshots = context.snapshots.iter().rev().skip(usize::from(is_torn)).chain(&self.sound);
+        // A leader begins its epoch with a record, which a crash may have lost.
+        let epoch =
+            context.epochs.iter().flatten().last().map(|(_, start)| *start + i64::from(is_clean && !is_torn));
+        let epoch =
+            epoch.filter(|_| !has(|it| matches!(it, Remedy::RebuildEpochs | Remedy::SetLeaderEpoch(_))));
+        let indexed = (last.base < end && has_time_entries(&context.source, end)).then(|| end.next());
+        if let Some(reached) = snapshots.copied().chain(epoch).chain(indexed).max().filter(|it| *it > end) {
+            let what = format!(
+                "the metadata log ends at offset {end}, but it had reached offset {reached}: this file was truncated, or the \
+                 next segment is missing"
+            );
+            let path = context.path(last.base, Suffix::Log);
+            findings.push(Finding::damage(path, what, Remedy::LostMetadataEnd).at(last.bytes).of(end));
+        }
+    }
+
     pub(super) fn check(&mut self, disk: &dyn Disk, path: &Path, end: Offset, epoch: i32) -> io::Result<()> {
         match snapshot_error(disk, path, epoch)? {
             Some(finding) => self.damaged.push((end, finding)),
@@ -72,7 +106,7 @@ impl MetadataSnapshots {
         const LOG: &str = "the log, with an earlier snapshot if there is one, has the same records";
         const ALONE: &str = "no other file has the metadata before its offset: replace this folder with that of a \
         backup or of another controller";
-        let Self { sound, damaged } = self;
+        let Self { sound, damaged, .. } = self;
         let begins_at = |offset: Offset| first_base.is_some_and(|first| first <= offset && offset <= log_end);
         let is_replaced = begins_at(Offset::ZERO) || sound.iter().any(|end| begins_at(*end));
         for (end, mut finding) in damaged {

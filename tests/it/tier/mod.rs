@@ -4,6 +4,7 @@ mod checkpoints;
 mod cluster;
 mod readers;
 mod rebuilding;
+mod repair;
 mod retention;
 mod safety;
 mod serving;

@@ -104,19 +104,23 @@ pub(super) fn replace_holes(
             file.set_len(tail.bytes.start)?;
             file.sync()?;
         }
-        _ => rewrite(disk, &file, path, &holes, replacements)?,
+        _ => rewrite(disk, &file, path, &holes, |offsets, to, position| {
+            let batches = replacements.batches(offsets);
+            to.write_at(&mut [IoSlice::new(&batches)], position)?;
+            Ok(position + batches.len() as u64)
+        })?,
     }
     Ok(done)
 }
 
 /// Rewrites the log without the holes, and replaces the original. The indexes are deleted first: startup rebuilds
-/// missing indexes, but would trust stale ones.
-fn rewrite(
+/// missing indexes, but would trust stale ones. `fill` writes the batches for a hole, and returns the position after them.
+pub(super) fn rewrite(
     disk: &dyn Disk,
     file: &Arc<dyn DiskFile>,
     path: &Path,
     holes: &[Hole],
-    replacements: &Replacements,
+    fill: impl Fn(&Range<Offset>, &dyn DiskFile, u64) -> io::Result<u64>,
 ) -> io::Result<()> {
     let fresh_path = suffixed(path, ".tmp");
     let fresh = disk.open(&fresh_path, Access::Replace)?;
@@ -124,9 +128,7 @@ fn rewrite(
     let mut to = 0;
     for hole in holes {
         to = copy(&**file, from..hole.bytes.start, &*fresh, to)?;
-        let batches = replacements.batches(&hole.offsets);
-        fresh.write_at(&mut [IoSlice::new(&batches)], to)?;
-        to += batches.len() as u64;
+        to = fill(&hole.offsets, &*fresh, to)?;
         from = hole.bytes.end;
     }
     copy(&**file, from..file.len()?, &*fresh, to)?;

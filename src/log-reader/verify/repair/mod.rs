@@ -8,6 +8,8 @@
 //! Offsets that an unreplicated partition has lost between segments or at either end also get empty batches. This
 //! accepts the loss, and the offsets are not reused.
 //!
+//! A tiered log first gets back what its tier has; see [`restore_batches`].
+//!
 //! A transaction whose marker may be among the lost offsets gets a new one. Unless its outcome is proven, it is aborted
 //! and reported.
 //!
@@ -17,6 +19,7 @@
 
 mod checkpoints;
 mod edits;
+mod tier;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,16 +32,17 @@ use klamm_storage::checkpoint::render_partition_metadata;
 use klamm_storage::disk::{Disk, replace_file};
 use klamm_storage::kept::rename_to_kept;
 use klamm_storage::source::PartitionFiles;
-use klamm_storage::{Log, LogDirContext, LogOptions, OpenHints, PartitionDir, StorageError};
+use klamm_storage::{Log, LogDirContext, LogOptions, OpenHints, PartitionDir, StorageError, Tiering};
 use klamm_types::Offset;
 
 pub use self::checkpoints::repair_checkpoints;
 use self::edits::Hole;
+pub use self::tier::restore_batches;
 use self::transactions::{Holes, Replacements};
 use super::finding::{Finding, Remedy};
 use super::info::DirectoryInfo;
 use super::log::LogOutcome;
-use crate::State;
+use crate::{LogReader, State};
 
 /// One change that a repair made.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,13 +65,15 @@ pub struct PartitionRepair {
     pub undecided: Vec<Finding>,
 }
 
-/// Repairs one partition as far as its findings allow. The directory must be named like a partition.
+/// Repairs one partition as far as its findings allow. The directory must be named like a partition. `tier` is the log
+/// that it continues.
 pub fn repair_partition(
     disk: &Arc<dyn Disk>,
     dir: &Path,
     findings: &[&Finding],
     log: &LogOutcome,
     info: Option<&DirectoryInfo>,
+    tier: Option<&LogReader>,
     now_ms: i64,
 ) -> Result<PartitionRepair, StorageError> {
     let Some(PartitionDir { partition, .. }) = PartitionDir::parse(dir) else {
@@ -78,6 +84,7 @@ pub fn repair_partition(
     }
     let repaired = repair_files(&PartitionFiles::new(Arc::clone(disk), &log.dir), log, findings);
     let PartitionRepair { mut done, undecided } = repaired.map_err(StorageError::io("repair", dir))?;
+    tier.map(|tier| tier::restore_state(&**disk, log, tier)).transpose()?;
     let listed = |offsets: fn(&DirectoryInfo) -> &super::info::Offsets| {
         offsets(info?).as_ref()?.get(&partition).copied()
     };
@@ -100,6 +107,7 @@ pub fn repair_partition(
     let options = LogOptions {
         producer_id_expiration_ms: i64::MAX,
         compact: true,
+        tiering: if log.is_tiered { Tiering::On } else { Tiering::Off },
         owns_transactions: log.is_only_copy
             && disk.stat(&dir.with_file_name(MARKER_FILE)).is_ok_and(|it| it.is_none()),
         ..LogOptions::default()

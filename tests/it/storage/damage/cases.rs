@@ -182,3 +182,14 @@ fn a_partition_directory_is_rejected_with_the_name_of_its_log_directory() {
     }
     assert!(files_of(dir.path()) == before);
 }
+
+#[test]
+fn a_log_that_is_trimmed_to_its_end_needs_no_producer_snapshot() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = crate::support::Server::at(dir.path(), &[]);
+    let mut produce = crate::support::klamm();
+    crate::support::run_with_input(produce.args(["produce", "t", "-b", server.address()]), "a\n").succeeded();
+    server.run(&["offsets", "trim", "t:0=end", "--execute"]).succeeded();
+    server.stop();
+    on(dir.path(), "verify DIR", "").succeeded();
+}

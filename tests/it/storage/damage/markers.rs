@@ -412,3 +412,16 @@ fn the_rule_holds_for_the_offsets_that_a_transaction_commits() {
         assert_eq!(read, if is_destroyed { "a\nb\n" } else { "" });
     }
 }
+
+#[test]
+fn a_copy_that_begins_anywhere_in_a_producers_transactions_has_no_damage() {
+    let history = History::new("1c 2a 1C 2A 1C 1a 2c 1A 2C", 1);
+    let server = Server::on(history.damaged(0, |_, _| ()), &[]);
+    for start in 1..history.words.len() {
+        let backup = tempfile::tempdir().unwrap();
+        server.run(&["offsets", "trim", &format!("t:0={start}"), "--execute"]).succeeded();
+        server.run(&["backup", backup.path().to_str().unwrap(), "t"]).succeeded();
+        let verified = on(backup.path(), "verify DIR", "");
+        assert_eq!(verified.code, Some(0), "{start}: {verified:?}");
+    }
+}

@@ -13,3 +13,4 @@ mod following;
 mod losses;
 mod markers;
 mod matrix;
+mod metadata_end;

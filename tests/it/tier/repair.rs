@@ -1,0 +1,95 @@
+//! `verify --repair` of tiered partitions.
+
+use std::fs;
+use std::path::PathBuf;
+
+use nix::sys::signal::Signal;
+
+use super::{Scene, lines, manifest_of};
+use crate::support::eventually_blocking;
+
+/// `t` has 0 to 199 only in the tier, at least 200 to 299 also on the disk, and 340 to 499 only there. Its broker is stopped.
+fn in_three_parts() -> Scene {
+    let mut scene = Scene::filled("");
+    scene.restart(Signal::SIGTERM);
+    scene.run("configs set topic:t local.retention.ms=-2").succeeded();
+    scene.user().produce("t", 200..340);
+    eventually_blocking("they are uploaded", || {
+        manifest_of(&scene.bucket, "t-0").unwrap()["end_offset"].as_i64() >= Some(300)
+    });
+    scene.run("configs set topic:t remote.log.copy.disable=true").succeeded();
+    scene.user().produce("t", 340..500);
+    scene.server.stop_with(Signal::SIGTERM).succeeded();
+    scene
+}
+
+/// The segment that has this record, and the record's position.
+fn find(scene: &Scene, number: u32) -> (PathBuf, usize) {
+    let value = format!("{number:0100}");
+    let paths = fs::read_dir(scene.dir().join("t-0")).unwrap().map(|entry| entry.unwrap().path());
+    let mut logs = paths.filter(|path| path.extension().is_some_and(|it| it == "log"));
+    let position =
+        |path: &PathBuf| fs::read(path).unwrap().windows(100).position(|it| it == value.as_bytes());
+    logs.find_map(|path| position(&path).map(|position| (path, position))).unwrap()
+}
+
+fn change(scene: &Scene, number: u32) {
+    let (path, position) = find(scene, number);
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[position] ^= 1;
+    fs::write(path, bytes).unwrap();
+}
+
+/// Starts the broker, and returns the records that it serves once it has uploaded all of them.
+fn upload_the_rest(scene: &mut Scene) -> String {
+    scene.offline("verify DIR").succeeded();
+    scene.start();
+    let served = scene.run("consume t -e").succeeded();
+    scene.run("configs set topic:t remote.log.copy.disable=false local.retention.ms=1").succeeded();
+    scene.user().await_all_remote();
+    assert_eq!(scene.offline("consume t -e -d s3://b/p").succeeded(), served);
+    scene.offline("verify s3://b/p").succeeded();
+    served
+}
+
+#[test]
+fn a_damaged_batch_that_is_not_uploaded_is_dropped_and_uploads_continue() {
+    let mut scene = in_three_parts();
+    change(&scene, 400);
+    assert_eq!(scene.offline("verify DIR").code, Some(3));
+    assert!(scene.offline("verify DIR --repair").succeeded().contains("an empty batch holds offsets"));
+    let served = upload_the_rest(&mut scene);
+    assert!(served.starts_with(&lines(0..390)) && served.ends_with(&lines(411..500)));
+    assert!(!served.contains(&lines(400..401)));
+}
+
+#[test]
+fn what_the_tier_has_is_taken_from_there() {
+    let mut scene = in_three_parts();
+    let epochs = scene.dir().join("t-0/leader-epoch-checkpoint");
+    let before = fs::read_to_string(&epochs).unwrap();
+    fs::write(&epochs, "damaged").unwrap();
+    let end = manifest_of(&scene.bucket, "t-0").unwrap()["end_offset"].as_u64().unwrap();
+    change(&scene, 201);
+    change(&scene, u32::try_from(end).unwrap() - 1);
+    fs::remove_file(find(&scene, 250).0).unwrap();
+    let repaired = scene.offline("verify DIR --repair").succeeded();
+    assert_eq!(repaired.matches("restored from the tier").count(), 3, "{repaired}");
+    assert_eq!(fs::read_to_string(&epochs).unwrap(), before);
+    assert_eq!(upload_the_rest(&mut scene), lines(0..500));
+}
+
+#[test]
+fn nothing_is_given_up_while_the_tier_cannot_be_read() {
+    let scene = in_three_parts();
+    let (path, _) = find(&scene, 220);
+    change(&scene, 220);
+    let damaged = fs::read(&path).unwrap();
+    scene.bucket.fail(|_| Some(crate::support::bucket::Fault::Status(403, "AccessDenied")));
+    let refused = scene.offline("verify DIR --repair");
+    assert!(
+        refused.code == Some(3) && refused.err.contains("its tier may have what it has lost"),
+        "{refused:?}"
+    );
+    assert_eq!(fs::read(&path).unwrap(), damaged);
+}
