@@ -55,6 +55,9 @@ pub(crate) struct Garbage {
     pub(crate) time_ms: i64,
     /// A JSON array of their keys.
     pub(crate) list: Option<Arc<Object>>,
+    /// The first and the last number of manifests that may have been published and then undone. Their objects stay.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) spared: Vec<(u64, u64)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

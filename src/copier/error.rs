@@ -76,7 +76,8 @@ pub enum CopyError {
     SyncPanicked,
 
     #[error(
-        "another producer has written at offset {offset} of the target; stop it, delete the topic and restore again"
+        "another producer has written at offset {offset} of the target; stop it, and restore under another name with \
+         '--as', or save its records and then delete the topic and restore again"
     )]
     OtherProducer { offset: i64 },
     #[error("the target keeps rejecting the sequence number at offset {offset}; is another restore running?")]

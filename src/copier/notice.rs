@@ -1,7 +1,7 @@
 //! What a target reports that it has done on its own: it has renamed, removed, cut or saved something.
 
 use std::fmt;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
 
 use klamm_types::{TopicPartition, plural};
@@ -27,6 +27,14 @@ pub enum Notice {
     /// Removed by [`crate::directory_target::Settings::keep`].
     TopicExpired {
         topic: String,
+    },
+    /// It is due to be removed, but the source may have lost it.
+    TopicSpared {
+        topic: String,
+    },
+    /// The bucket has objects of manifests after the present one, with these numbers.
+    ObjectsSpared {
+        numbers: RangeInclusive<u64>,
     },
     PartitionCut {
         partition: TopicPartition,
@@ -76,6 +84,18 @@ impl fmt::Display for Notice {
             Self::TopicExpired { topic } => {
                 write!(f, "topic {topic} is removed: the source has not had it for longer than '--keep'")
             }
+            Self::TopicSpared { topic } => write!(
+                f,
+                "'--keep' does not remove topic {topic}: all topics left the source at once, as when a cluster starts again \
+                 without its disks. Restore it, or back up into a new directory"
+            ),
+            Self::ObjectsSpared { numbers } => write!(
+                f,
+                "the bucket has objects with the numbers {} to {}, which its manifest does not know, as after an earlier version \
+                 of it was put back. They are never deleted; to use them, put back version {1} within a day",
+                numbers.start(),
+                numbers.end()
+            ),
             Self::PartitionCut { partition, offset, kept_in } => {
                 write!(
                     f,

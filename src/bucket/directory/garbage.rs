@@ -2,10 +2,15 @@
 //!
 //! A key has the number of the only manifest that can be the first to name it. So an object that manifest N does not name, and
 //! whose number is N or less, is never named again, whatever other writers do. The clock only spares readers of older manifests.
+//!
+//! That fails if an earlier manifest is put back. A new writer therefore looks for objects with later numbers, and skips those.
 
 use std::collections::HashSet;
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use super::upload::Uploads;
 use super::{BucketDirectory, Head};
@@ -15,12 +20,41 @@ use crate::manifest::{FOLDER, Garbage, Manifest, number_in};
 /// How long a reader can use a manifest after it has been replaced.
 const RETIRED_MS: u64 = 24 * 3_600_000;
 
+/// An empty object of this name says that the others with its number are not published. It comes before them, and goes
+/// after their manifest.
+const UNPUBLISHED: &str = "unpublished";
+
+/// The objects that are newer than the manifest.
+#[derive(Debug, Default)]
+pub(super) struct Leftovers {
+    /// Those that a writer is known to have never published, and the marks that say so.
+    pub(super) abandoned: Vec<String>,
+    /// The numbers of the others, if they have records.
+    pub(super) spared: Option<RangeInclusive<u64>>,
+}
+
 impl BucketDirectory {
-    /// Deletes what a former writer had uploaded for the manifest whose `number` a claim has taken.
-    pub(super) fn delete_abandoned(&self, number: u64) -> Result<(), BucketError> {
-        self.store.run(|store| async move {
-            store.delete(store.find(FOLDER, |key| number_in(key) == Some(number)).await?).await
-        })
+    /// Returns the key of the mark.
+    pub(super) fn mark_unpublished(&self, number: u64) -> io::Result<String> {
+        let mut uploads = Uploads::new(self, number);
+        let mark = uploads.object(FOLDER, UNPUBLISHED, Bytes::new(), 0)?;
+        uploads.finish()?;
+        Ok(mark.key.clone())
+    }
+
+    /// `number` is that of the manifest.
+    pub(super) fn find_leftovers(&self, number: u64) -> Result<Leftovers, BucketError> {
+        let is_mark = |key: &str| key.starts_with(&format!("{FOLDER}/{UNPUBLISHED}."));
+        let is_wanted = move |key: &str| is_mark(key) || number_in(key) > Some(number);
+        let found = self.store.run(|store| async move { store.find(FOLDER, is_wanted).await })?;
+        let (mut abandoned, later): (Vec<_>, Vec<_>) = found.into_iter().partition(|key| is_mark(key));
+        let last = later.iter().filter_map(|key| number_in(key)).max().unwrap_or(number);
+        if last == number + 1 && abandoned.iter().any(|mark| number_in(mark) == Some(last)) {
+            abandoned.extend(later);
+            return Ok(Leftovers { abandoned, spared: None });
+        }
+        let has_records = later.iter().any(|key| key.ends_with(".log"));
+        Ok(Leftovers { abandoned, spared: has_records.then_some(number + 1..=last) })
     }
 
     /// Once a day, deletes the garbage that was found the day before, and lists the new. All files must be published.
@@ -37,16 +71,19 @@ impl BucketDirectory {
         }
         .unwrap_or_default();
         let number = head.manifest.number;
+        let spared = head.manifest.garbage.spared.clone();
         let found = self.store.run(|store| async move {
-            let is_garbage =
-                |key: &str| number_in(key).is_some_and(|it| it <= number) && !named.contains(key);
+            let is_own =
+                |it: u64| it <= number && !spared.iter().any(|&(first, last)| (first..=last).contains(&it));
+            let is_garbage = |key: &str| number_in(key).is_some_and(is_own) && !named.contains(key);
             store.delete(due.into_iter().filter(|key| is_garbage(key)).collect()).await?;
             store.find(FOLDER, is_garbage).await
         })?;
         let mut uploads = Uploads::new(self, number + 1);
         let list = uploads.object(FOLDER, "garbage.json", serde_json::to_vec(&found)?.into(), 0)?;
         uploads.finish()?;
-        let manifest = Manifest { garbage: Garbage { time_ms, list: Some(list) }, ..head.manifest.clone() };
+        let garbage = Garbage { time_ms, list: Some(list), ..head.manifest.garbage.clone() };
+        let manifest = Manifest { garbage, ..head.manifest.clone() };
         Ok(self.replace_manifest(head, manifest)?)
     }
 

@@ -7,11 +7,13 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use klamm_types::random;
 
 use super::content::Content;
+use super::garbage::Leftovers;
 use super::upload::Uploads;
 use super::{BucketDirectory, Folder, Head};
 use crate::error::BucketError;
@@ -24,24 +26,30 @@ impl BucketDirectory {
     }
 
     /// Becomes the only writer. Fails if the store ignores conditions, or another writer has published since this was opened.
-    pub fn claim(&self) -> Result<(), BucketError> {
+    /// Returns the numbers of objects that a later manifest than the present one may have named.
+    pub fn claim(&self) -> Result<Option<RangeInclusive<u64>>, BucketError> {
         let mut head = self.head.lock();
         if head.is_claimed {
-            return Ok(());
+            return Ok(None);
         }
         let consequence =
             "two backups could overwrite each other; back up into a local directory, and copy that";
         self.store.run(|store| async move {
             store.probe(manifest::new_key(FOLDER, "probe", 0), consequence).await
         })?;
-        let was_open = head.manifest.is_open;
+        let Leftovers { abandoned, spared } = self.find_leftovers(head.manifest.number)?;
         let mut manifest =
             Manifest { writer: random::id().to_string(), is_open: true, ..head.manifest.clone() };
         if head.version.is_none() {
             manifest.garbage.time_ms = self.store.clock.now_ms();
         }
+        if let Some(numbers) = &spared {
+            manifest.garbage.spared.push((*numbers.start(), *numbers.end()));
+            manifest.number = *numbers.end();
+        }
         self.replace_manifest(&mut head, manifest)?;
-        if was_open { self.delete_abandoned(head.manifest.number) } else { Ok(()) }
+        self.store.run(|store| async move { store.delete(abandoned).await })?;
+        Ok(spared)
     }
 
     /// Whether [`Self::claim`] has failed because another manifest arrived first. A writer that was killed may have sent it.
@@ -56,6 +64,7 @@ impl BucketDirectory {
         self.failures.damage().cloned().map_or(Ok(()), Err)?;
         self.claim()?;
         let mut head = self.head.lock();
+        let mark = self.mark_unpublished(head.manifest.number + 1)?;
         let mut uploads = Uploads::new(self, head.manifest.number + 1);
         let mut uploaded = Vec::new();
         let mut directories = BTreeMap::new();
@@ -86,6 +95,7 @@ impl BucketDirectory {
         }
         adopt(&self.root, files);
         *self.staging()?.lock() = Default::default();
+        self.store.run(|store| async move { store.delete(vec![mark]).await })?;
         self.collect_garbage(&mut head)
     }
 
@@ -95,7 +105,7 @@ impl BucketDirectory {
         head: &mut Head,
         mut manifest: Manifest,
     ) -> Result<(), BucketError> {
-        manifest.number = head.manifest.number + 1;
+        manifest.number += 1;
         let bytes = manifest.render()?;
         let known = head.version.clone();
         let version =

@@ -186,7 +186,8 @@ impl<'a> Execution<'a> {
         let options = Options {
             bytes_per_second_max: self.args.copy.bytes_per_second_max(),
             follows_start: true,
-            divergence_remedy: "the topic was restored from another backup, so delete it in the target",
+            divergence_remedy: "the topic was restored from another backup, so restore this one with '--as', or save the topic with \
+                                'klamm backup' and then delete it in the target",
             patience: cluster.options().api_timeout,
             ..Options::default()
         };

@@ -89,8 +89,8 @@ pub(super) fn compacted_and_tiered(step: &Step) -> Option<String> {
     let is_tiered = step.settings.get(REMOTE_STORAGE_ENABLE).is_some_and(|it| is_true(it));
     (is_tiered && step.settings.get(CLEANUP_POLICY)?.contains("compact")).then(|| {
         format!(
-            "topic {} is compacted, which a tiered topic cannot be; delete it in the target, or give up its compaction with \
-             '--config {CLEANUP_POLICY}=delete'",
+            "topic {} is compacted, which a tiered topic cannot be; restore it under another name with '--as', or give up \
+             its compaction with '--config {CLEANUP_POLICY}=delete'",
             step.stored.name()
         )
     })
@@ -109,8 +109,7 @@ pub(super) fn deleted_since(step: &Step, keeps_offsets: bool) -> Option<String> 
     }
     (count > 0).then(|| {
         format!(
-            "the target has deleted {} of topic {} since it was restored; to get them back, restore it with '--as', or \
-             delete it in the target first",
+            "the target has deleted {} of topic {} since it was restored; to get them back, restore it with '--as'",
             plural(count, "record"),
             step.stored.name()
         )

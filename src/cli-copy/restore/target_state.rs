@@ -235,9 +235,9 @@ impl TargetSnapshot {
         });
         Ok(decision.map_err(|reason| match stored.name().as_str() {
             SCHEMAS_TOPIC => {
-                format!("{reason}; '--exclude {SCHEMAS_TOPIC}' keeps the target's schemas. To replace them, stop its registry and delete the topic")
+                format!("{reason}; '--exclude {SCHEMAS_TOPIC}' keeps the target's schemas. To replace them, save them with 'klamm backup', stop its registry and delete the topic")
             }
-            _ => format!("{reason}; delete it in the target, restore it under another name with '--as', or use '--exclude'"),
+            _ => format!("{reason}; restore it under another name with '--as', use '--exclude', or save the target's with 'klamm backup' and then delete it in the target"),
         }))
     }
 

@@ -386,7 +386,8 @@ impl Target for ClusterTarget {
     }
 
     fn start_anew<'a>(&'a mut self, _: &'a TopicName) -> Boxed<'a, Result<(), PartitionError>> {
-        let why = "the source's topic was deleted and created again; delete its copy in the target, or use '--exclude'";
+        let why = "the source's topic was deleted and created again, so only the target has the earlier one; use \
+                   '--exclude', or save it with 'klamm backup' and then delete its copy in the target";
         Box::pin(std::future::ready(Err(PartitionError::Permanent(why.to_owned()))))
     }
 

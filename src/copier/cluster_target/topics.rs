@@ -187,12 +187,14 @@ impl Topics {
             }
             state if state != mode.state() && state.is_read_only() => format!("it {}", state.remedy()),
             state if state != mode.state() => format!(
-                "the target has a topic of that name (ID {}) that is not a mirror; delete it there, or use '--exclude'",
+                "the target has a topic of that name (ID {}) that is not a mirror; use '--exclude', or save it with \
+                 'klamm backup' and then delete it there",
                 present.id
             ),
             _ if !is_copy_of(present, source) => format!(
                 "the target has a copy of another topic of that name (ID {} in cluster {}), as after the source's topic \
-                 was recreated; delete the copy, or use '--exclude'",
+                 was recreated, and may be the only one; use '--exclude', or save it with 'klamm backup' and then \
+                 delete the copy",
                 present.source.topic_id, present.source.cluster_id
             ),
             _ if present.partitions.len() >= topic.partitions.len() => return Ok(()),

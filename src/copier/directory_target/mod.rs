@@ -169,7 +169,11 @@ impl DirectoryTarget {
                 let store = Store::open(&self.disk, &self.path, settings, cluster_id, description.time_ms)?;
                 // Only now, so that the backup of another cluster does not stop the right one.
                 if let Some(bucket) = &self.bucket {
-                    bucket.claim().map_err(std::io::Error::from).cannot("write to", &self.path)?;
+                    let spared =
+                        bucket.claim().map_err(std::io::Error::from).cannot("write to", &self.path)?;
+                    spared
+                        .into_iter()
+                        .for_each(|numbers| (self.on_notice)(Notice::ObjectsSpared { numbers }));
                 }
                 self.store = Some(store);
             }

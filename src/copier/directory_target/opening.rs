@@ -1,6 +1,6 @@
 //! Decides whether a directory may be written as a backup, and opens or formats it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -81,6 +81,7 @@ impl Store {
             last_selection: (last_run.number > 0).then(|| Selection::of_run(&last_run)),
             last_success: last_run.last_success(),
             stopped: BTreeMap::new(),
+            standing_notices: BTreeSet::new(),
             notices: Vec::new(),
             settings,
             directory,

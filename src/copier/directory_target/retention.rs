@@ -1,6 +1,7 @@
 //! `--keep`: deletes what is older than the time to keep and what the source has deleted too. A backup therefore never has
 //! less than its source, and a compacted topic loses no key by age.
 
+use klamm_log_reader::backup::{Catalog, Topic};
 use klamm_storage::StorageError;
 use klamm_types::Offset;
 
@@ -20,14 +21,18 @@ impl Store {
     pub(super) fn apply_retention(&mut self, description: &Description) -> Result<(), CopyError> {
         let Some(keep_ms) = self.settings.keep_ms() else { return Ok(()) };
         let before_ms = self.now_ms.saturating_sub(keep_ms);
-        let expired = self.catalog.topics.iter().filter(|(_, topic)| {
-            let gone_ms =
-                topic.superseded.as_ref().map(|superseded| superseded.found_ms).or(topic.deleted_ms);
-            gone_ms.is_some_and(|gone_ms| gone_ms < before_ms)
+        let expired = self.catalog.topics.iter().filter_map(|(name, topic)| {
+            let gone_ms = gone_ms(topic).filter(|gone_ms| *gone_ms < before_ms)?;
+            let missed_ms = topic.deleted_ms.unwrap_or(gone_ms);
+            Some((name.clone(), !was_cut(topic) && is_total_loss(&self.catalog, missed_ms)))
         });
-        for name in expired.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.move_topic(&name, None)?;
-            self.notices.push(Notice::TopicExpired { topic: name });
+        for (topic, is_spared) in expired.collect::<Vec<_>>() {
+            if is_spared {
+                self.notify_once(Notice::TopicSpared { topic });
+            } else {
+                self.move_topic(&topic, None)?;
+                self.notices.push(Notice::TopicExpired { topic });
+            }
         }
         for (partition, bounds) in description.topics.iter().flat_map(|topic| topic.topic_partitions()) {
             if let Some(bounds) = bounds {
@@ -49,6 +54,25 @@ impl Store {
         }
         self.update(catalog)
     }
+}
+
+/// When a run found that the source no longer has these records.
+fn gone_ms(topic: &Topic) -> Option<i64> {
+    topic.superseded.as_ref().map(|superseded| superseded.found_ms).or(topic.deleted_ms)
+}
+
+fn was_cut(topic: &Topic) -> bool {
+    topic.superseded.as_ref().is_some_and(|superseded| superseded.cut.is_some())
+}
+
+/// Whether the source had none of its topics left at `time_ms`. A cluster that has lost its disks, and has started again
+/// under its ID, looks like that. A single topic that has been replaced does not count.
+fn is_total_loss(catalog: &Catalog, time_ms: i64) -> bool {
+    let missed_ms = |topic: &Topic| topic.deleted_ms.or(gone_ms(topic)).unwrap_or(i64::MAX);
+    let had = catalog.topics.values().filter(|it| !was_cut(it) && it.found_ms < Some(time_ms));
+    let ends: Vec<i64> = had.map(missed_ms).filter(|missed_ms| *missed_ms >= time_ms).collect();
+    ends.iter().all(|missed_ms| *missed_ms == time_ms)
+        && (ends.len() > 1 || !catalog.topics.values().any(Topic::is_current))
 }
 
 impl Slot {

@@ -1,6 +1,6 @@
 //! An open backup: its lock, its logs and its lists.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -45,6 +45,8 @@ pub(super) struct Store {
     pub(super) unreported_gaps: Vec<Gap>,
     /// The partitions that are not continued, with the reasons.
     pub(super) stopped: BTreeMap<TopicPartition, String>,
+    /// The notices that every round would repeat.
+    pub(super) standing_notices: BTreeSet<String>,
     pub(super) notices: Vec<Notice>,
 }
 
@@ -55,6 +57,12 @@ impl Store {
 
     pub(super) fn path(&self) -> &Path {
         self.directory.path()
+    }
+
+    pub(super) fn notify_once(&mut self, notice: Notice) {
+        if self.standing_notices.insert(notice.to_string()) {
+            self.notices.push(notice);
+        }
     }
 
     /// Replaces the catalog and the cluster metadata, and creates the logs that are new in it.

@@ -36,8 +36,9 @@ pub(super) fn is_unchanged(disk: &Arc<dyn Disk>, path: &Path) -> Result<bool, Co
         let log = log.of_topic(CleanupPolicy::Compact, false);
         let is_trimmed = catalog.topics.contains_key(name)
             && log.log_start_offset()?.0 > run.offsets_of(name, number).unwrap_or_default().start;
-        // A broker writes in a leader epoch above those of all copied batches.
-        if is_trimmed || last_epoch(&log)?.is_some_and(|epoch| epoch >= catalog.leader_epoch) {
+        // A broker writes in a leader epoch above those of all copied batches, unless it has created the topic.
+        let is_written = |epoch| epoch >= catalog.leader_epoch || is_added(name, catalog);
+        if is_trimmed || last_epoch(&log)?.is_some_and(is_written) {
             return Ok(false);
         }
     }

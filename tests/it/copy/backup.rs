@@ -296,6 +296,27 @@ fn a_coordinator_topic_that_a_failed_command_has_added_is_removed() {
     back_up();
     assert!(!backup.path().join("__consumer_offsets-0").exists());
     run(klamm().arg("verify").arg(backup.path())).succeeded();
+
+    on(backup.path(), "consume t -g g -e").succeeded();
+    let refused = source.run(&["backup", backup.path().to_str().unwrap()]);
+    assert!(refused.failed(1).contains("has been written to since"), "its commits stay");
+}
+
+#[test]
+fn keep_spares_the_topics_of_a_cluster_that_has_started_again_empty() {
+    let backup = tempfile::tempdir().unwrap();
+    let serve = || Server::start(&words("--cluster-id 5L6g3nShT-eMCtK--X86sw"));
+    let back_up = |source: &Server| source.run(&["backup", backup.path().to_str().unwrap(), "--keep", "1ms"]);
+    let lost = serve();
+    produce(&lost, "t", 0..3);
+    produce(&lost, "u", 0..2);
+    back_up(&lost).succeeded();
+    let empty = serve();
+    back_up(&empty).succeeded();
+    produce(&empty, "t", 10..11);
+    back_up(&empty).succeeded();
+    assert!(back_up(&empty).err.contains("'--keep' does not remove topic u"));
+    assert_eq!(on(backup.path(), "count old.1.t u").succeeded(), "5\n");
 }
 
 #[test]

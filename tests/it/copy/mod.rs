@@ -2,6 +2,7 @@
 
 mod backup;
 mod buckets;
+mod going_back;
 mod mirror;
 mod mirror_topics;
 mod restore;
