@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use klamm_bucket::RemoteLog;
 use klamm_client::admin::AclBinding;
 pub use klamm_log_reader::backup::{Acl, Quota};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 use serde::Serialize;
 
 /// The selected part of a source. Groups are read before end offsets, so no group is ahead of its partition.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default)]
 pub struct Description {
     pub cluster_id: Option<String>,
     /// When the reading began. Every record that was acknowledged by then is below its partition's end.
@@ -18,8 +19,8 @@ pub struct Description {
     pub topics: Vec<Topic>,
     /// Sorted by name. Only groups with settings, or with offsets in `topics`, and only those offsets.
     pub groups: Vec<Group>,
-    /// The topics that are left out because the target has them already. Their groups are not.
-    pub tiered: BTreeMap<TopicName, Uuid>,
+    /// Those of `topics` that are being uploaded to a tier beside the target, with the partitions that continue their logs there.
+    pub tiered: BTreeMap<TopicName, BTreeMap<i32, Uploaded>>,
     /// `None` if they could not be read. Empty if the source has no authorizer.
     pub acls: Option<Vec<Acl>>,
     /// `None` if they could not be read.
@@ -38,6 +39,14 @@ impl Description {
         let topic = self.topic(partition.topic.as_str())?;
         *topic.partitions.get(usize::try_from(partition.partition).ok()?)?
     }
+}
+
+/// A partition's log in the tier.
+#[derive(Debug, Clone)]
+pub struct Uploaded {
+    pub log: RemoteLog,
+    /// Its end, or the first offset of a transaction that is open there. A log from here on can tell that transaction's outcome.
+    pub seam: i64,
 }
 
 /// The client and a backup's catalog each have a type for an ACL, since neither crate depends on the other.
@@ -225,6 +234,8 @@ pub enum SkippedKind {
     Defect,
     /// An ACL or a quota that only the target has, and that the source may have removed.
     Removal,
+    /// Records of a partition that were left to a tier, which does not have them.
+    Records,
 }
 
 impl SkippedItem {
@@ -277,6 +288,7 @@ impl fmt::Display for SkippedItem {
             SkippedKind::User => "user",
             SkippedKind::HiddenTopics => return write!(f, "topics may be missing: {}", self.reason),
             SkippedKind::NoTopics => return write!(f, "no topic is copied: {}", self.reason),
+            SkippedKind::Records => return write!(f, "{} is incomplete: {}", self.name, self.reason),
             SkippedKind::Defect => return f.write_str(&self.reason),
         };
         match self.name.as_str() {

@@ -36,7 +36,7 @@ mod throttle;
 
 pub use description::{
     Acl, Bounds, Description, Group, GroupKind, GroupOffset, KAFKA_DEFAULTS, Quota, SkippedItem, SkippedKind,
-    Topic, acl_of, kafka_default,
+    Topic, Uploaded, acl_of, kafka_default,
 };
 pub(crate) use description::{binding_of, is_portable};
 pub use engine::{Stop, copy};

@@ -36,6 +36,11 @@ pub enum Notice {
     ObjectsSpared {
         numbers: RangeInclusive<u64>,
     },
+    /// Its tier is in the backup's prefix.
+    TopicTiered {
+        topic: String,
+        is_tail: bool,
+    },
     PartitionCut {
         partition: TopicPartition,
         offset: i64,
@@ -95,6 +100,16 @@ impl fmt::Display for Notice {
                  of it was put back. They are never deleted; to use them, put back version {1} within a day",
                 numbers.start(),
                 numbers.end()
+            ),
+            Self::TopicTiered { topic, is_tail: true } => write!(
+                f,
+                "topic {topic} is copied only as far as it is not uploaded: its tier is in the same prefix. That does not \
+                 protect it from deletion, as a backup elsewhere would"
+            ),
+            Self::TopicTiered { topic, is_tail: false } => write!(
+                f,
+                "topic {topic} is in the bucket twice: its tier is in the same prefix, but its copy is older and may outlast \
+                 the tier's records, so it is continued in full"
             ),
             Self::PartitionCut { partition, offset, kept_in } => {
                 write!(

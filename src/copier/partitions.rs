@@ -192,9 +192,9 @@ impl Partition {
     }
 
     /// `None` if the copy may hold other records at this offset.
-    fn clamp(&self, committed: &GroupOffset) -> Option<GroupOffset> {
+    fn clamp(&self, committed: &GroupOffset, is_tiered: bool) -> Option<GroupOffset> {
         let copied = self.copied.filter(|_| self.is_verified)?;
-        let offset = committed.offset.min(copied.end).max(copied.start);
+        let offset = committed.offset.min(copied.end).max(if is_tiered { 0 } else { copied.start });
         let leader_epoch = committed.leader_epoch.filter(|_| offset == committed.offset);
         Some(GroupOffset { offset, leader_epoch, ..committed.clone() })
     }
@@ -235,9 +235,10 @@ impl Partitions {
         let mut applicable = description.clone();
         applicable.topics.retain(|topic| rejected.binary_search(&topic.name).is_err());
         for group in &mut applicable.groups {
-            let clamped = |offset: &GroupOffset| match description.tiered.contains_key(&offset.topic) {
-                true => Some(offset.clone()),
-                false => self.all.get(&offset.topic_partition())?.clamp(offset),
+            let clamped = |offset: &GroupOffset| {
+                self.all
+                    .get(&offset.topic_partition())?
+                    .clamp(offset, description.tiered.contains_key(&offset.topic))
             };
             group.offsets = group.offsets.iter().filter_map(clamped).collect();
         }

@@ -48,6 +48,8 @@ pub struct Prepared {
     pub rejected: Vec<(TopicName, PartitionError)>,
     /// The topics that are no longer copied, because they have been promoted. That is not a failure.
     pub promoted: Vec<TopicName>,
+    /// The partitions whose logs begin again elsewhere. What has been read for them is dropped.
+    pub restarted: Vec<TopicPartition>,
     /// For example, settings that the target does not know.
     pub skipped: Vec<SkippedItem>,
 }

@@ -30,7 +30,7 @@ use crate::error::BucketError;
 use crate::failures::{Failures, OnFailure};
 use crate::manifest::{self, Manifest, Object};
 use crate::store::Store;
-use crate::tier::{CLUSTER_KEY, TIER_FOLDER, Tier};
+use crate::tier::{TIER_FOLDER, Tier};
 
 type Node = Arc<Mutex<Content>>;
 
@@ -101,8 +101,6 @@ pub struct BucketDirectory {
     staging: Option<Mutex<Staging>>,
     /// Without a manifest, each object is a file.
     is_plain: bool,
-    /// The cluster that has its tier in the prefix. Only a writer asks.
-    tier_owner: Option<String>,
     /// Whether its files have changed while it was being read.
     has_changed: AtomicBool,
     failures: Arc<Failures>,
@@ -116,10 +114,8 @@ impl BucketDirectory {
         let open = || {
             reject_tier_folder(path)?;
             let store = Store::open(Address::parse(path)?, None)?;
-            let owner = store.start(|store| Box::pin(async move { store.get(CLUSTER_KEY, None).await }));
             let head = loading::read_head(&store)?;
-            let tier_owner = crate::tier::owner_in(&store, owner.wait()?)?;
-            let directory = Self::new(path, store, head, &failures, Some(tier_owner))?;
+            let directory = Self::new(path, store, head, &failures, true)?;
             if directory.is_plain && !directory.is_empty() {
                 return Err(BucketError::Rejected(
                     "it has other objects than those of 'klamm backup'; give a prefix that is empty"
@@ -138,16 +134,15 @@ impl BucketDirectory {
         failures: &Arc<Failures>,
     ) -> Result<Arc<Self>, BucketError> {
         let head = loading::read_head(&store)?;
-        Self::new(path, store, head, failures, None)
+        Self::new(path, store, head, failures, false)
     }
 
-    /// `writer` has the owner of the tier.
     fn new(
         path: &Path,
         store: Arc<Store>,
         head: Head,
         failures: &Arc<Failures>,
-        writer: Option<Option<String>>,
+        is_writable: bool,
     ) -> Result<Arc<Self>, BucketError> {
         let directory = Arc::new_cyclic(|this| Self {
             this: this.clone(),
@@ -158,19 +153,13 @@ impl BucketDirectory {
             head: Mutex::new(head),
             root: Folder::new(manifest::FOLDER.to_owned(), None, Some(BTreeMap::new())),
             subdirectories: Mutex::default(),
-            staging: writer.is_some().then(Mutex::default),
-            tier_owner: writer.flatten(),
+            staging: is_writable.then(Mutex::default),
             has_changed: AtomicBool::new(false),
             failures: Arc::clone(failures),
             stats: DiskStats::default(),
         });
         directory.load_root(&directory.head.lock())?;
         Ok(directory)
-    }
-
-    /// The cluster that has its tier in the same prefix.
-    pub fn tier_owner(&self) -> Option<&str> {
-        self.tier_owner.as_deref()
     }
 
     pub fn path(&self) -> &Path {

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_bucket::{BucketDirectory, is_bucket};
+use klamm_bucket::{BucketDirectory, Tier, is_bucket};
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::buckets;
 use klamm_cli_base::exit::{Exit, usage};
@@ -150,7 +150,7 @@ async fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> a
     loop {
         let bucket = BucketDirectory::open_for_writing(&args.backup, buckets::on_failure)?;
         let target = DirectoryTarget::in_bucket(Arc::clone(&bucket), settings.clone(), warn_directly)?;
-        let outcome = back_up(args, target, bucket.tier_owner(), output).await;
+        let outcome = back_up(args, target, Some(Tier::open(&args.backup, None)?), output).await;
         attempts += 1;
         if !bucket.has_lost_claim() || attempts == CLAIMS_MAX {
             return outcome;
@@ -161,7 +161,7 @@ async fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> a
 async fn back_up(
     args: &Args,
     mut target: DirectoryTarget,
-    tier_owner: Option<&str>,
+    tier: Option<Arc<Tier>>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let timeout = args.connection.timeout;
@@ -186,7 +186,7 @@ async fn back_up(
         privacy::protect(&args.backup);
     }
     let catalog = backup.map(|it| it.catalog).unwrap_or_default();
-    let source = Arc::new(BackupSource::new(cluster, &selection, &catalog, tier_owner));
+    let source = Arc::new(BackupSource::new(cluster, &selection, &catalog, tier));
     let copied = copying::copy(source, &mut target, &options, args.copy.json, metrics, output).await;
     let closed = target.close();
     let mut report = copied?;

@@ -20,6 +20,7 @@ use tokio::sync::OnceCell;
 pub use self::access::{read_acls, read_quotas};
 pub(crate) use self::groups::read_offsets as read_group_offsets;
 pub use self::hidden::hidden_topics;
+pub(crate) use self::topics::add_bounds;
 use crate::batch_search::has_schemas;
 use crate::{
     CopyError, Cursor, Description, PartitionError, Read, ReadLimits, SCHEMAS_TOPIC, Selection, SkippedItem,
@@ -105,7 +106,7 @@ impl ClusterSource {
         skipped.extend(self.hidden_topics.get_or_try_init(find_hidden).await?.clone());
         let groups = groups::read(&self.cluster, &topics, &mut skipped).await;
         *self.groups.lock() = groups.iter().map(|group| group.name.clone()).collect();
-        topics::add_bounds(&self.cluster, &mut topics).await;
+        add_bounds(&self.cluster, &mut topics).await;
         Ok(Description {
             tiered: Default::default(),
             cluster_id: metadata.cluster_id.clone(),

@@ -158,7 +158,7 @@ fn take_settings(cluster: &Cluster, topic: &mut Topic, configs: &Configs, skippe
 }
 
 /// Reads starts before ends, so that no start is above its end.
-pub(super) async fn add_bounds(cluster: &Cluster, topics: &mut [Topic]) {
+pub(crate) async fn add_bounds(cluster: &Cluster, topics: &mut [Topic]) {
     let mut partitions: Vec<TopicPartition> =
         topics.iter().flat_map(Topic::topic_partitions).map(|(partition, _)| partition).collect();
     let starts = cluster.offsets_within(&partitions, EARLIEST, ReadUncommitted, ELECTION_WAIT).await;

@@ -37,9 +37,11 @@ impl Store {
         let first_new = topic.and_then(|topic| topic.first_new_partition);
         let has_appeared = first_new.is_some_and(|first| partition.partition >= first);
         let begins = emptied_ms.is_some() || (end == Offset::ZERO && !has_appeared);
+        // What the source has deleted before a tail has expired from the tier.
+        let is_tail = topic.is_some_and(|topic| topic.is_tail);
         Ok(Position {
             begun_at_ms: emptied_ms.max(topic.and_then(|topic| topic.found_ms)),
-            is_new: begins && slot.is_empty() && slot.complete_ms.is_none(),
+            is_new: slot.is_empty() && (is_tail || (begins && slot.complete_ms.is_none())),
             start: slot.start().0,
             end: end.0,
             last: last.as_ref().map(LastBatch::from),

@@ -22,6 +22,7 @@ mod retention;
 mod runs;
 mod store;
 mod superseded;
+mod tails;
 mod topics;
 mod unchanged;
 
@@ -179,13 +180,14 @@ impl DirectoryTarget {
             }
         }
         self.with_store(|store| store.prepare(description))?;
+        let prepared = self.with_store(|store| store.follow_tier(description))?;
         if is_first {
             if self.settings.cuts_at_losses {
                 self.with_store(|store| store.copy_defective_again(description))?;
             }
             self.with_store(|store| store.check_for_losses(description))?;
         }
-        Ok(Prepared::default())
+        Ok(prepared)
     }
 }
 

@@ -103,6 +103,7 @@ impl Store {
         self.logs.write_checkpoints(points)?;
         let mut catalog = self.catalog.clone();
         catalog.topics.remove(name);
+        catalog.tiered_topics.remove(name);
         catalog.topics.extend(to.map(|(name, topic)| (name.to_owned(), topic)));
         self.rename_with_catalog(renames.clone(), catalog)?;
         for (point, complete_ms) in moved {

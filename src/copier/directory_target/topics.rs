@@ -15,11 +15,6 @@ impl Store {
         for topic in &description.topics {
             self.make_way_for(topic)?;
         }
-        for (name, id) in &description.tiered {
-            if self.catalog.topics.get(name.as_str()).is_some_and(|copy| source_id(copy) != Some(*id)) {
-                self.set_aside(name.as_str())?;
-            }
-        }
         let mut catalog = self.catalog.clone();
         for topic in &description.topics {
             let copy = catalog.topics.entry(topic.name.to_string()).or_insert_with(|| lists::Topic {
@@ -34,11 +29,12 @@ impl Store {
                 ..lists::Topic::default()
             });
             follow(copy, topic);
-            catalog.tiered_topics.remove(topic.name.as_str());
+            if description.tiered.contains_key(&topic.name) {
+                catalog.tiered_topics.insert(topic.name.to_string(), copy.id.to_string());
+            } else {
+                catalog.tiered_topics.remove(topic.name.as_str());
+            }
         }
-        catalog
-            .tiered_topics
-            .extend(description.tiered.iter().map(|(name, id)| (name.to_string(), id.to_string())));
         for name in self.catalog.tiered_topics.keys().chain(catalog.tiered_topics.keys()) {
             if self.catalog.id_of(name) != catalog.id_of(name) {
                 self.groups.forget_topic(name);

@@ -129,7 +129,13 @@ impl Engine<'_> {
 
     async fn diverge(&mut self, cut: &Cut, end: i64) {
         let divergence = Divergence { from: cut.offset, to: end };
-        let outcome = if self.options.cuts_diverged {
+        // A restore has set the topic back, and the tier beside the copy already has what follows.
+        let is_restored = self.round.as_ref().is_some_and(|round| {
+            let tier = round.description.tiered.get(&cut.partition.topic);
+            tier.and_then(|it| it.get(&cut.partition.partition))
+                .is_some_and(|it| it.log.key().created_at != 0)
+        });
+        let outcome = if self.options.cuts_diverged || is_restored {
             self.target.cut(cut).await
         } else {
             Err(PartitionError::Permanent(format!("{divergence}; {}", self.options.divergence_remedy)))

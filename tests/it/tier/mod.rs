@@ -1,5 +1,6 @@
 //! Tiered storage, on an in-process store.
 
+mod backups;
 mod checkpoints;
 mod cluster;
 mod readers;

@@ -22,7 +22,7 @@ fn a_lost_cluster_is_restored_from_its_tier_and_its_backup() {
     let backup = scene.run("backup s3://b/p");
     assert!(backup.err.contains("its tier is in the same prefix"), "{backup:?}");
     backup.succeeded();
-    assert!(!scene.bucket.keys().iter().any(|key| key.starts_with("p/copied/t-0")));
+    assert!(!scene.bucket.keys().iter().any(|key| key.starts_with("p/copied/t-0") && key.ends_with(".log")));
     scene.server.stop_with(Signal::SIGKILL);
     assert_eq!(scene.offline("count t plain -d s3://b/p").succeeded(), "210\n");
     assert_eq!(scene.offline("verify s3://b/p --json").json().len(), 2);
@@ -145,6 +145,5 @@ fn the_copy_of_an_earlier_topic_is_restored_by_its_run_its_time_and_its_name() {
         scene.run("backup s3://b/p").succeeded();
     }
     assert_eq!(restore("old.1.t").0, lines(0..10));
-    let (records, messages) = restore("t --run 2");
-    assert!(records == lines(100..150) && messages.contains("'--run' does not limit"), "{messages}");
+    assert_eq!(restore("t --run 2").0, lines(100..150));
 }

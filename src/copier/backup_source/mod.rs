@@ -1,12 +1,15 @@
 //! The cluster as the source of a backup. A broker does not list a topic that the user may not describe, so a topic that
 //! disappears is requested by name. Otherwise it would count as deleted, and `--keep` would remove its copy.
 
+mod tier;
+
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use klamm_bucket::Tier;
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
-use klamm_config::{COPY_DISABLE, REMOTE_STORAGE_ENABLE, is_true};
 use klamm_log_reader::backup::Catalog;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Boxed, TopicName, TopicPartition};
@@ -15,7 +18,7 @@ use parking_lot::Mutex;
 use crate::cluster_source::ClusterSource;
 use crate::{
     CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, SkippedKind,
-    Source, Topic,
+    Source,
 };
 
 pub struct BackupSource {
@@ -25,12 +28,12 @@ pub struct BackupSource {
     known: Mutex<BTreeSet<TopicName>>,
     /// Whether the backup has any topic. Otherwise a source without topics is probably the wrong one.
     has_topics: AtomicBool,
-    /// The cluster whose tier is in the backup's prefix.
-    tier_owner: Option<String>,
+    /// Where a tier in the backup's prefix would be.
+    tier: Option<Arc<Tier>>,
 }
 
 impl BackupSource {
-    pub fn new(cluster: Cluster, selection: &Selection, catalog: &Catalog, tier_owner: Option<&str>) -> Self {
+    pub fn new(cluster: Cluster, selection: &Selection, catalog: &Catalog, tier: Option<Arc<Tier>>) -> Self {
         let current = catalog.topics.iter().filter(|(_, it)| it.is_current());
         let names = current.filter_map(|(name, _)| TopicName::new(name).ok());
         let known = Mutex::new(names.filter(|name| selection.includes(name)).collect());
@@ -39,23 +42,8 @@ impl BackupSource {
             cluster,
             known,
             has_topics: AtomicBool::new(!catalog.topics.is_empty()),
-            tier_owner: tier_owner.map(str::to_owned),
+            tier,
         }
-    }
-
-    fn leave_out_tiered(&self, description: &mut Description) {
-        let is_uploaded = |topic: &mut Topic| {
-            let is_on = |key| topic.setting(key).is_some_and(is_true);
-            is_on(REMOTE_STORAGE_ENABLE) && !is_on(COPY_DISABLE)
-        };
-        if self.tier_owner.is_some() && self.tier_owner == description.cluster_id {
-            let tiered = description.topics.extract_if(.., is_uploaded);
-            description.tiered = tiered.map(|topic| (topic.name, topic.id.unwrap_or_default())).collect();
-        }
-        let why = "its tier is in the same prefix. That does not protect it from deletion, as a backup elsewhere would";
-        description
-            .skipped
-            .extend(description.tiered.keys().map(|it| SkippedItem::warning(SkippedKind::Topic, it, why)));
     }
 
     async fn read_description(&self) -> Result<Description, CopyError> {
@@ -96,7 +84,9 @@ impl BackupSource {
             let why = "the source has none that are selected; check '-b' and '--exclude'";
             description.skipped.push(SkippedItem::failure(SkippedKind::NoTopics, "", why));
         }
-        self.leave_out_tiered(&mut description);
+        if let Some(tier) = &self.tier {
+            tier::describe(&self.cluster, tier, &mut description).await?;
+        }
         Ok(description)
     }
 }

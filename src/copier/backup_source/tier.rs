@@ -1,0 +1,154 @@
+//! Finds out which records of the source are in a tier beside the backup.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use klamm_bucket::{BucketError, PartitionKey, RemoteLog, Tier};
+use klamm_client::Cluster;
+use klamm_config::{COPY_DISABLE, REMOTE_STORAGE_ENABLE, is_true};
+use klamm_log_reader::LogReader;
+use klamm_record::BatchRef;
+use klamm_types::{Offset, TopicPartition};
+use tokio::sync::Semaphore;
+use tokio::task::{JoinSet, spawn_blocking};
+
+use crate::batch_search::find;
+use crate::cluster_source::add_bounds;
+use crate::{Bounds, Context as _, CopyError, Description, PartitionError, Topic, Uploaded};
+
+const CONCURRENT_PARTITIONS: usize = 16;
+
+/// Fills [`Description::tiered`], if `tier` is that of the source.
+pub(super) async fn describe(
+    cluster: &Cluster,
+    tier: &Arc<Tier>,
+    description: &mut Description,
+) -> Result<(), CopyError> {
+    let mut topics: Vec<Topic> = description.topics.iter().filter(|it| is_uploaded(it)).cloned().collect();
+    if topics.is_empty() {
+        return Ok(());
+    }
+    tier.forget_failures();
+    let owner = ask(tier, |tier| tier.cluster_id()).await?;
+    if owner.is_none() || owner != description.cluster_id {
+        return Ok(());
+    }
+    let mut keys = ask(tier, |tier| tier.partitions()).await?;
+    keys.retain(|key| {
+        let topic = description.topic(key.partition.topic.as_str());
+        topic.is_some_and(|it| it.id == Some(key.topic_id) && is_uploaded(it))
+    });
+    // A restore may have created the topic again under its ID.
+    keys.sort_by_key(|key| key.created_at);
+    let keys: BTreeMap<_, _> = keys.into_iter().map(|key| (key.partition.clone(), key)).collect();
+    let found = for_each(keys.into_values().map(|key| read(Arc::clone(tier), key))).await?;
+    let found = found.into_iter().collect::<Result<Vec<_>, _>>()?;
+    // Ends that are read after the manifests include the markers of all transactions that the tier has.
+    add_bounds(cluster, &mut topics).await;
+    for topic in topics {
+        description.tiered.insert(topic.name.clone(), BTreeMap::new());
+        if let Ok(at) = description.topics.binary_search_by(|it| it.name.cmp(&topic.name)) {
+            description.topics[at] = topic;
+        }
+    }
+    let compared = found.into_iter().flatten().filter_map(|uploaded| {
+        let (cluster, bounds) = (cluster.clone(), description.bounds(&uploaded.log.key().partition)?);
+        Some(async move { (is_continued(&cluster, &uploaded.log, bounds).await, uploaded) })
+    });
+    for (is_continued, uploaded) in for_each(compared.collect::<Vec<_>>()).await? {
+        let partition = uploaded.log.key().partition.clone();
+        match is_continued {
+            Ok(true) => {
+                description.tiered.entry(partition.topic).or_default().insert(partition.partition, uploaded);
+            }
+            Err(PartitionError::Transient(_)) => postpone(description, &partition),
+            // Reading the partition reports the error.
+            Ok(false) | Err(PartitionError::Permanent(_)) => {}
+        }
+    }
+    Ok(())
+}
+
+fn is_uploaded(topic: &Topic) -> bool {
+    let is_on = |key| topic.setting(key).is_some_and(is_true);
+    is_on(REMOTE_STORAGE_ENABLE) && !is_on(COPY_DISABLE)
+}
+
+/// A partition without bounds waits for the next description.
+fn postpone(description: &mut Description, partition: &TopicPartition) {
+    let topic = description.topics.iter_mut().find(|it| it.name == partition.topic);
+    let at = usize::try_from(partition.partition).ok();
+    if let Some(bounds) = topic.zip(at).and_then(|(topic, at)| topic.partitions.get_mut(at)) {
+        *bounds = None;
+    }
+}
+
+async fn ask<T: Send + 'static>(
+    tier: &Arc<Tier>,
+    request: impl FnOnce(&Arc<Tier>) -> Result<T, BucketError> + Send + 'static,
+) -> Result<T, CopyError> {
+    let shared = Arc::clone(tier);
+    spawn_blocking(move || request(&shared)).await?.map_err(io::Error::from).cannot("read", &tier.url())
+}
+
+async fn for_each<T: Send + 'static>(
+    work: impl IntoIterator<Item = impl Future<Output = T> + Send + 'static>,
+) -> Result<Vec<T>, CopyError> {
+    let room = Arc::new(Semaphore::new(CONCURRENT_PARTITIONS));
+    let mut tasks = JoinSet::new();
+    for one in work {
+        let room = Arc::clone(&room);
+        tasks.spawn(async move {
+            let _permit = room.acquire().await;
+            one.await
+        });
+    }
+    let mut done = Vec::new();
+    while let Some(one) = tasks.join_next().await {
+        done.push(one?);
+    }
+    Ok(done)
+}
+
+/// `None` if the manifest is missing, damaged or marked as deleted.
+async fn read(tier: Arc<Tier>, key: PartitionKey) -> Result<Option<Uploaded>, CopyError> {
+    ask(&tier, move |tier| {
+        let manifest = match tier.manifest(&key) {
+            Err(error) if error.is_damage() => None,
+            manifest => manifest?.filter(|it| it.deleted_ms.is_none()),
+        };
+        Ok(manifest.map(|manifest| {
+            let end = manifest.end_offset;
+            let last = manifest.segments.len().checked_sub(1);
+            let log = tier.log(&key, manifest);
+            let snapshot = last
+                .and_then(|slot| LogReader::new(Arc::new(log.only(slot))).newest_snapshot(Offset(end)).ok());
+            let open = snapshot.iter().flat_map(|(_, entries)| entries);
+            let seam = open.filter_map(|it| it.transaction_first_offset).fold(Offset(end), Offset::min);
+            Uploaded { log, seam: seam.0 }
+        }))
+    })
+    .await
+}
+
+/// Whether the source has the tier's last batch, and so all before it. After a start from an older copy of its disk, it has not.
+async fn is_continued(cluster: &Cluster, log: &RemoteLog, bounds: Bounds) -> Result<bool, PartitionError> {
+    let (key, manifest) = (log.key(), log.manifest());
+    let end = manifest.end_offset;
+    let Some(last) = manifest.segments.last().filter(|_| end > bounds.start) else { return Ok(true) };
+    if end > bounds.end {
+        return Ok(false);
+    }
+    // The broker would answer from the tier.
+    if cluster.is_remote(&key.partition, end - 1).await? {
+        return Ok(true);
+    }
+    let is_same = |BatchRef { header, .. }: &BatchRef<'_>| {
+        let has_epoch = manifest.epochs.last().is_none_or(|(epoch, _)| *epoch == header.leader_epoch.0);
+        (header.next_offset().0 >= end).then(|| has_epoch && last.last_crc.is_none_or(|it| it == header.crc))
+    };
+    let found = find(cluster, &key.partition, key.topic_id, end - 1..end, is_same).await?;
+    // Compaction may have removed the batch before the topic was tiered.
+    Ok(found.unwrap_or(last.last_crc.is_none()))
+}

@@ -1,0 +1,222 @@
+//! A backup into the prefix of the tier, which copies what is not uploaded yet.
+
+use std::fs;
+use std::ops::Range;
+use std::process::Command;
+
+use nix::sys::signal::Signal;
+
+use super::{SERVE, Scene, User, lines, manifest_of, serve};
+use crate::support::{Process, eventually_blocking, run};
+
+/// Only sealed segments are uploaded, and they stay on the disk.
+const CREATE: &str =
+    "topics create t --config remote.storage.enable=true --config internal.segment.bytes=4096";
+
+fn tiered() -> Scene {
+    let scene = Scene::with("");
+    scene.run(CREATE).succeeded();
+    scene
+}
+
+fn tier_end(scene: &Scene) -> u32 {
+    manifest_of(&scene.bucket, "t-0").map_or(0, |it| it["end_offset"].as_u64().unwrap().try_into().unwrap())
+}
+
+fn await_uploads(scene: &Scene) {
+    eventually_blocking("the sealed segments are uploaded", || {
+        let tier = scene.user().partition("t")["tier"].clone();
+        tier["upload_lag_bytes"] == 0 && tier["remote_bytes"].as_i64() > Some(0)
+    });
+}
+
+fn produce(scene: &Scene, numbers: Range<u32>) {
+    scene.user().produce("t", numbers);
+    await_uploads(scene);
+}
+
+/// Runs a backup, and returns the offsets that it then has in all its topics.
+fn back_up(scene: &Scene) -> u32 {
+    scene.run("backup s3://b/p").succeeded();
+    copied_offsets(scene)
+}
+
+fn copied_offsets(scene: &Scene) -> u32 {
+    let status = scene.offline("backup --status s3://b/p --json --fail-above 1h").json().remove(0);
+    let last = status["runs"].as_array().unwrap().last().unwrap();
+    assert_eq!(last["complete"], true, "{status}");
+    last["offsets"].as_u64().unwrap().try_into().unwrap()
+}
+
+fn in_bucket(scene: &Scene, topic: &str) -> String {
+    scene.offline(&format!("consume {topic} -e -d s3://b/p")).succeeded()
+}
+
+/// What a new cluster has after a restore, for the command `read`.
+fn restored(scene: &Scene, read: &str) -> String {
+    let home = tempfile::tempdir().unwrap();
+    let new = serve(&scene.bucket, home.path(), &SERVE.replace("--tier s3://b/p", ""));
+    let user = User { bucket: &scene.bucket, bootstrap: new.address().to_owned() };
+    user.run("restore s3://b/p --execute").succeeded();
+    user.run(read).succeeded()
+}
+
+#[test]
+fn a_complete_run_means_that_every_record_is_in_the_bucket_and_none_twice() {
+    let scene = tiered();
+    scene.user().produce("t", 0..5);
+    assert_eq!(back_up(&scene), 5);
+    assert_eq!(in_bucket(&scene, "t"), lines(0..5));
+    // The tier ends inside the copy, and then after it.
+    for numbers in [5..25, 25..45, 45..300] {
+        let end = numbers.end;
+        scene.user().produce("t", numbers);
+        if end > 25 {
+            await_uploads(&scene);
+        }
+        assert_eq!(back_up(&scene), end - tier_end(&scene));
+        assert_eq!(in_bucket(&scene, "t"), lines(0..end));
+        scene.offline("verify s3://b/p").succeeded();
+    }
+    scene.run("consume t -g g -c 30").succeeded();
+    back_up(&scene);
+    scene.run("verify --against s3://b/p --all").succeeded();
+    assert_eq!(restored(&scene, "consume t -g g -e"), lines(30..300));
+}
+
+#[test]
+fn a_following_backup_gives_up_what_the_tier_gets() {
+    let scene = tiered();
+    let mut backup = Process::start(&mut scene.user().command("backup s3://b/p --follow --interval 100ms"));
+    backup.wait_for_log("its tier is in the same prefix");
+    for numbers in [0..105, 105..210] {
+        let end = numbers.end;
+        produce(&scene, numbers);
+        eventually_blocking("it has the rest, and no more", || {
+            let status = scene.offline("backup --status s3://b/p --json");
+            let runs = (status.code == Some(0)).then(|| status.json().remove(0)["runs"].clone());
+            runs.is_some_and(|runs| {
+                runs.as_array().unwrap().last().is_some_and(|last| last["offsets"] == end - tier_end(&scene))
+            }) && scene.offline("consume t -e -d s3://b/p").out == lines(0..end)
+        });
+    }
+    backup.stop_with(Signal::SIGTERM).succeeded();
+    assert_eq!(scene.offline("topics list -d s3://b/p").succeeded(), "t\n");
+}
+
+#[test]
+fn a_transaction_that_is_open_where_the_tier_ends_keeps_its_outcome() {
+    for commits in [false, true] {
+        let scene = tiered();
+        let user = scene.user();
+        produce(&scene, 0..100);
+        let mut open = user.begin(1_000..1_050);
+        user.produce("t", 100..150);
+        back_up(&scene);
+        drop(if commits { open.finish() } else { open.stop_with(Signal::SIGINT) });
+        eventually_blocking("the tier has its records", || tier_end(&scene) >= 150);
+        await_uploads(&scene);
+        assert_eq!(back_up(&scene), 101);
+        let committed = lines(0..100) + &lines(1_000..if commits { 1_050 } else { 0 }) + &lines(100..150);
+        assert_eq!(in_bucket(&scene, "t"), committed);
+        assert_eq!(restored(&scene, "consume t -e"), committed);
+        scene.offline("verify s3://b/p").succeeded();
+    }
+}
+
+#[test]
+fn copied_records_that_the_tier_has_expired_are_kept_and_no_gap() {
+    let scene = tiered();
+    scene.user().produce("t", 0..5);
+    back_up(&scene);
+    produce(&scene, 5..200);
+    scene.run("offsets trim t:0=100 --execute").succeeded();
+    let backup = scene.run("backup s3://b/p");
+    assert!(backup.code == Some(0) && backup.err.contains("kept in old.1.t-0"), "{backup:?}");
+    assert_eq!(in_bucket(&scene, "old.1.t"), lines(0..5));
+    assert!(in_bucket(&scene, "t").ends_with(&lines(100..200)));
+}
+
+#[test]
+fn a_copy_from_before_the_topic_was_tiered_stays_whole() {
+    let scene = Scene::with("");
+    scene.run("topics create t --config internal.segment.bytes=4096").succeeded();
+    scene.user().produce("t", 0..100);
+    back_up(&scene);
+    scene.run("configs set topic:t remote.storage.enable=true").succeeded();
+    produce(&scene, 100..200);
+    assert!(scene.run("backup s3://b/p").err.contains("is continued in full"));
+    scene.run("offsets trim t:0=150 --execute").succeeded();
+    assert_eq!(back_up(&scene), 200);
+    assert_eq!(restored(&scene, "consume t -e"), lines(0..200));
+}
+
+#[test]
+fn a_topic_that_is_no_longer_uploaded_is_copied_in_full() {
+    let scene = tiered();
+    produce(&scene, 0..200);
+    back_up(&scene);
+    scene.run("configs set topic:t remote.log.copy.disable=true").succeeded();
+    back_up(&scene);
+    scene.bucket.store.lock().objects.retain(|key, _| !key.starts_with("p/tiered/"));
+    assert_eq!(in_bucket(&scene, "t"), lines(0..200));
+}
+
+#[test]
+fn a_batch_whose_object_the_tier_has_lost_stays_in_the_backup() {
+    let scene = tiered();
+    scene.user().produce("t", 0..5);
+    back_up(&scene);
+    produce(&scene, 5..200);
+    let is_first = |key: &str| key.starts_with("p/tiered/") && key.contains("/00000000000000000000.");
+    scene.bucket.store.lock().objects.retain(|key, _| !is_first(key));
+    back_up(&scene);
+    assert_eq!(in_bucket(&scene, "old.1.t"), lines(0..5));
+}
+
+#[test]
+fn a_run_is_not_complete_if_the_tier_has_lost_what_was_left_to_it() {
+    let scene = tiered();
+    produce(&scene, 0..200);
+    back_up(&scene);
+    scene.bucket.fail(|request| {
+        let is_upload = request.method != "GET" && request.key.starts_with("p/tiered/");
+        is_upload.then_some(crate::support::bucket::Fault::Status(403, "AccessDenied"))
+    });
+    scene.bucket.store.lock().objects.retain(|key, _| !key.starts_with("p/tiered/t-0"));
+    let backup = scene.run("backup s3://b/p");
+    assert!(backup.code == Some(1) && backup.err.contains("t-0 is incomplete: offsets 0 to"), "{backup:?}");
+    assert!(scene.offline("backup --status s3://b/p").succeeded().contains("t-0 is incomplete"));
+    scene.run("backup s3://b/p --cut").succeeded();
+    assert!(copied_offsets(&scene) >= 200);
+}
+
+#[test]
+fn nothing_is_left_to_a_tier_that_has_other_records_than_the_source() {
+    let mut scene = tiered();
+    scene.server.stop_with(Signal::SIGTERM).succeeded();
+    let image = scene.home.path().join("image");
+    run(Command::new("cp").arg("-a").arg(scene.dir()).arg(&image)).succeeded();
+    scene.start();
+    produce(&scene, 0..100);
+    scene.server.stop_with(Signal::SIGTERM).succeeded();
+    fs::remove_dir_all(scene.dir()).unwrap();
+    fs::rename(image, scene.dir()).unwrap();
+    scene.start();
+    scene.user().produce("t", 500..700);
+    assert_eq!(back_up(&scene), 200);
+}
+
+#[test]
+fn the_rest_of_a_topic_that_was_created_again_is_kept() {
+    let scene = tiered();
+    scene.user().produce("t", 0..5);
+    back_up(&scene);
+    scene.run("topics delete t --execute").succeeded();
+    back_up(&scene);
+    scene.run(CREATE).succeeded();
+    produce(&scene, 500..600);
+    back_up(&scene);
+    assert_eq!(in_bucket(&scene, "old.1.t"), lines(0..5));
+    assert_eq!(restored(&scene, "consume t -e"), lines(500..600));
+}
