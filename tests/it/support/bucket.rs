@@ -55,7 +55,7 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// Its name is `b`.
+    /// Its name is `b`, and also `logs` as in a released directory.
     pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -168,7 +168,7 @@ fn read_request(stream: &mut BufReader<TcpStream>) -> Option<Request> {
     let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
     Some(Request {
         method: method.to_owned(),
-        key: decoded(path.rsplit_once("/b/").map_or("", |(_, key)| key)),
+        key: decoded(path.rsplit_once("/b/").or(path.split_once("/logs/")).map_or("", |(_, key)| key)),
         query: pairs.map(|(name, value)| (name.to_owned(), decoded(&value.replace('+', " ")))).collect(),
         headers,
         body,

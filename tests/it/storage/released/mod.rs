@@ -1,5 +1,7 @@
 //! The directories that released versions wrote open whole. `testdata/released/README.md` says what they hold.
 
+mod buckets;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
