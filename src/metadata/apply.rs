@@ -6,6 +6,7 @@ use std::sync::Arc;
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 use klamm_protocol::messages::client_quota_record::ClientQuotaRecord;
 use klamm_protocol::messages::config_record::ConfigRecord;
+use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
 use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
@@ -94,6 +95,7 @@ impl ImageBuilder {
         match record {
             MetadataRecord::RegisterBroker(record) => {
                 let broker = BrokerRegistration::from_record(&record);
+                image.note_incarnation(&broker);
                 Arc::make_mut(&mut image.brokers).insert(broker.id, Arc::new(broker));
             }
             MetadataRecord::UnregisterBroker(record) => {
@@ -114,13 +116,7 @@ impl ImageBuilder {
             MetadataRecord::PartitionChange(change) => return self.change_partition(&change),
             MetadataRecord::ClearElr(record) => return self.clear_elr(&record.topic_name),
             MetadataRecord::Config(record) => self.set_config(&record),
-            MetadataRecord::FeatureLevel(record) => {
-                let features = Arc::make_mut(&mut image.features);
-                match record.feature_level {
-                    0 => features.remove(record.name.as_str()),
-                    level => features.insert(record.name.to_string(), level),
-                };
-            }
+            MetadataRecord::FeatureLevel(record) => self.set_feature(&record),
             MetadataRecord::ClientQuota(record) => self.set_quota(&record),
             MetadataRecord::ProducerIds(record) => image.producer_ids = Some(record),
             MetadataRecord::AccessControlEntry(record) => {
@@ -155,6 +151,15 @@ impl ImageBuilder {
         Ok(())
     }
 
+    fn set_feature(&mut self, record: &FeatureLevelRecord) {
+        let features = Arc::make_mut(&mut self.image.features);
+        match record.feature_level {
+            0 => features.remove(record.name.as_str()),
+            level => features.insert(record.name.to_string(), level),
+        };
+        self.image.read_tier_history(&record.unknown_tags);
+    }
+
     fn fence(&mut self, broker_id: i32, broker_epoch: i64, fenced: i8) -> Result<(), String> {
         let change = BrokerRegistrationChangeRecord { broker_id, broker_epoch, fenced, ..Default::default() };
         self.change_broker(&change)
@@ -186,6 +191,11 @@ impl ImageBuilder {
     fn remove_topic(&mut self, record: &RemoveTopicRecord) -> Result<(), String> {
         let removed = Arc::make_mut(&mut self.image.topics).remove(record.topic_id);
         let topic = removed.ok_or_else(|| format!("there is no topic with id {}", record.topic_id))?;
+        if self.image.is_tiered(topic.name.as_str())
+            || self.image.tier_endings(topic.id, topic.created_at()) > 0
+        {
+            self.image.note_tier_ending(&topic, true);
+        }
         let resource = ConfigResource::topic(topic.name.as_str());
         if self.image.configs.contains_key(&resource) {
             Arc::make_mut(&mut self.image.configs).remove(&resource);
@@ -228,6 +238,7 @@ impl ImageBuilder {
     fn set_config(&mut self, record: &ConfigRecord) {
         let resource =
             ConfigResource { type_id: record.resource_type, name: record.resource_name.to_string() };
+        let was_tiered = self.image.is_tiered(&resource.name);
         let configs = Arc::make_mut(&mut self.image.configs);
         let settings = Arc::make_mut(configs.entry(resource.clone()).or_default());
         match &record.value {
@@ -237,6 +248,12 @@ impl ImageBuilder {
         // A group or subscription resource exists only while it has settings.
         if settings.is_empty() {
             configs.remove(&resource);
+        }
+        if was_tiered
+            && !self.image.is_tiered(&resource.name)
+            && let Some(topic) = self.image.topic(&resource.name).cloned()
+        {
+            self.image.note_tier_ending(&topic, false);
         }
     }
 

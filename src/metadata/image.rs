@@ -9,6 +9,7 @@ use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_protocol::messages::delegation_token_record::DelegationTokenRecord;
 use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
 use klamm_protocol::messages::register_controller_record::RegisterControllerRecord;
+use klamm_protocol::messages::tier_history_state::TierHistoryState;
 use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
 use klamm_protocol::mirror::MirrorState;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
@@ -94,6 +95,7 @@ pub struct Image {
     pub(super) acls: Arc<Acls>,
     pub(super) scram: Arc<BTreeMap<(i8, String), UserScramCredentialRecord>>,
     pub(super) delegation_tokens: Arc<BTreeMap<String, DelegationTokenRecord>>,
+    pub(super) tier_history: Arc<TierHistoryState>,
     pub(super) zk_migration_state: Option<i8>,
     /// The records of an open metadata transaction, none of which is applied yet.
     pub(super) open_transaction: Option<Arc<Vec<MetadataRecord>>>,

@@ -32,11 +32,12 @@ impl Image {
     fn write_features(&self, records: &mut Vec<MetadataRecord>) {
         let (first, rest): (Vec<_>, Vec<_>) =
             self.features.iter().partition(|(name, _)| name.as_str() == METADATA_VERSION);
+        let mut tier_history = self.tier_history_tags();
         for (name, level) in first.into_iter().chain(rest) {
             let record = FeatureLevelRecord {
                 name: name.as_str().into(),
                 feature_level: *level,
-                ..FeatureLevelRecord::default()
+                unknown_tags: std::mem::take(&mut tier_history),
             };
             records.push(record.into());
         }

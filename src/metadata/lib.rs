@@ -18,6 +18,7 @@ mod promises;
 pub mod record;
 mod replay;
 pub mod snapshot;
+mod tier_history;
 pub mod tokens;
 mod topics;
 
@@ -32,6 +33,7 @@ pub use programs::{KLAMM_FEATURE, LEVEL_TIERING, TIER_FEATURE, tier_feature};
 pub use promises::{Promises, is_promise};
 pub use record::{MetadataRecord, RecordError};
 pub use replay::{Replay, ReplayError, records_of_file};
+pub use tier_history::TierUse;
 pub use topics::{LeaderRecoveryState, PartitionRegistration, ReplicaDirectory, Topic, Topics};
 
 /// The finalized feature that determines which metadata records may be written.

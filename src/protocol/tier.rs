@@ -6,6 +6,8 @@
 
 use crate::UnknownTags;
 
+/// The table of what klamm stores about a tier, which Kafka does not have.
+pub const FAMILY: &str = "tier";
 /// Far above Kafka's own tags, which count from 0.
 const TAG: u32 = 32_000;
 
