@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
-use klamm_metadata::{MetadataRecord, Topic};
+use klamm_metadata::{LeaderRecoveryState, MetadataRecord, Topic};
 use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
 use klamm_protocol::messages::elect_leaders_response::{
     ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
 use klamm_protocol::{ApiError, ErrorCode, Str};
+use klamm_types::Uuid;
 
 use super::decision::{Context, Decision, DecisionResponse};
 use super::partition_change::{Election, NO_LEADER, PartitionChange};
+use super::placement::is_active;
 
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
@@ -100,9 +102,26 @@ fn elect(
         Election::Preferred => ErrorCode::PreferredLeaderNotAvailable,
         _ => ErrorCode::EligibleLeadersNotAvailable,
     };
-    let record = change.build().ok_or_else(|| reject(unavailable))?;
+    let from_tier =
+        || elect_from_tier(context, &topic, partition_id).filter(|_| election == Election::Unclean);
+    let record = change.build().or_else(from_tier).ok_or_else(|| reject(unavailable))?;
     context.apply(std::slice::from_ref(&record))?;
     Ok(record)
+}
+
+/// Elects a replica of a tiered partition that has lost its directory. It gets an empty log, and continues after the tier.
+fn elect_from_tier(context: &Context<'_>, topic: &Topic, partition_id: i32) -> Option<MetadataRecord> {
+    let image = context.image();
+    let partition = topic.partitions.get(&partition_id).filter(|_| image.is_tiered(topic.name.as_str()))?;
+    let replica =
+        *partition.replicas.iter().find(|id| is_active(image, **id) && image.tier_of(**id).is_some())?;
+    let mut change = PartitionChange::new(image, context.config, topic, partition_id, partition);
+    change.election = Election::Unclean;
+    change.moved = Some((replica, Uuid::ZERO));
+    // It may still count as in sync, for what its lost directory had.
+    change.isr.retain(|id| *id == replica);
+    change.recovery = LeaderRecoveryState::Recovering;
+    change.build()
 }
 
 impl DecisionResponse for ElectLeadersResponse {

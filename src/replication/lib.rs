@@ -4,6 +4,7 @@
 //! Every response satisfies `log_start_offset <= last_stable_offset <= high_watermark <= log_end_offset`, because all
 //! of its offsets are read under one lock. Consumers never see records at or above the high watermark.
 
+mod absent_logs;
 pub mod divergence;
 mod error_codes;
 pub mod fetch_session;

@@ -22,6 +22,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
+use super::absent_logs::{is_given_up, may_be_in_offline_dir};
 use super::partition::Partition;
 use super::partition::context::ReplicaContext;
 use super::recoveries::Recoveries;
@@ -489,23 +490,10 @@ impl Partitions {
             let id = TopicPartition::new(topic.name.clone(), index);
             match found.get(&id) {
                 Some(slot) => slot.clone(),
-                None if self.may_be_in_offline_dir(registration) => Slot::Offline,
+                None if may_be_in_offline_dir(&self.directories, self.node, registration) => Slot::Offline,
                 None => self.create_partition(topic, &id, registration, &settings, config),
             }
         })
-    }
-
-    /// Whether the log may be in an offline directory, in which case it must not be recreated. If all directories are
-    /// online and another broker leads, the assigned directory was wiped, and the records are fetched again.
-    fn may_be_in_offline_dir(&self, registration: &PartitionRegistration) -> bool {
-        let directory = registration.directory_of(self.node.0);
-        if directory.is_reserved() {
-            return !self.directories.failed().is_empty();
-        }
-        let is_known = self.directories.all().iter().any(|known| known.id() == Some(directory));
-        let can_be_fetched = registration.leader >= 0 && registration.leader != self.node.0;
-        let is_wiped = can_be_fetched && self.directories.failed().is_empty();
-        !is_known && !is_wiped
     }
 
     /// Applies a new or changed topic.
@@ -523,8 +511,12 @@ impl Partitions {
                     self.become_leader_or_follower(&partition, registration);
                     Slot::Online(partition)
                 }
-                Some(Slot::Offline) => Slot::Offline,
-                Some(Slot::Missing) | None => {
+                Some(Slot::Offline)
+                    if !is_given_up(&self.directories, self.node, &settings, registration) =>
+                {
+                    Slot::Offline
+                }
+                Some(Slot::Offline | Slot::Missing) | None => {
                     let id = TopicPartition::new(topic.name.clone(), index);
                     self.create_partition(topic, &id, registration, &settings, config)
                 }

@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 
 use klamm_metadata::{Mirror, PartitionRegistration};
 use klamm_storage::Log;
-use klamm_types::{BrokerId, LeaderEpoch};
+use klamm_types::{BrokerId, LeaderEpoch, Offset};
 use parking_lot::MutexGuard;
 
 use super::Partition;
@@ -95,6 +95,10 @@ impl Snapshot {
         let Some(partition_epoch) = before.partition_epoch else {
             return self.partition_epoch.is_none() || before.is_elected;
         };
+        // The exception is a leader without a record, which finds that the tier has some.
+        if self.is_elected && before.offsets.end == Offset::ZERO {
+            return true;
+        }
         let has_kept_offsets = self.offsets.start >= before.offsets.start
             && self.offsets.high_watermark >= before.offsets.high_watermark
             && self.offsets.end >= before.offsets.end;

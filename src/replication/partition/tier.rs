@@ -5,9 +5,9 @@
 
 use klamm_metadata::{LeaderRecoveryState, PartitionRegistration};
 use klamm_storage::RemotePart;
-use klamm_types::LeaderEpoch;
+use klamm_types::{BrokerId, LeaderEpoch, Offset};
 
-use super::role::{PartitionState, Role};
+use super::role::{Following, PartitionState, Role};
 use super::{Partition, PartitionError};
 
 impl PartitionState {
@@ -28,6 +28,19 @@ impl Partition {
     /// Whether it is elected, and waits for [`Partition::assume_leadership`].
     pub fn awaits_tier(&self) -> bool {
         self.lock().election.is_some()
+    }
+
+    /// Makes a leader that has never had a record [await the tier](Partition::awaits_tier). Returns whether it is such a leader.
+    pub fn await_tier_if_empty(&self, registration: &PartitionRegistration) -> bool {
+        let mut locked = self.lock();
+        let is_empty = matches!(locked.role, Role::Leader(_))
+            && self.leader_epoch() == registration.epoch()
+            && locked.log.log_end_offset() == Offset::ZERO;
+        if is_empty {
+            locked.role = Role::Follower(Following { leader: BrokerId::NONE, epoch: registration.epoch() });
+            locked.election = Some(Box::new(registration.clone()));
+        }
+        is_empty
     }
 
     /// Lets a replica that [awaits the tier](Partition::awaits_tier) in `epoch` lead.

@@ -97,9 +97,16 @@ fn report_absent_directories(options: &BrokerOptions, image: &Image, partitions:
         }
     }
     for (id, partitions) in absent {
+        let from_tier = match partitions.iter().any(|it| image.is_tiered(it.topic.as_str())) {
+            true => {
+                "A tiered one continues after its records in the tier with 'klamm cluster elect-leaders --unclean'. "
+            }
+            false => "",
+        };
         error!(
-            "{}. They stay offline until the node is started with that directory: mount its disk, and name it with -d \
-            or in log.dirs. If it is permanently lost, delete their topics ('klamm topics delete')",
+            "{}. They stay offline until another replica leads, or the node is started with that directory: mount its disk, and \
+            name it with -d or in log.dirs. {from_tier}If all replicas of a partition that is not tiered are permanently lost, \
+            delete its topic once its other partitions are saved ('klamm backup'), and restore it",
             AbsentDirectory { id, partitions }
         );
     }
