@@ -122,6 +122,9 @@ _klamm() {
             klamm,tail)
                 cmd="klamm__subcmd__tail"
                 ;;
+            klamm,tier)
+                cmd="klamm__subcmd__tier"
+                ;;
             klamm,top)
                 cmd="klamm__subcmd__top"
                 ;;
@@ -293,6 +296,15 @@ _klamm() {
             klamm__subcmd__schemas,register)
                 cmd="klamm__subcmd__schemas__subcmd__register"
                 ;;
+            klamm__subcmd__tier,delete)
+                cmd="klamm__subcmd__tier__subcmd__delete"
+                ;;
+            klamm__subcmd__tier,list)
+                cmd="klamm__subcmd__tier__subcmd__list"
+                ;;
+            klamm__subcmd__tier,unlock)
+                cmd="klamm__subcmd__tier__subcmd__unlock"
+                ;;
             klamm__subcmd__topics,alter)
                 cmd="klamm__subcmd__topics__subcmd__alter"
                 ;;
@@ -348,7 +360,7 @@ _klamm() {
 
     case "${cmd}" in
         klamm)
-            opts="-h -V --help --version serve produce consume tail get count pipe work dump-segment verify backup audit restore mirror topics configs quotas offsets groups metrics transactions schemas registry users acls log-dirs reassign cluster top check bench man completions"
+            opts="-h -V --help --version serve produce consume tail get count pipe work dump-segment verify backup audit restore mirror tier topics configs quotas offsets groups metrics transactions schemas registry users acls log-dirs reassign cluster top check bench man completions"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4586,6 +4598,62 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        klamm__subcmd__tier)
+            opts="-h --help list delete unlock"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        klamm__subcmd__tier__subcmd__delete)
+            opts="-h --execute --json --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        klamm__subcmd__tier__subcmd__list)
+            opts="-h --json --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        klamm__subcmd__tier__subcmd__unlock)
+            opts="-h --execute --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
                 *)
                     COMPREPLY=()
                     ;;

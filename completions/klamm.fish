@@ -40,6 +40,7 @@ complete -c klamm -n "__fish_klamm_needs_command" -f -a "backup" -d 'Copy a clus
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "audit" -d 'Compare the records consumed with the records produced'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "restore" -d 'Restore topics, group offsets, ACLs and quotas from a backup into a cluster'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "mirror" -d 'Copy another cluster\'s topics continuously, with identical offsets, and fail over to the copies'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "tier" -d 'Show the folders of a tier in a bucket, and delete those that no cluster needs'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "topics" -d 'List, describe, create, alter and delete topics'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "configs" -d 'Show and change the configuration of topics, brokers, groups and clients'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "quotas" -d 'Show and set quotas for users, clients and IP addresses'
@@ -445,6 +446,17 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l execute -d 'Promote; without this, only show what would be promoted'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l json -d 'Print one JSON object for each topic'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and not __fish_seen_subcommand_from list delete unlock" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and not __fish_seen_subcommand_from list delete unlock" -f -a "list" -d 'List the folders, with their offsets and sizes'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and not __fish_seen_subcommand_from list delete unlock" -f -a "delete" -d 'Delete folders with all their records'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and not __fish_seen_subcommand_from list delete unlock" -f -a "unlock" -d 'Let a cluster write to its tier again after a start from an older copy of its directories'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line for each folder: folder, topic, partition, state, start_offset, end_offset, size_bytes'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from delete" -l execute -d 'Delete them; without this, only show what would be deleted'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from delete" -l json -d 'Print one JSON object per line for each folder, as \'klamm tier list\' does'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from unlock" -l execute -d 'Unlock the folders; without this, only count them'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from unlock" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -f -a "list" -d 'List topics, one per line'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -f -a "describe" -d 'Describe topics: leaders, replicas, offsets, sizes, configuration'
@@ -528,7 +540,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l validate-only -d 'Only validate the change; do not apply it'
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l validate-only -d 'Only validate the change, and count the records that it would delete; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l json -d 'Print one JSON object for each change: entity, key, operation, value, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -536,7 +548,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l validate-only -d 'Only validate the change; do not apply it'
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l validate-only -d 'Only validate the change, and count the records that it would delete; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l json -d 'Print one JSON object for each change: entity, key, operation, value, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -s h -l help -d 'Print help'

@@ -127,6 +127,14 @@ groups:
         annotations:
           summary: "A partition uploads nothing, and its disks grow."
           description: "Read the cause in `klamm topics describe`. Check the store and the credentials."
+      - alert: KlammTierHasUnknownFolders
+        expr: klamm_tier_unknown_folders > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The tier has records of topics that the cluster does not know. It may have lost its metadata."
+          description: "Run `klamm tier list`. Restore what is needed, and remove the rest with `klamm tier delete`."
       - alert: KlammTierUploadsLag
         expr: klamm_tier_upload_lag_bytes > 4 * 1024 ^ 3
         for: 30m

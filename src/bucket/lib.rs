@@ -29,7 +29,7 @@ pub use manifest::MANIFEST_KEY;
 pub use reading::{Location, ReadDisk, absolute};
 pub use store::{OBJECT_BYTES, PATIENCE, Patience, Traffic, set_patience, traffic};
 pub use tier::{
-    Claimant, Mismatch, PartitionKey, PartitionWriter, RemoteLog, RemoteSegment, ReplicaLog, SegmentUpload,
-    TIER_FOLDER, Tier, TierManifest, TieredTopic, Unwanted,
+    Claimant, Mismatch, Owner, PartitionKey, PartitionWriter, RemoteLog, RemoteSegment, ReplicaLog,
+    SegmentUpload, TIER_FOLDER, Tier, TierManifest, TieredTopic, Unwanted,
 };
 pub use tier_view::{TierFolder, TierTopic, TierView};

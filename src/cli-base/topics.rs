@@ -97,6 +97,7 @@ async fn add_sizes(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec
                 view.tier = replica.tier.clone().map(|it| TierView {
                     remote_bytes: it.remote_bytes,
                     upload_lag_bytes: it.upload_lag_bytes,
+                    upload_lag_ms: it.upload_lag_ms,
                     error: it.error,
                 });
             }

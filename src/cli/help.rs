@@ -42,6 +42,7 @@ const TASKS: &[(&str, &[(&str, &str)])] = &[
             ("backup", "Copy a cluster into a log directory"),
             ("restore", "Copy a backup into a cluster"),
             ("mirror", "Keep a standby cluster, and fail over to it"),
+            ("tier", "List and delete the folders of a tier"),
         ],
     ),
     (

@@ -31,7 +31,7 @@ use klamm_cli_base::buckets;
 use klamm_cli_base::directory;
 use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
 use klamm_cli_base::output::Output;
-use klamm_cli_copy::{backup, mirror, restore};
+use klamm_cli_copy::{backup, mirror, restore, tier};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
 use klamm_cli_records::{audit, consume, count, get, pipe, produce, tail, work};
@@ -84,6 +84,7 @@ enum Command {
     Audit(audit::Args),
     Restore(Box<restore::Args>),
     Mirror(Box<mirror::Args>),
+    Tier(tier::Args),
     Topics(topics::Args),
     Configs(configs::Args),
     Quotas(quotas::Args),
@@ -122,6 +123,7 @@ impl Command {
             Self::Audit(args) => audit::run(&args, output),
             Self::Restore(args) => restore::run(&args, output),
             Self::Mirror(args) => mirror::run(&args, output),
+            Self::Tier(args) => tier::run(&args, output),
             Self::Topics(args) => topics::run(args, output),
             Self::Configs(args) => configs::run(args, output),
             Self::Quotas(args) => quotas::run(args, output),

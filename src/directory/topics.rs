@@ -44,6 +44,7 @@ pub struct PartitionView {
 pub struct TierView {
     pub remote_bytes: Option<i64>,
     pub upload_lag_bytes: i64,
+    pub upload_lag_ms: Option<i64>,
     pub error: Option<String>,
 }
 

@@ -28,6 +28,7 @@ mod dispatch;
 mod groups;
 mod handlers;
 mod inter_broker;
+mod lists;
 mod metrics;
 mod quorum;
 mod request;
@@ -44,13 +45,12 @@ pub use self::access::certificates::{Certificates, ListenerTlsError, OutgoingOpt
 pub use self::access::connection_limits;
 pub use self::core::Core;
 pub use self::inter_broker::channel::inter_broker_address;
+pub use self::lists::abbreviated_list;
 pub use self::metrics::{MetricsListener, MetricsSource, metric_definitions};
 pub use self::quorum::ControllerService;
 pub use self::quorum::listener::{ControllerListener, ControllerRuntime};
 pub use self::request::call::Call;
-pub use self::running_broker::{
-    AbsentDirectory, BrokerError, BrokerOptions, RunningBroker, Work, abbreviated_list,
-};
+pub use self::running_broker::{AbsentDirectory, BrokerError, BrokerOptions, RunningBroker, Work};
 pub use self::schema_check::{NamedSchema, SchemaValidator};
 pub use self::tasks::housekeeping::Expiry;
 pub use self::tasks::leaderless;

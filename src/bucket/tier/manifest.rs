@@ -35,7 +35,8 @@ impl PartitionKey {
         Self { partition: partition.clone(), topic_id, created_at }
     }
 
-    pub(super) fn parse(name: &str) -> Option<Self> {
+    /// From the name of its folder.
+    pub fn parse(name: &str) -> Option<Self> {
         let (name, created_at) = name.split_once('+').unwrap_or((name, "0"));
         let (partition, topic_id) = name.rsplit_once('.')?;
         Some(Self {
@@ -78,6 +79,12 @@ pub struct TierManifest {
     pub leader_epoch: i32,
     /// That leader's process.
     pub writer: String,
+    /// The incarnation ID of the broker that has last claimed or marked it. Version 0.2.0 and `klamm tier unlock` leave none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incarnation: Option<String>,
+    /// How often the topic's tiering had ended before that claim.
+    #[serde(default)]
+    pub endings: i32,
     /// The topic existed at this offset of the cluster's metadata.
     pub metadata_offset: i64,
     pub topic: TieredTopic,
@@ -132,16 +139,26 @@ pub(super) fn name_of(offsets: Range<i64>, suffix: Suffix) -> String {
     file_name(Offset(if suffix == Suffix::Snapshot { offsets.end } else { offsets.start }), suffix)
 }
 
-/// The segment ID in the key of an object.
-pub(super) fn segment_id_in(key: &str) -> Option<&str> {
+/// The offset and the segment ID in the key of an object.
+pub(super) fn parts_of(key: &str) -> Option<(i64, &str)> {
     let (offset, rest) = key.rsplit('/').next()?.split_once('.')?;
-    offset.parse::<u64>().ok().and(Some(rest.split_once('.')?.0))
+    Some((offset.parse().ok()?, rest.split_once('.')?.0))
 }
 
 impl TierManifest {
     /// The size of its segments.
     pub fn bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.bytes()).sum()
+    }
+
+    /// Whether it names any object.
+    pub fn has_objects(&self) -> bool {
+        !(self.segments.is_empty() && self.retired.is_empty())
+    }
+
+    /// Whether it is all that a sweep has left.
+    pub fn is_swept(&self) -> bool {
+        self.deleted_ms.is_some() && !self.has_objects()
     }
 
     /// The index of the first segment that ends after `offset`.
@@ -197,7 +214,7 @@ mod tests {
             let key = PartitionKey { partition, topic_id: Uuid([0xfb; 16]), created_at };
             assert_eq!(PartitionKey::parse(&key.to_string()), Some(key));
         }
-        assert_eq!(segment_id_in("tiered/a.b-0.id/00000000000000000003.ab12.log"), Some("ab12"));
-        assert_eq!(segment_id_in("tiered/a.b-0.id/manifest.json"), None);
+        assert_eq!(parts_of("tiered/a.b-0.id/00000000000000000003.ab12.log"), Some((3, "ab12")));
+        assert_eq!(parts_of("tiered/a.b-0.id/manifest.json"), None);
     }
 }

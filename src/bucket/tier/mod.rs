@@ -1,6 +1,7 @@
 //! A broker's tier: the older segments of its tiered topics, with a manifest for each partition. Every call blocks.
 
 mod manifest;
+mod objects;
 mod reader;
 mod rules;
 mod upload;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use klamm_storage::backup::{MARKER_FILE, Marker};
 use object_store::{ObjectStore, UpdateVersion};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -24,15 +26,37 @@ pub use self::writer::{PartitionWriter, Unwanted};
 use crate::address::Address;
 use crate::cache::Cache;
 use crate::error::BucketError;
-use crate::manifest::{Files, new_key, parse_checked};
+use crate::manifest::{Files, MANIFEST_KEY, Manifest, new_key, parse_checked};
 use crate::store::{Fetched, Store};
 
 pub(crate) const CLUSTER_KEY: &str = "tiered/cluster.json";
 const CONCURRENT_READS: usize = 32;
+const ATTEMPTS_MAX: usize = 8;
 
-#[derive(Serialize, Deserialize)]
-struct Owner {
-    cluster_id: String,
+/// The object at [`CLUSTER_KEY`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Owner {
+    pub cluster_id: String,
+    /// The incarnation ID of one of its brokers, which an empty cluster with the same ID does not know.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incarnation: Option<String>,
+    /// The folders that its metadata did not account for at the last sweep.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown_folders: Vec<String>,
+}
+
+impl Owner {
+    /// Fails unless it has this ID.
+    pub fn check(&self, cluster_id: &str) -> Result<(), BucketError> {
+        if self.cluster_id == cluster_id {
+            return Ok(());
+        }
+        Err(BucketError::Rejected(format!(
+            "it is the tier of cluster {}, and this is {cluster_id}; give a prefix of its own, and use 'klamm restore' to get \
+             that cluster's records",
+            self.cluster_id
+        )))
+    }
 }
 
 #[derive(Debug)]
@@ -69,28 +93,63 @@ impl Tier {
 
     /// The ID of the cluster that writes here; `None` if none has begun.
     pub fn cluster_id(&self) -> Result<Option<String>, BucketError> {
-        owner_in(&self.store, self.store.run(|store| async move { store.get(CLUSTER_KEY, None).await })?)
+        Ok(self.owner()?.map(|owner| owner.cluster_id))
+    }
+
+    /// `None` if no cluster has begun to write here.
+    pub fn owner(&self) -> Result<Option<Owner>, BucketError> {
+        self.read_owner()?.map(|fetched| parse_owner(&self.store, &fetched)).transpose()
+    }
+
+    /// The ID of the cluster whose backup is in the same prefix, if there is one.
+    pub fn backup_source(&self) -> Result<Option<String>, BucketError> {
+        let fetched = self.store.run(|store| async move { store.get(MANIFEST_KEY, None).await })?;
+        let Some(fetched) = fetched else { return Ok(None) };
+        let manifest: Manifest =
+            parse_checked(&fetched.bytes).map_err(|why| why.into_error(&self.store, MANIFEST_KEY))?;
+        let marker = manifest.files.get(MARKER_FILE).and_then(|file| Marker::from_bytes(&file.base64));
+        Ok(marker.map(|it| it.source_cluster_id))
     }
 
     /// Must precede all writes. Fails if the store ignores conditions, or another cluster writes here.
-    pub fn acquire(&self, cluster_id: &str) -> Result<(), BucketError> {
-        let check = |owner: Option<String>| match owner {
-            Some(owner) if owner != cluster_id => Err(BucketError::Rejected(format!(
-                "it is the tier of cluster {owner}, and this is {cluster_id}; give a prefix of its own, and use 'klamm restore' \
-                 to get that cluster's records"
-            ))),
-            owner => Ok(owner.is_some()),
-        };
-        let is_acquired = check(self.cluster_id()?)?;
+    pub fn acquire(&self, cluster_id: &str, incarnation: Option<String>) -> Result<(), BucketError> {
         let consequence = "a former leader could overwrite records; use another store";
         self.store
             .run(|store| async move { store.probe(new_key(TIER_FOLDER, "probe", 0), consequence).await })?;
-        if !is_acquired {
-            let bytes = serde_json::to_vec(&Owner { cluster_id: cluster_id.to_owned() }).unwrap_or_default();
-            self.store.run(|store| async move { store.replace(CLUSTER_KEY, bytes.into(), None).await })?;
-            check(self.cluster_id()?)?;
+        self.change_owner(cluster_id, |owner| {
+            owner.incarnation = incarnation.clone().or(owner.incarnation.take())
+        })
+    }
+
+    /// Tells readers of the bucket which folders the cluster's metadata does not account for.
+    pub fn note_unknown(&self, cluster_id: &str, folders: &[PartitionKey]) -> Result<(), BucketError> {
+        self.change_owner(cluster_id, |owner| {
+            owner.unknown_folders = folders.iter().map(ToString::to_string).collect()
+        })
+    }
+
+    fn read_owner(&self) -> Result<Option<Fetched>, BucketError> {
+        self.store.run(|store| async move { store.get(CLUSTER_KEY, None).await })
+    }
+
+    /// Writes only if `change` changes something. It is repeated if another broker was faster.
+    fn change_owner(&self, cluster_id: &str, change: impl Fn(&mut Owner)) -> Result<(), BucketError> {
+        for _ in 0..ATTEMPTS_MAX {
+            let fetched = self.read_owner()?;
+            let found = fetched.as_ref().map(|it| parse_owner(&self.store, it)).transpose()?;
+            let mut owner =
+                found.clone().unwrap_or(Owner { cluster_id: cluster_id.to_owned(), ..Owner::default() });
+            owner.check(cluster_id)?;
+            change(&mut owner);
+            let (bytes, known) =
+                (serde_json::to_vec(&owner).unwrap_or_default(), fetched.map(|it| it.version));
+            let replace =
+                |store: Arc<Store>| async move { store.replace(CLUSTER_KEY, bytes.into(), known).await };
+            if found == Some(owner) || self.store.run(replace)?.is_some() {
+                return Ok(());
+            }
         }
-        Ok(())
+        Err(BucketError::Superseded)
     }
 
     /// The partitions that have objects.
@@ -115,10 +174,8 @@ impl Tier {
     }
 }
 
-/// The cluster ID in the object at [`CLUSTER_KEY`].
-pub(crate) fn owner_in(store: &Store, fetched: Option<Fetched>) -> Result<Option<String>, BucketError> {
-    let owner = fetched.map(|fetched| serde_json::from_slice::<Owner>(&fetched.bytes)).transpose();
-    Ok(owner.map_err(|_| store.damage(CLUSTER_KEY, "has changed"))?.map(|owner| owner.cluster_id))
+fn parse_owner(store: &Store, fetched: &Fetched) -> Result<Owner, BucketError> {
+    serde_json::from_slice(&fetched.bytes).map_err(|_| store.damage(CLUSTER_KEY, "has changed"))
 }
 
 async fn read_manifest(

@@ -85,7 +85,7 @@ impl Tier {
     }
 
     /// Reads the manifests of many partitions at a time. Damage to one of them is no failure.
-    pub(crate) fn survey(&self, keys: Vec<PartitionKey>) -> Result<Vec<Surveyed>, BucketError> {
+    pub fn survey(&self, keys: Vec<PartitionKey>) -> Result<Vec<Surveyed>, BucketError> {
         self.store.run(|store| async move {
             let read = |key| {
                 let store = Arc::clone(&store);

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use klamm_storage::{Log, StorageError};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 use thiserror::Error;
 
 use super::manifest::{RemoteSegment, TierManifest, TieredTopic};
@@ -49,16 +49,21 @@ pub enum Mismatch {
     Differs(Offset),
     /// `end` is `None` without a manifest.
     #[error(
-        "the local log begins at offset {local_start}, but the tier {}. Check --tier and the bucket's earlier versions, or give \
-         up the missing records with 'klamm offsets trim'",
+        "the local log begins at offset {local_start}, but the tier {}. Check --tier, and put the latest manifest back from the \
+         bucket's versions; see 'A log that does not fit its tier' in the manual",
         end.map_or("has no manifest of the partition".to_owned(), |end| format!("ends at offset {end}"))
     )]
     Lacks { end: Option<i64>, local_start: Offset },
     #[error(
         "another broker has written to the tier in leader epoch {found}, and this one leads in epoch {own}. If that lasts, \
-         see 'A log that does not fit its tier' in the manual"
+         this cluster is a clone, or has started from an older copy: see 'klamm tier unlock --help'"
     )]
     OtherWriter { found: i32, own: LeaderEpoch },
+    #[error(
+        "its manifest was last written by a broker that this cluster's metadata does not know, so this cluster is a clone, or \
+         has started from an older copy of its directories. If no other cluster uses the tier, run 'klamm tier unlock'"
+    )]
+    OtherCluster,
     #[error(transparent)]
     Unreadable(#[from] StorageError),
 }
@@ -124,6 +129,17 @@ impl TierManifest {
             return Err(Mismatch::OtherWriter { found: self.leader_epoch, own: leader.epoch });
         }
         Ok(())
+    }
+
+    /// Whether it comes from a copy of the cluster, or from a part of its past that its metadata has lost.
+    pub fn is_of_other_cluster(&self, knows_incarnation: impl FnOnce(Uuid) -> bool) -> bool {
+        self.incarnation.as_ref().is_some_and(|id| !id.parse().is_ok_and(knows_incarnation))
+    }
+
+    /// Lets a cluster claim it whose metadata has gone back, also in its leader epochs.
+    pub fn unlock(&mut self) {
+        self.incarnation = None;
+        self.leader_epoch = self.epochs.last().map_or(0, |(epoch, _)| *epoch);
     }
 
     /// Checks that a leader's `log` continues the tier, which may have no manifest yet.

@@ -49,6 +49,11 @@ impl SegmentUpload {
         }
     }
 
+    /// The segment ID in the keys of its objects.
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
     /// Uploads the whole batches in `bytes`, which were read from offset `from` on, and returns the offset after them.
     /// `aborted` has at least the transactions whose markers are among them.
     pub fn add(

@@ -15,14 +15,14 @@ use crate::directory::PLAIN_REFRESH_MS;
 use crate::error::BucketError;
 use crate::failures::Failures;
 use crate::store::Store;
-use crate::tier::{CLUSTER_KEY, PartitionKey, RemoteLog, TIER_FOLDER, Tier, TierManifest};
+use crate::tier::{CLUSTER_KEY, Owner, PartitionKey, RemoteLog, TIER_FOLDER, Tier, TierManifest};
 
 #[derive(Debug)]
 pub struct TierView {
     /// Its folder in the prefix.
     pub path: PathBuf,
-    /// The ID of its cluster, or the damage to the object that has it.
-    pub owner: Result<String, BucketError>,
+    /// Its cluster, or the damage to the object that names it.
+    pub owner: Result<Owner, BucketError>,
     pub topics: Vec<Arc<TierTopic>>,
     tier: Arc<Tier>,
     store: Arc<Store>,
@@ -107,7 +107,7 @@ impl TierView {
             return Ok(None);
         }
         let tier = Tier::in_store(Arc::clone(&store));
-        let owner = match tier.cluster_id() {
+        let owner = match tier.owner() {
             Err(error) if !error.is_damage() => return Err(error),
             owner => owner.and_then(|it| it.ok_or_else(|| store.damage(CLUSTER_KEY, "is missing"))),
         };

@@ -8,7 +8,7 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::topics::{self as view, PartitionView, TopicView};
 use klamm_client::Topics;
-use klamm_types::{ByteSize, TopicName, TopicPartition};
+use klamm_types::{ByteSize, TopicName, TopicPartition, duration_of_ms, print_duration};
 
 use super::overview::{self, Overview};
 use super::{Selected, Selection, keep};
@@ -273,6 +273,15 @@ fn print_description(topic: &TopicView, output: &mut Output) -> std::io::Result<
         topic.partitions.iter().filter_map(|it| Some((it.partition, it.tier.as_ref()?.error.as_ref()?)))
     {
         output.warn(format_args!("{}-{number}: tiering has stopped: {error}", topic.topic));
+    }
+    let lags =
+        topic.partitions.iter().filter_map(|it| Some((it.tier.as_ref()?.upload_lag_ms?, it.partition)));
+    if let Some((lag_ms, number)) = lags.max().filter(|(lag_ms, _)| *lag_ms > 0) {
+        let age = print_duration(duration_of_ms(lag_ms));
+        output.info(format_args!(
+            "{}-{number}: the oldest record that is not in the tier is {age} old",
+            topic.topic
+        ));
     }
     Ok(())
 }

@@ -1,8 +1,10 @@
 //! Checks what the objects of a prefix do not show one by one: that no manifest is lost, and that the backup fits the tier.
 
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
-use klamm_bucket::{Location, TIER_FOLDER};
+use klamm_bucket::{Location, TIER_FOLDER, TierTopic, TierView};
 use klamm_directory::{Directory, Findings, TieredTopic};
 use klamm_log_reader::verify::{Finding, Remedy, Severity};
 use klamm_storage::PartitionDir;
@@ -23,6 +25,7 @@ pub(super) fn check(location: &Location) -> anyhow::Result<Vec<Finding>> {
     let lost = owner.into_iter().chain(location.backup_damage());
     let mut findings: Vec<_> =
         lost.map(|error| Finding::damage(location.path(), error.to_string(), PUT_BACK)).collect();
+    findings.extend(location.tier().map(|tier| unknown_topics(tier)).unwrap_or_default());
     // Damage to the backup's own files has findings of its own.
     let Ok(directory) = Directory::open(location, &Findings::ignored()) else {
         return Ok(findings);
@@ -42,6 +45,22 @@ pub(super) fn check(location: &Location) -> anyhow::Result<Vec<Finding>> {
         }
     }
     Ok(findings)
+}
+
+/// A note for each topic that a broker has found in the tier, and not in its metadata.
+fn unknown_topics(tier: &TierView) -> Vec<Finding> {
+    let unknown: BTreeSet<&String> = tier.owner.iter().flat_map(|owner| &owner.unknown_folders).collect();
+    let note = |topic: &Arc<TierTopic>| {
+        let folder =
+            topic.folders.keys().map(|it| topic.key(*it).to_string()).find(|it| unknown.contains(it))?;
+        let what = format!(
+            "the cluster's metadata does not account for this folder, so no broker deletes it. Its records are read as topic {}; \
+             see 'klamm tier list'",
+            topic.shown_name()
+        );
+        Some(Finding::damage(tier.path.join(folder), what, Remedy::Nothing).with_severity(Severity::Note))
+    };
+    tier.topics.iter().filter_map(note).collect()
 }
 
 fn check_logs(

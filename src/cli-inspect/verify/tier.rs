@@ -8,6 +8,7 @@ use klamm_directory::{Directory, Findings, first_difference};
 use klamm_log_reader::DirectoryReader;
 use klamm_log_reader::LogReader;
 use klamm_log_reader::verify::{Finding, Remedy, Severity};
+use klamm_metadata::TierUse;
 use klamm_storage::tier_file::TIER_FILE;
 use klamm_storage::{DirKind, PartitionDir, RealDisk};
 use klamm_types::Offset;
@@ -69,19 +70,16 @@ fn check_seam(
     })
 }
 
-/// A note for each topic in the tier that is not in the metadata, and not marked as deleted.
+/// A note for each topic in the tier that the metadata neither has nor has deleted.
 fn unknown_topics(directory: &Directory) -> anyhow::Result<Vec<Finding>> {
     let Some((tier, image)) = directory.named_tier()?.zip(directory.image()) else { return Ok(Vec::new()) };
     let mut keys = tier.partitions()?;
-    keys.retain(|key| {
-        directory.tier_key(&key.partition).as_ref() != Some(key)
-            || !image.is_tiered(key.partition.topic.as_str())
-    });
+    keys.retain(|key| image.tier_use(key.topic_id, key.created_at) == TierUse::Unknown);
     let mut topics = BTreeSet::new();
     let mut findings = Vec::new();
     for key in keys {
         let is_new = topics.insert((key.partition.topic.clone(), key.topic_id, key.created_at));
-        if is_new && !tier.manifest(&key).is_ok_and(|it| it.is_some_and(|it| it.deleted_ms.is_some())) {
+        if is_new && !tier.manifest(&key).is_ok_and(|it| it.is_some_and(|it| it.is_swept())) {
             let what = format!(
                 "the metadata log has no tiered topic {} with the ID {}; 'klamm topics list -d {}' shows its name for readers \
                  and restores",

@@ -31,7 +31,7 @@ pub(super) fn read(
     let mut groups = groups_by_topic(groups);
     let (disk, tier) = (directory.location().disk(), directory.location().tier());
     let meta = DirectoryReader::open(disk.clone(), directory.path())?.meta_properties()?;
-    let tier_owner = tier.and_then(|tier| tier.owner.clone().ok());
+    let tier_owner = tier.and_then(|tier| Some(tier.owner.clone().ok()?.cluster_id));
     let mut contents = Contents {
         cluster_id: meta.and_then(|meta| meta.cluster_id).or(tier_owner),
         idle_groups,

@@ -114,7 +114,7 @@ impl PrefixTier {
         }
         let run = backup.as_ref().map(Backup::last_run).transpose()?.flatten().unwrap_or_default();
         let found = view.map_or(&[][..], |view| &view.topics);
-        let owner = view.and_then(|view| view.owner.as_ref().ok());
+        let owner = view.and_then(|view| Some(&view.owner.as_ref().ok()?.cluster_id));
         let is_foreign =
             backup.as_ref().zip(owner).is_some_and(|(it, owner)| it.marker.source_cluster_id != *owner);
         let catalog = backup.map(|it| it.catalog).unwrap_or_default();

@@ -4,8 +4,7 @@ use std::fmt;
 
 use klamm_types::{TopicPartition, Uuid};
 
-/// How many items of a list a message names.
-const NAMED_MAX: usize = 8;
+use crate::lists::abbreviated_list;
 
 /// A log directory that holds partitions according to the metadata, but that the node was not started with.
 #[derive(Debug)]
@@ -23,11 +22,4 @@ impl fmt::Display for AbsentDirectory {
             "the log directory with directory.id={id} in its meta.properties is missing; it holds {partitions}"
         )
     }
-}
-
-/// The first few items, then "and N more".
-pub fn abbreviated_list(items: impl ExactSizeIterator<Item = impl fmt::Display>) -> String {
-    let more = items.len().saturating_sub(NAMED_MAX);
-    let named = items.take(NAMED_MAX).map(|item| item.to_string()).collect::<Vec<_>>().join(", ");
-    if more == 0 { named } else { format!("{named} and {more} more") }
 }

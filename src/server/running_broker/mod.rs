@@ -23,7 +23,7 @@ use klamm_types::{Clock, task};
 use thiserror::Error;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 
-pub use self::absent_directory::{AbsentDirectory, abbreviated_list};
+pub use self::absent_directory::AbsentDirectory;
 pub use self::maintenance::Work;
 use self::metadata_publisher::limit_connections;
 use crate::access::audit_log::AuditLog;

@@ -106,6 +106,11 @@ impl Marker {
         Err(StorageError::corrupt(&path, why))
     }
 
+    /// `None` unless `bytes` are a marker.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        Self::parse(&serde_json::from_slice(bytes).ok()?)
+    }
+
     fn parse(json: &Value) -> Option<Self> {
         let inside = |path: &Value| {
             let path = PathBuf::from(path.as_str()?);

@@ -39,6 +39,26 @@ impl Log {
         self.segments.last().map_or(self.log_end_offset, |active| active.base)
     }
 
+    /// The base offset of the segment that contains `offset`, or else of the nearest one.
+    pub fn segment_base_offset(&self, offset: Offset) -> Offset {
+        self.segments[self.segment_slot(offset)].base
+    }
+
+    /// The time of the first local batch from `offset` on; `None` if there is none. Without a timestamp, that of its file counts.
+    pub fn timestamp_from(&self, offset: Offset) -> Result<Option<i64>, StorageError> {
+        let offset = offset.max(self.local_log_start_offset);
+        for segment in
+            self.segments[self.segment_slot(offset)..].iter().filter(|_| offset < self.log_end_offset)
+        {
+            if let Some(batch) = segment.find(&self.location, offset.max(segment.base))? {
+                return Ok(Some(
+                    Some(batch.max_timestamp_ms).filter(|it| *it >= 0).unwrap_or(segment.modified_ms()),
+                ));
+            }
+        }
+        Ok(None)
+    }
+
     /// The segment that contains `offset`, if it can be uploaded.
     pub fn stable_segment(&self, offset: Offset, now_ms: i64) -> Result<Option<StableSegment>, StorageError> {
         let slot = self.segment_slot(offset);

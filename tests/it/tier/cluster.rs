@@ -10,7 +10,7 @@ use crate::support::nodes::Nodes;
 use crate::support::{eventually_blocking, run};
 
 /// Three voters, and two brokers with the indexes 3 and 4 that can be stopped without losing the quorum.
-fn start(bucket: &Bucket) -> Nodes {
+pub(super) fn start(bucket: &Bucket) -> Nodes {
     let mut nodes = Nodes::none();
     nodes.environment = bucket.variables().into();
     let flags = format!("{SERVE} --set replica.fetch.backoff.ms=100");
@@ -21,7 +21,7 @@ fn start(bucket: &Bucket) -> Nodes {
     nodes
 }
 
-fn user<'a>(bucket: &'a Bucket, nodes: &Nodes) -> User<'a> {
+pub(super) fn user<'a>(bucket: &'a Bucket, nodes: &Nodes) -> User<'a> {
     User { bucket, bootstrap: format!("127.0.0.1:{}", nodes.nodes[0].client) }
 }
 

@@ -3,12 +3,14 @@
 mod backups;
 mod checkpoints;
 mod cluster;
+mod disasters;
 mod readers;
 mod rebuilding;
 mod repair;
 mod retention;
 mod safety;
 mod serving;
+mod stores;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};

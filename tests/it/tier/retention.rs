@@ -5,7 +5,7 @@ use nix::sys::signal::Signal;
 use super::{Scene, TIERED, garbage_of, lines, manifest_of};
 use crate::support::eventually_blocking;
 
-const NO_DELAY: &str = "--set klamm.tier.delete.delay.ms=0";
+pub(super) const NO_DELAY: &str = "--set klamm.tier.delete.delay.ms=0";
 
 impl Scene {
     fn start_offset(&self) -> u32 {

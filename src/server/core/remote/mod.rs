@@ -60,6 +60,8 @@ pub(crate) struct TierCounts {
     pub copy_errors: AtomicU64,
     pub fetched_bytes: AtomicU64,
     pub fetch_errors: AtomicU64,
+    /// Not a total: what the last sweep has found.
+    pub unknown_folders: AtomicU64,
 }
 
 /// What this broker knows of a partition in the tier.
@@ -117,13 +119,23 @@ impl RemoteLogs {
         change(self.known.lock().entry(key.clone()).or_default())
     }
 
-    /// Keeps a manifest, unless a later one is known.
+    /// Keeps a manifest for reads, unless a later one is known. No deletion relies on it.
     pub(crate) fn remember(&self, key: &PartitionKey, manifest: &Arc<TierManifest>) {
         self.update(key, |known| {
             if known.manifest.as_ref().is_none_or(|it| it.number <= manifest.number) {
                 known.manifest = Some(Arc::clone(manifest));
             }
         });
+    }
+
+    /// Keeps a manifest that this broker has just written.
+    pub(crate) fn set_manifest(&self, key: &PartitionKey, manifest: &Arc<TierManifest>) {
+        self.update(key, |known| known.manifest = Some(Arc::clone(manifest)));
+    }
+
+    /// Returns the count before.
+    pub(crate) fn note_unknown_folders(&self, count: usize) -> usize {
+        self.counts.unknown_folders.swap(count as u64, Ordering::Relaxed) as usize
     }
 
     /// `None` unless this broker leads the partition, and it is tiered.
@@ -139,10 +151,15 @@ impl RemoteLogs {
                     .saturating_sub(log.bytes_from(log.active_segment_base_offset()).ok()?),
             )
         };
+        let oldest_ms = partition.peek_log(|log| log.timestamp_from(end)).ok();
+        let age_ms = |timestamp_ms: Option<i64>| {
+            timestamp_ms.map_or(0, |it| self.clock.now_ms().saturating_sub(it).max(0))
+        };
         let copies = partition.config().tier.copies;
         Some(TierStatus {
             remote_bytes: known.manifest.map(|it| it.bytes().cast_signed()),
             upload_lag_bytes: partition.peek_log(sealed).filter(|_| copies).unwrap_or(0).cast_signed(),
+            upload_lag_ms: oldest_ms.map(age_ms),
             error: known
                 .error
                 .or_else(|| self.is_read_only.then(|| "the leader runs without --tier".to_owned())),

@@ -1,4 +1,4 @@
-//! The leader's part of a round: it claims the manifest, applies retention to both tiers, uploads a segment, and collects garbage.
+//! The leader's part of a round: it claims the manifest, applies retention to both tiers, and uploads a segment.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -6,27 +6,25 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use klamm_bucket::{
-    BucketError, Claimant, Mismatch, OBJECT_BYTES, PartitionWriter, SegmentUpload, TierManifest, TieredTopic,
+    BucketError, Claimant, Mismatch, OBJECT_BYTES, PartitionWriter, RemoteSegment, SegmentUpload,
+    TierManifest, TieredTopic,
 };
 use klamm_config::Tiering;
 use klamm_metadata::ConfigResource;
 use klamm_protocol::mirror::MirrorState;
 use klamm_replication::PartitionError;
 use klamm_storage::{Log, StableSegment, StorageError};
-use klamm_types::Offset;
+use klamm_types::{LeaderEpoch, Offset};
 use tracing::warn;
 
 use super::TICK;
 use super::round::{Progress, Round};
 use crate::core::remote::TierError;
 
-/// Garbage is looked for this often even if nothing has expired: a request of a former writer may arrive at any time.
-const COLLECTION_INTERVAL_MAX: Duration = Duration::from_secs(6 * 3600);
-
 /// A manifest that this leader has claimed.
-struct Claim {
-    writer: PartitionWriter,
-    manifest: Arc<TierManifest>,
+pub(super) struct Claim {
+    pub(super) writer: PartitionWriter,
+    pub(super) manifest: Arc<TierManifest>,
 }
 
 impl Round<'_> {
@@ -36,8 +34,13 @@ impl Round<'_> {
             Tiering::On => self.adopt_tier(progress),
             _ => Ok(()),
         };
-        // No waiting would help, and the next step reports it again.
-        if matches!(compared, Ok(()) | Err(TierError::Mismatch(_) | TierError::Cluster(_))) {
+        let may_lead = match &compared {
+            Err(TierError::Mismatch(Mismatch::OtherCluster)) => false,
+            // No waiting would help, and the next step reports it again.
+            Ok(()) | Err(TierError::Mismatch(_) | TierError::Cluster(_)) => true,
+            Err(_) => false,
+        };
+        if may_lead {
             self.partition.assume_leadership(self.epoch);
         }
         compared
@@ -57,12 +60,35 @@ impl Round<'_> {
     }
 
     /// Fails if another leader has taken the manifest over.
-    fn read_manifest(&self, progress: &Progress) -> Result<PartitionWriter, TierError> {
-        let writer = self.shared.tier()?.writer(self.key)?;
-        let Some(found) = writer.manifest() else { return Ok(writer) };
-        self.core.remote.remember(self.key, found);
+    fn read_manifest(&self, progress: &mut Progress) -> Result<PartitionWriter, TierError> {
+        let mut writer = self.shared.tier()?.writer(self.key)?;
+        progress.read_at = self.core.clock.elapsed();
+        let Some(mut found) = writer.manifest().cloned() else { return Ok(writer) };
+        if found.deleted_ms.is_some() && self.is_of_other_cluster(&found) {
+            found = self.clear_mark(&mut writer)?;
+        }
+        self.core.remote.remember(self.key, &found);
         found.check_writer(self.claimant(), progress.claimed_in == Some(self.epoch))?;
         Ok(writer)
+    }
+
+    fn is_of_other_cluster(&self, manifest: &TierManifest) -> bool {
+        manifest.is_of_other_cluster(|id| self.core.image().knows_incarnation(id))
+    }
+
+    /// Keeps a copy of the cluster, which has deleted the topic, from deleting its objects.
+    fn clear_mark(&self, writer: &mut PartitionWriter) -> Result<Arc<TierManifest>, TierError> {
+        self.topic()?;
+        let manifest = writer.replace(|manifest| {
+            manifest.deleted_ms = None;
+            manifest.incarnation = self.shared.incarnation(&self.core.image());
+        })?;
+        warn!(
+            partition = %self.key.partition,
+            "a copy of this cluster has marked the partition as deleted in the tier, and the mark is now cleared. If such a copy \
+             runs with --tier, stop it"
+        );
+        Ok(manifest)
     }
 
     fn claimant(&self) -> Claimant<'_> {
@@ -70,14 +96,29 @@ impl Round<'_> {
     }
 
     fn claim(&self, mut writer: PartitionWriter, progress: &mut Progress) -> Result<Claim, TierError> {
-        let is_new = writer.manifest().is_none();
+        let found = writer.manifest().cloned();
+        if found.as_ref().is_some_and(|it| self.is_of_other_cluster(it)) {
+            return Err(Mismatch::OtherCluster.into());
+        }
         let start = self.with_log(|log| Ok(log.log_start_offset()))?;
         let (topic, metadata_offset) = self.topic()?;
-        let manifest = writer.replace(|it| it.claim(self.claimant(), start, topic, metadata_offset))?;
-        self.core.remote.remember(self.key, &manifest);
+        let image = self.core.image();
+        let known_number = self.core.remote.known(self.key).manifest.map_or(0, |it| it.number);
+        let claimed = writer.replace(|manifest| {
+            manifest.claim(self.claimant(), start, topic, metadata_offset);
+            manifest.incarnation = self.shared.incarnation(&image);
+            manifest.endings = image.tier_endings(self.key.topic_id, self.key.created_at);
+            manifest.number = manifest.number.max(known_number);
+        });
+        // The error of the claim says more than one of the deletion.
+        let manifest = claimed.inspect_err(|_| drop(self.free_space(&writer)))?;
+        if found.as_ref().map_or(0, |it| it.number) < known_number {
+            warn!(partition = %self.key.partition, "the manifest in the tier has gone back; what it lacks is uploaded again");
+        }
+        self.core.remote.set_manifest(self.key, &manifest);
         progress.claimed_in = Some(self.epoch);
         // A former writer may have left an upload behind.
-        progress.collected_at = is_new.then(|| self.core.clock.elapsed());
+        progress.garbage.collected_at = found.is_none().then(|| self.core.clock.elapsed());
         Ok(Claim { writer, manifest })
     }
 
@@ -103,6 +144,10 @@ impl Round<'_> {
 
     /// The claim of the last round, or a new one if the log fits the tier.
     fn current_claim(&self, progress: &mut Progress) -> Result<Claim, TierError> {
+        // An idle leader must notice a mark before it is due.
+        if self.core.clock.elapsed() >= progress.read_at + self.shared.collection_interval() {
+            progress.writer.is_some().then(|| self.current_manifest(progress)).transpose()?;
+        }
         let kept = progress.writer.take().filter(|_| progress.claimed_in == Some(self.epoch));
         if let Some((manifest, writer)) =
             kept.and_then(|writer| Some((Arc::clone(writer.manifest()?), writer)))
@@ -110,8 +155,19 @@ impl Round<'_> {
             return Ok(Claim { writer, manifest });
         }
         let writer = self.read_manifest(progress)?;
+        if writer.manifest().is_some_and(|it| it.end_offset > 0) && self.give_up_empty_log() {
+            return Err(PartitionError::NotLeader.into());
+        }
         self.with_log(|log| Ok(TierManifest::check_continued(writer.manifest().map(AsRef::as_ref), log)))??;
         self.claim(writer, progress)
+    }
+
+    /// A leader whose log was lost, and created again, continues after the tier as one of an unclean election does.
+    fn give_up_empty_log(&self) -> bool {
+        let (image, id) = (self.core.image(), &self.key.partition);
+        image
+            .partition(id.topic.as_str(), id.partition)
+            .is_some_and(|it| self.partition.await_tier_if_empty(it))
     }
 
     /// See [`Round::run`] for the result.
@@ -122,15 +178,17 @@ impl Round<'_> {
             self.change(&mut claim, |it| (it.topic, it.metadata_offset) = (topic, metadata_offset))?;
         }
         self.expire(&mut claim)?;
-        let pause = self.copy(&mut claim)?;
-        self.collect_garbage(&mut claim, progress)?;
+        let copied = self.copy(&mut claim, progress);
+        let collected = self.collect_garbage(&mut claim, progress);
+        let pause = copied?;
+        collected?;
         progress.writer = Some(claim.writer);
         Ok(pause)
     }
 
     fn change(&self, claim: &mut Claim, change: impl FnOnce(&mut TierManifest)) -> Result<(), TierError> {
         claim.manifest = claim.writer.replace(change)?;
-        self.core.remote.remember(self.key, &claim.manifest);
+        self.core.remote.set_manifest(self.key, &claim.manifest);
         Ok(())
     }
 
@@ -179,7 +237,7 @@ impl Round<'_> {
     }
 
     /// Uploads the rest of the local segment in which the tier ends. See [`Round::run`] for the result.
-    fn copy(&self, claim: &mut Claim) -> Result<Option<Duration>, TierError> {
+    fn copy(&self, claim: &mut Claim, progress: &mut Progress) -> Result<Option<Duration>, TierError> {
         let from = Offset(claim.manifest.end_offset);
         let now_ms = self.core.clock.now_ms();
         let look =
@@ -197,7 +255,28 @@ impl Round<'_> {
             Some(segment) => segment,
         };
         let Ok(_room) = self.shared.uploads.try_acquire() else { return Ok(Some(TICK)) };
-        let mut upload = claim.writer.upload();
+        let upload = claim.writer.upload();
+        let id = upload.id().to_owned();
+        let published = match self.upload(upload, &claim.manifest, &segment) {
+            Ok((uploaded, epochs)) => self.change(claim, |manifest| manifest.append(uploaded, &epochs)),
+            Err(error) => {
+                // What this leaves behind is collected later.
+                drop(claim.writer.delete_segments(std::slice::from_ref(&id)));
+                Err(error)
+            }
+        };
+        published.inspect_err(|_| progress.garbage.note_failed_upload(id))?;
+        Ok(Some(Duration::ZERO))
+    }
+
+    /// Uploads `segment` from the end of `manifest` on. Also returns the log's leader epochs.
+    fn upload(
+        &self,
+        mut upload: SegmentUpload,
+        manifest: &TierManifest,
+        segment: &StableSegment,
+    ) -> Result<(RemoteSegment, Vec<(LeaderEpoch, Offset)>), TierError> {
+        let from = Offset(manifest.end_offset);
         let mut next = from;
         while next < segment.end_offset
             && let Some(after) = self.upload_part(&mut upload, next..segment.end_offset)?
@@ -209,15 +288,13 @@ impl Round<'_> {
         };
         let (snapshot, epochs) = self.with_log(look)?;
         let mut uploaded = upload.finish(from..segment.end_offset, segment.modified_ms, snapshot)?;
-        if next > segment.end_offset || (uploaded.base_offset < from.0 && !claim.manifest.segments.is_empty())
-        {
+        if next > segment.end_offset || (uploaded.base_offset < from.0 && !manifest.segments.is_empty()) {
             return Err(Mismatch::Differs(from).into());
         }
         let is_original =
             next == segment.end_offset && !self.partition.peek_log(|log| log.may_be_compacted_before(next));
         uploaded.last_crc = uploaded.last_crc.filter(|_| is_original);
-        self.change(claim, |manifest| manifest.append(uploaded, &epochs))?;
-        Ok(Some(Duration::ZERO))
+        Ok((uploaded, epochs))
     }
 
     /// Uploads the first batches of `offsets`, and returns the offset after them. `None` if there are none.
@@ -251,20 +328,5 @@ impl Round<'_> {
         }
         self.core.remote.counts.copied_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         Ok(Some(upload.add(offsets.start, &bytes, &aborted)?))
-    }
-
-    fn collect_garbage(&self, claim: &mut Claim, progress: &mut Progress) -> Result<(), TierError> {
-        let now = self.core.clock.elapsed();
-        let due_ms = self.core.clock.now_ms().saturating_sub(self.core.config().tier.delete_delay_ms);
-        let has_due = claim.manifest.retired.values().any(|retired_ms| *retired_ms <= due_ms);
-        let since = progress.collected_at.map_or(Duration::MAX, |at| now.saturating_sub(at));
-        let interval = if has_due { self.shared.collection_interval() } else { COLLECTION_INTERVAL_MAX };
-        if since >= interval {
-            claim.manifest =
-                claim.writer.collect(|manifest| manifest.retired.retain(|_, it| *it > due_ms))?;
-            self.core.remote.remember(self.key, &claim.manifest);
-            progress.collected_at = Some(now);
-        }
-        Ok(())
     }
 }

@@ -3,7 +3,9 @@
 //! A partition has one [`Round`] at a time, on a blocking thread. The next is due when its log has changed, and otherwise after
 //! `remote.log.manager.task.interval.ms`.
 
+mod garbage;
 mod leader;
+mod ownership;
 mod round;
 mod sweep;
 
@@ -12,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use klamm_bucket::{PartitionKey, Tier};
+use klamm_bucket::PartitionKey;
 use klamm_config::{Tiering, TopicConfig};
 use klamm_replication::Partition;
 use klamm_types::{LeaderEpoch, Offset, Throttle, duration_of_ms, random};
@@ -45,27 +47,6 @@ struct Shared {
 }
 
 impl Shared {
-    /// The tier, once it is known to be safe for this cluster's writes.
-    fn tier(&self) -> Result<&Arc<Tier>, TierError> {
-        let tier = self.core.remote.tier()?;
-        let image = self.core.image();
-        if !image.has_own_tiering() {
-            return Err(TierError::Cluster("a broker runs Apache Kafka or an older klamm".to_owned()));
-        }
-        if !*self.is_acquired.lock() {
-            // A misspelled prefix is an empty one.
-            if let Some(other) = image.broker_with_other_tier(self.core.id.0)
-                && tier.cluster_id()?.is_none()
-            {
-                let why = format!("broker {other} has another --tier; give every node the same");
-                return Err(TierError::Cluster(why));
-            }
-            tier.acquire(&self.core.cluster_id)?;
-            *self.is_acquired.lock() = true;
-        }
-        Ok(tier)
-    }
-
     /// How often garbage and deleted topics are looked for.
     fn collection_interval(&self) -> Duration {
         let config = &self.core.config().tier;

@@ -13,6 +13,7 @@ use klamm_types::{LeaderEpoch, Offset, duration_of_ms};
 use tracing::{debug, info};
 
 use super::Shared;
+use super::garbage::Garbage;
 use crate::core::Core;
 use crate::core::remote::TierError;
 
@@ -23,8 +24,9 @@ pub(super) struct Progress {
     pub(super) claimed_in: Option<LeaderEpoch>,
     /// Dropped at any error.
     pub(super) writer: Option<PartitionWriter>,
-    /// When garbage was last collected, unless some may have been left since.
-    pub(super) collected_at: Option<Duration>,
+    /// When the manifest was last read.
+    pub(super) read_at: Duration,
+    pub(super) garbage: Garbage,
     rolled_at: Option<Duration>,
 }
 
@@ -67,7 +69,7 @@ impl<'a> Round<'a> {
             progress.writer = None;
             Some(Duration::MAX)
         };
-        let has_deleted_all = self.delete_local()?;
+        let has_deleted_all = self.delete_local(progress)?;
         Ok(pause.filter(|pause| has_deleted_all || pause.is_zero()))
     }
 
@@ -119,8 +121,21 @@ impl<'a> Round<'a> {
         Ok(())
     }
 
+    /// The manifest that the store has now. If that is not the leader's last one, its next round claims it again.
+    pub(super) fn current_manifest(
+        &self,
+        progress: &mut Progress,
+    ) -> Result<Option<Arc<TierManifest>>, TierError> {
+        let found = self.shared.tier()?.manifest(self.key)?;
+        progress.read_at = self.core.clock.elapsed();
+        let number_of = |manifest: Option<&Arc<TierManifest>>| manifest.map(|it| it.number);
+        progress.writer.take_if(|writer| number_of(writer.manifest()) != number_of(found.as_ref()));
+        found.iter().for_each(|manifest| self.core.remote.remember(self.key, manifest));
+        Ok(found)
+    }
+
     /// Deletes the segments beyond the local retention that the tier provably has. Returns whether that was all of them.
-    fn delete_local(&self) -> Result<bool, TierError> {
+    fn delete_local(&self, progress: &mut Progress) -> Result<bool, TierError> {
         let now_ms = self.core.clock.now_ms();
         let retention = self.config.tier.local_retention;
         let look = |log: &mut Log| {
@@ -130,17 +145,28 @@ impl<'a> Round<'a> {
         if retained_from <= first || self.core.directories.holds_records() {
             return Ok(true);
         }
-        let is_outdated =
-            self.core.remote.known(self.key).manifest.is_none_or(|it| it.end_offset < retained_from.0);
-        if is_outdated && !self.partition.is_leader() {
-            self.shared.tier()?.manifest(self.key)?.inspect(|it| self.core.remote.remember(self.key, it));
-        }
-        let manifest = self.core.remote.known(self.key).manifest;
-        self.core.store_log_starts();
-        let (limit, deleted) = self.partition.with_log_exclusive(|log| {
+        let limit_by = |manifest: Option<&TierManifest>, log: &Log| {
             let uploaded = manifest.map_or(Ok(log.log_start_offset()), |it| it.uploaded_to(log))?;
-            let limit = uploaded.min(retained_from);
-            Ok::<_, TierError>((limit, log.delete_local_before(limit, now_ms).map_err(PartitionError::from)?))
+            Ok::<_, TierError>(log.segment_base_offset(uploaded.min(retained_from)))
+        };
+        // The leader needs no request to know that it has uploaded nothing more.
+        if let Some(writer) = &progress.writer
+            && self.with_log(|log| Ok(limit_by(writer.manifest().map(AsRef::as_ref), log)))?? <= first
+        {
+            return Ok(false);
+        }
+        // The store may have gone back since the upload, or lost an object.
+        let manifest = self.current_manifest(progress)?;
+        let (start, limit) =
+            self.with_log(|log| Ok((log.local_log_start_offset(), limit_by(manifest.as_deref(), log))))?;
+        let limit = limit?;
+        if let Some(manifest) = manifest.as_ref().filter(|_| start < limit) {
+            self.shared.tier()?.check_objects(manifest, start..limit)?;
+        }
+        self.core.store_log_starts();
+        let deleted = self.partition.with_log_exclusive(|log| {
+            let limit = limit.min(limit_by(manifest.as_deref(), log)?);
+            Ok::<_, TierError>(log.delete_local_before(limit, now_ms).map_err(PartitionError::from)?)
         })?;
         if deleted.segments > 0 {
             self.core.directories.tick(now_ms);

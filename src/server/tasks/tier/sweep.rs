@@ -1,25 +1,35 @@
-//! Removes the partitions of topics that are deleted or no longer tiered. They are marked first, and go after
-//! `klamm.tier.delete.delay.ms`.
+//! Removes the partitions of topics that this cluster's metadata log has deleted, or no longer tiers. They are marked first, and go
+//! after `klamm.tier.delete.delay.ms`. Other folders are only reported.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use klamm_bucket::{PartitionKey, Unwanted};
-use klamm_metadata::Image;
+use klamm_metadata::{Image, TierUse};
 use klamm_types::{Uuid, duration_of_ms};
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
 use super::Shared;
 use crate::core::remote::TierError;
+use crate::lists::abbreviated_list;
 
 pub(super) struct Sweep {
     shared: Arc<Shared>,
-    image: Arc<Image>,
 }
 
 fn tiered_ids(image: &Image) -> Vec<Uuid> {
     image.tiered_topics().filter_map(|name| Some(image.topic(name)?.id)).collect()
+}
+
+impl Shared {
+    /// Shorter while there are unknown folders, so that their alert ends soon after an operator has deleted them.
+    fn sweep_interval(&self) -> Duration {
+        let has_unknown = self.core.remote.counts.unknown_folders.load(Ordering::Relaxed) > 0;
+        let limit = duration_of_ms(self.core.config().tier.task_interval_ms).saturating_mul(10);
+        if has_unknown { self.collection_interval().min(limit) } else { self.collection_interval() }
+    }
 }
 
 impl Sweep {
@@ -37,13 +47,12 @@ impl Sweep {
             let state = Some((is_chosen, tiered_ids(&image)));
             if swept != state || core.clock.elapsed() >= due_at {
                 swept = state;
-                let sweep = Self { shared: Arc::clone(&shared), image };
-                let work = move || if is_chosen { sweep.sweep() } else { sweep.shared.tier().map(drop) };
+                let sweep = Self { shared: Arc::clone(&shared) };
+                let work = move || if is_chosen { sweep.sweep() } else { sweep.check() };
                 let error =
                     spawn_blocking(work).await.ok().and_then(Result::err).filter(TierError::is_notable);
                 let retry = duration_of_ms(core.config().tier.task_interval_ms);
-                due_at =
-                    core.clock.elapsed() + if error.is_some() { retry } else { shared.collection_interval() };
+                due_at = core.clock.elapsed() + if error.is_some() { retry } else { shared.sweep_interval() };
                 let error = error.map(|error| error.to_string());
                 if let Some(error) = error.as_ref().filter(|_| error != last_error) {
                     warn!(
@@ -61,28 +70,62 @@ impl Sweep {
         }
     }
 
+    fn check(&self) -> Result<(), TierError> {
+        self.shared.tier()?;
+        self.shared.core.remote.note_unknown_folders(0);
+        Ok(())
+    }
+
     fn sweep(&self) -> Result<(), TierError> {
-        let keys = self.shared.tier()?.partitions()?;
-        let unwanted = keys
-            .iter()
-            .filter(|key| !self.exists(key) || !self.image.is_tiered(key.partition.topic.as_str()));
-        // One damaged manifest does not keep the others.
-        let errors: Vec<TierError> = unwanted.filter_map(|key| self.remove(key).err()).collect();
-        errors.into_iter().next().map_or(Ok(()), Err)
+        let (core, tier) = (&self.shared.core, self.shared.tier()?);
+        let keys = tier.partitions()?;
+        // After the listing, so that it has the topics of the newest folders.
+        let image = core.image();
+        let (mut unknown, mut first_error) = (Vec::new(), None);
+        for key in keys {
+            match self.sweep_folder(&image, &key) {
+                Ok(true) => {}
+                Ok(false) => unknown.push(key),
+                // One damaged manifest does not keep the others.
+                Err(error) => first_error = first_error.or(Some(error)),
+            }
+        }
+        if core.remote.note_unknown_folders(unknown.len()) != unknown.len() && !unknown.is_empty() {
+            warn!(
+                "the tier has folders that this cluster's metadata does not account for, as after a start from an older copy: {}. \
+                 They are kept, and can be read and restored; see 'klamm tier list {}'",
+                abbreviated_list(unknown.iter()),
+                tier.url().display()
+            );
+        }
+        tier.note_unknown(&core.cluster_id, &unknown)?;
+        first_error.map_or(Ok(()), Err)
     }
 
-    fn exists(&self, key: &PartitionKey) -> bool {
-        let topic = self.image.topic_by_id(key.topic_id);
-        topic.is_some_and(|it| it.name == key.partition.topic && it.created_at() == key.created_at)
-    }
-
-    fn remove(&self, key: &PartitionKey) -> Result<(), TierError> {
+    /// Returns whether the metadata accounts for the folder.
+    fn sweep_folder(&self, image: &Image, key: &PartitionKey) -> Result<bool, TierError> {
         let core = &self.shared.core;
-        let unwanted = Unwanted { is_deleted: !self.exists(key), metadata_offset: self.image.end_offset().0 };
+        let tier_use = image.tier_use(key.topic_id, key.created_at);
+        if tier_use == TierUse::Tiered {
+            return Ok(image.partition(key.partition.topic.as_str(), key.partition.partition).is_some());
+        }
         let writer = self.shared.tier()?.writer(key)?;
-        if writer.sweep(unwanted, core.clock.now_ms(), core.config().tier.delete_delay_ms)? {
+        let is_proven = tier_use != TierUse::Unknown
+            && writer.manifest().is_none_or(|found| {
+                found.endings < image.tier_endings(key.topic_id, key.created_at)
+                    && !found.is_of_other_cluster(|id| image.knows_incarnation(id))
+            });
+        if !is_proven {
+            return Ok(writer.manifest().is_some_and(|found| found.is_swept()));
+        }
+        let unwanted = Unwanted {
+            is_deleted: tier_use == TierUse::Deleted,
+            metadata_offset: image.end_offset().0,
+            incarnation: self.shared.incarnation(image),
+        };
+        if writer.sweep(&unwanted, core.clock.now_ms(), core.config().tier.delete_delay_ms)? {
             info!(partition = %key.partition, "the topic is deleted or no longer tiered, so its records will leave the tier");
         }
-        Ok(())
+        Ok(true)
     }
 }

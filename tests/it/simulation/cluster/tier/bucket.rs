@@ -87,9 +87,19 @@ impl Bucket {
     pub fn has_garbage(&self, folder: &str) -> bool {
         let is_retired = |id: &str| self.partitions.get(folder).is_some_and(|it| it.retired.contains(id));
         let is_garbage = |key: &String| {
-            parts_of(key).is_some_and(|[.., id, _]| !self.is_in_segment(key) && !is_retired(id))
+            parts_of(key).is_some_and(|[_, offset, id, _]| {
+                !self.is_in_segment(key) && !is_retired(id) && !self.reaches_beyond_end(folder, offset, id)
+            })
         };
         self.keys(&format!("{folder}/")).iter().any(is_garbage)
+    }
+
+    /// Such an upload is kept: it could be a segment that the manifest has lost.
+    fn reaches_beyond_end(&self, folder: &str, offset: &str, id: &str) -> bool {
+        let batch_bytes = |log: &Bytes| 12 + u32::from_be_bytes(log[8..12].try_into().unwrap()) as usize;
+        let log = self.objects.get(&format!("{folder}/{offset}.{id}.log"));
+        let end = offset.parse::<usize>().unwrap() + log.map_or(1, |log| log.len() / batch_bytes(log));
+        end > self.partitions.get(folder).map_or(0, |stored| stored.records.len())
     }
 
     /// Adds the records of a segment that a manifest names.

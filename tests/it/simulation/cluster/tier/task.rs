@@ -37,6 +37,8 @@ struct Progress {
     claimed_in: Option<LeaderEpoch>,
     /// Dropped at any error.
     writer: Option<PartitionWriter>,
+    /// The IDs of all its uploads.
+    uploads: Vec<String>,
     /// Only with [`Flaw::KeepsUploadAfterError`].
     upload: Option<RemoteSegment>,
 }
@@ -114,8 +116,8 @@ impl Task {
         let metadata_offset =
             if self.flaw == Some(Flaw::SweepsByOldMetadata) { i64::MAX } else { image.end_offset().0 };
         for key in self.tier.partitions()?.iter().filter(|key| image.topic_by_id(key.topic_id).is_none()) {
-            let unwanted = Unwanted { is_deleted: true, metadata_offset };
-            self.tier.writer(key)?.sweep(unwanted, self.now_ms()?, DELETE_DELAY_MS)?;
+            let unwanted = Unwanted { is_deleted: true, metadata_offset, incarnation: None };
+            self.tier.writer(key)?.sweep(&unwanted, self.now_ms()?, DELETE_DELAY_MS)?;
             self.send_writes()?;
         }
         Ok(())
@@ -261,7 +263,7 @@ impl Round<'_> {
             self.copy(&mut writer, progress)?;
         }
         if is_new || self.task.random.one_in(4) {
-            self.collect_garbage(&mut writer)?;
+            self.collect_garbage(&mut writer, progress)?;
         }
         Ok(Arc::clone(progress.writer.insert(writer).manifest().unwrap()))
     }
@@ -280,7 +282,8 @@ impl Round<'_> {
     fn copy(&self, writer: &mut PartitionWriter, progress: &mut Progress) -> Result<(), Stop> {
         let from = writer.manifest().unwrap().end_offset;
         let kept = progress.upload.take().filter(|it| it.base_offset == from);
-        let Some(segment) = kept.map_or_else(|| self.upload(writer, from), |it| Ok(Some(it)))? else {
+        let Some(segment) = kept.map_or_else(|| self.upload(writer, from, progress), |it| Ok(Some(it)))?
+        else {
             return Ok(());
         };
         let epochs = self.with_log(|log| log.epochs.entries().to_vec())?;
@@ -290,7 +293,12 @@ impl Round<'_> {
     }
 
     /// Uploads the rest of the local segment that has `from`, if it is sealed, synced and committed.
-    fn upload(&self, writer: &PartitionWriter, from: i64) -> Result<Option<RemoteSegment>, Stop> {
+    fn upload(
+        &self,
+        writer: &PartitionWriter,
+        from: i64,
+        progress: &mut Progress,
+    ) -> Result<Option<RemoteSegment>, Stop> {
         let is_hasty = self.has(Flaw::UploadsUncommitted);
         let (end, bytes) = self.with_world(move |world, node, partition| {
             let log = world.nodes[node].replicas[partition].as_ref().unwrap();
@@ -305,6 +313,7 @@ impl Round<'_> {
             return Ok(None);
         }
         let mut upload = writer.upload();
+        progress.uploads.push(upload.id().to_owned());
         upload.add(Offset(from), &bytes.into(), &[])?;
         let segment = upload.finish(Offset(from)..Offset(end), 0, None)?;
         match self.task.send_writes() {
@@ -314,11 +323,11 @@ impl Round<'_> {
         Ok(Some(segment))
     }
 
-    fn collect_garbage(&self, writer: &mut PartitionWriter) -> Result<(), Stop> {
+    fn collect_garbage(&self, writer: &mut PartitionWriter, progress: &Progress) -> Result<(), Stop> {
         let due_ms = self.task.now_ms()? - DELETE_DELAY_MS;
         let change = |manifest: &mut TierManifest| manifest.retired.retain(|_, it| *it > due_ms);
         if !self.has(Flaw::ListsAfterReplacing) {
-            writer.collect(change)?;
+            writer.collect(&progress.uploads, change)?;
             return self.task.send_writes();
         }
         let named = serde_json::to_string(&*writer.replace(change)?).unwrap();

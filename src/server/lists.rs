@@ -1,0 +1,13 @@
+//! Lists in messages.
+
+use std::fmt;
+
+/// How many items of a list a message names.
+const NAMED_MAX: usize = 8;
+
+/// The first few items, then "and N more".
+pub fn abbreviated_list(items: impl ExactSizeIterator<Item = impl fmt::Display>) -> String {
+    let more = items.len().saturating_sub(NAMED_MAX);
+    let named = items.take(NAMED_MAX).map(|item| item.to_string()).collect::<Vec<_>>().join(", ");
+    if more == 0 { named } else { format!("{named} and {more} more") }
+}
