@@ -49,16 +49,21 @@ impl PartitionState {
 impl Partition {
     /// Applies the mirror state of a new leader epoch. No flush may be in progress.
     pub(super) fn follow_mirror(&self, locked: &mut PartitionState, registration: &PartitionRegistration) {
+        let is_first = matches!(&locked.role, Role::Follower(it) if it.epoch == LeaderEpoch::UNKNOWN);
+        // A topic that is failed back has no checkpoint before its first cut.
+        let last_cut = |mirror: &Option<Mirror>| Some(mirror.as_ref()?.cuts.last()?.id);
+        let has_new_cut = !is_first && last_cut(&locked.mirror) != last_cut(&registration.mirror);
         locked.mirror.clone_from(&registration.mirror);
         let Some(mirror) = &registration.mirror else { return };
         let is_leader = registration.leader_id() == self.context.node();
         let log = &mut locked.log;
         let now_ms = self.context.clock().now_ms();
+        let may_have_lost_checkpoint = !has_new_cut && lacks_checkpoint(log);
         // Whether its records are to be cut depends on who is elected.
-        let applied = if lacks_checkpoint(log) && registration.leader < 0 {
+        let applied = if may_have_lost_checkpoint && registration.leader < 0 {
             Ok(())
         } else {
-            apply_cuts(log, mirror, registration.epoch(), is_leader, now_ms)
+            apply_cuts(log, mirror, registration.epoch(), may_have_lost_checkpoint && is_leader, now_ms)
                 .and_then(|()| apply_promotion(log, mirror, is_leader, now_ms))
         };
         log.set_copy_mode(match mirror.state() {
@@ -227,7 +232,7 @@ fn apply_cuts(
     log: &mut Log,
     mirror: &Mirror,
     epoch: LeaderEpoch,
-    is_leader: bool,
+    keeps_records: bool,
     now_ms: i64,
 ) -> Result<(), StorageError> {
     let known = log.mirror_checkpoint();
@@ -239,8 +244,8 @@ fn apply_cuts(
     if known == MirrorCheckpoint::NONE && has_reached_promotion(log, mirror, epoch) {
         return log.apply_cut(id, log.log_end_offset(), now_ms);
     }
-    // A replica that has missed a cut is not in sync. A follower gets the leader's records again.
-    if is_leader && lacks_checkpoint(log) {
+    // A leader was in sync, and so has missed no cut. A follower gets the leader's records again.
+    if keeps_records {
         tracing::warn!(partition = %log.partition(), "the copy has lost its mirror checkpoint, and keeps its records");
         return log.apply_cut(id, log.log_end_offset(), now_ms);
     }
