@@ -62,9 +62,11 @@ impl Findings {
     }
 
     pub fn add(&self, finding: Finding) {
-        if self.known.lock().insert(finding.text.clone(), finding.severity).is_none() {
+        let mut known = self.known.lock();
+        if !known.contains_key(&finding.text) {
             (self.listener)(&finding);
         }
+        known.insert(finding.text, finding.severity);
     }
 
     /// Whether `finding` is new. If so, the caller delivers it, and is responsible for the exit code too.

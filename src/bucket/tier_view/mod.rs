@@ -38,7 +38,7 @@ pub struct TierTopic {
     pub id: Uuid,
     /// See [`PartitionKey::created_at`].
     pub created_at: i64,
-    /// Whether it comes first among the topics with its name: not deleted, and seen last by a broker.
+    /// Whether it comes first among the topics with its name: not deleted, and written last.
     pub is_latest: bool,
     /// The manifest that describes it last, as it was read first; `None` if all are damaged.
     pub manifest: Option<Arc<TierManifest>>,
@@ -152,6 +152,15 @@ impl TierView {
         });
         let mut described: Vec<_> = described.collect();
         described.sort_by_key(|(topic, _)| (topic.name.clone(), std::cmp::Reverse(topic.rank())));
+        // The offsets of two metadata logs cannot be compared, as after a lost cluster was started again.
+        for same in described.chunk_by_mut(|(one, _), (other, _)| one.name == other.name) {
+            let (is_deleted, has_segments) = (same[0].0.deleted_ms.is_some(), same[0].0.written_ms > 0);
+            let peers = same
+                .iter()
+                .take_while(|(it, _)| has_segments && it.deleted_ms.is_some() == is_deleted)
+                .count();
+            same[..peers].sort_by_key(|(it, _)| std::cmp::Reverse(it.written_ms));
+        }
         for (mut topic, manifests) in described {
             topic.is_latest = self.topics.last().is_none_or(|before| before.name != topic.name);
             for (number, manifest) in manifests {

@@ -1,10 +1,12 @@
 //! A backup and a tier in one prefix, and topics that have been deleted or created again.
 
+use std::process::Command;
+
 use nix::sys::signal::Signal;
 
 use super::super::rebuilding::new_cluster;
 use super::super::{Scene, TIERED, lines, manifest_of};
-use crate::support::eventually_blocking;
+use crate::support::{Process, eventually_blocking, run};
 
 const TURN_ON: &str = "configs set topic:t remote.storage.enable=true";
 
@@ -175,4 +177,51 @@ fn a_copy_that_the_tier_hides_is_named_and_can_be_read() {
     let read = scene.offline("consume t -e -d s3://b/p");
     assert!(read.succeeded() == lines(100..150) && read.err.contains("s3://b/p/copied"), "{read:?}");
     assert_eq!(scene.offline("consume t -e -d s3://b/p/copied").succeeded(), lines(0..10));
+}
+
+#[test]
+fn the_topic_that_was_written_last_has_its_name_after_a_start_from_an_older_copy() {
+    let mut scene = Scene::with("");
+    let copy = scene.home.path().join("copy");
+    scene.server.stop_with(Signal::SIGTERM);
+    run(Command::new("cp").arg("-a").args([&scene.dir(), &copy])).succeeded();
+    let fill = |scene: &Scene, numbers| {
+        scene.run(&format!("topics create t {TIERED}")).succeeded();
+        scene.user().produce("t", numbers);
+        scene.user().await_all_remote();
+    };
+    scene.start();
+    scene.run("topics create longer-metadata -p 40").succeeded();
+    fill(&scene, 0..50);
+    scene.server.stop_with(Signal::SIGTERM);
+    std::fs::remove_dir_all(scene.dir()).unwrap();
+    std::fs::rename(&copy, scene.dir()).unwrap();
+    scene.start();
+    fill(&scene, 100..110);
+    assert_eq!(scene.offline("consume t -e -d s3://b/p").succeeded(), lines(100..110));
+}
+
+#[test]
+fn a_follower_gets_each_record_once_from_whichever_has_it_first() {
+    let scene = backed_up_then_tiered();
+    scene.run("configs set topic:t local.retention.ms=-2").succeeded();
+    let follower = Process::start(&mut scene.bucket.command("consume t -d s3://b/p"));
+    follower.lines(200);
+    for numbers in [200..205, 205..300, 300..305] {
+        scene.user().produce("t", numbers.clone());
+        scene.run("backup s3://b/p").succeeded();
+        assert_eq!(follower.lines(numbers.len()).join("\n") + "\n", lines(numbers));
+    }
+}
+
+#[test]
+fn a_run_that_has_copied_only_a_tail_is_restored_with_the_tier_before_it() {
+    let scene = Scene::filled("");
+    scene.run("configs set topic:t local.retention.ms=-2").succeeded();
+    for numbers in [200..205, 205..300] {
+        scene.user().produce("t", numbers);
+        scene.run("backup s3://b/p").succeeded();
+    }
+    assert_eq!(restored(&scene, "t --run 1"), lines(0..205));
+    assert_eq!(restored(&scene, "t"), lines(0..300));
 }
