@@ -37,8 +37,7 @@ const METADATA_TOPIC_ID: Uuid = Uuid::ONE;
 pub struct LogCheck {
     context: Context,
     kind: DirKind,
-    is_tiered: bool,
-    has_own_tier: bool,
+    remote: Remote,
     units: Vec<Unit>,
     files: u64,
     /// Findings about the small files and file names.
@@ -46,6 +45,15 @@ pub struct LogCheck {
     /// Only for the metadata log.
     metadata: Option<MetadataSnapshots>,
     merge: Mutex<Merger>,
+}
+
+/// Where the records before the first segment may be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Remote {
+    Nowhere,
+    OwnTier,
+    /// In Apache Kafka's remote storage, or in a tier that no readable metadata describes.
+    Elsewhere,
 }
 
 /// The result of verifying one log.
@@ -165,12 +173,8 @@ impl LogCheck {
         load_epochs(&mut context, &mut findings)?;
         check_snapshots(&context, &mut findings)?;
         check_orphans(&context, &names, &mut findings);
-        check_topic_id(
-            &context,
-            known.filter(|_| kind == DirKind::Current),
-            topic.map(|it| it.id),
-            &mut findings,
-        )?;
+        let metadata = known.filter(|_| kind == DirKind::Current);
+        check_topic_id(&context, metadata, topic.map(|it| it.id), &mut findings)?;
         let is_quorum = context.is_metadata_log();
         let mut files = names.files;
         if is_quorum {
@@ -184,25 +188,8 @@ impl LogCheck {
         let mut units = Vec::new();
         (0..context.segments.len()).try_for_each(|slot| plan_units(&context, slot, &mut units))?;
         let metadata = is_quorum.then_some(snapshots);
-        let is_unknown = known.is_none_or(|known| known.is_unreadable);
-        let is_tiered = topic.is_some_and(|topic| topic.is_tiered)
-            || (is_unknown && listed_start.is_some_and(|start| suggests_tiering(start, first_base, state)));
-        if is_tiered && first_base > listed_start.unwrap_or_default() {
-            let what = format!("the records before offset {first_base} are in remote storage");
-            findings.push(Finding::damage(dir, what, Remedy::Unread).with_severity(Severity::Note));
-        }
-        let has_own_tier = is_tiered && known.is_some_and(|it| it.tier_url.is_some() && !it.is_unreadable);
-        Ok(Self {
-            context,
-            kind,
-            is_tiered,
-            has_own_tier,
-            units,
-            files,
-            findings,
-            metadata,
-            merge: Mutex::default(),
-        })
+        let remote = check_remote(&context, known, &mut findings);
+        Ok(Self { context, kind, remote, units, files, findings, metadata, merge: Mutex::default() })
     }
 
     pub fn unit_count(&self) -> usize {
@@ -241,7 +228,7 @@ impl LogCheck {
 
     /// Call this after all units were read.
     pub fn finish(self) -> LogOutcome {
-        let Self { context, kind, is_tiered, has_own_tier, files, mut findings, metadata, merge, .. } = self;
+        let Self { context, kind, remote, files, mut findings, metadata, merge, .. } = self;
         let merged = merge.into_inner().finish(&context);
         findings.append(merged.findings);
         check_foreign_segments(&context, &mut findings);
@@ -257,8 +244,8 @@ impl LogCheck {
         LogOutcome {
             missing_at_start: lost_first_segments(&context),
             start: context.log_start,
-            is_tiered,
-            has_own_tier,
+            is_tiered: remote != Remote::Nowhere,
+            has_own_tier: remote == Remote::OwnTier,
             is_only_copy: context.is_only_copy,
             first_base: context.segments.first().map(|first| first.base),
             last_segment: context.segments.last().map(|last| (last.base, last.bytes)),
@@ -375,6 +362,31 @@ fn check_foreign_segments(context: &Context, findings: &mut Findings) {
             findings.push(Finding::damage(damage.file, damage.why, Remedy::ForeignSegment).of(segment.base));
         }
     }
+}
+
+fn check_remote(context: &Context, known: Option<&KnownMetadata>, findings: &mut Findings) -> Remote {
+    let first_base = context.segments.first().map_or(Offset::ZERO, |first| first.base);
+    let listed_start = context.listed_start;
+    let remote = match known.filter(|known| !known.is_unreadable) {
+        Some(known)
+            if context.partition.as_ref().and_then(|it| known.topic(it)).is_some_and(|it| it.is_tiered) =>
+        {
+            if known.tier_url.is_some() {
+                Remote::OwnTier
+            } else {
+                Remote::Elsewhere
+            }
+        }
+        None if listed_start.is_some_and(|start| suggests_tiering(start, first_base, context.state)) => {
+            Remote::Elsewhere
+        }
+        _ => Remote::Nowhere,
+    };
+    if remote != Remote::Nowhere && first_base > listed_start.unwrap_or_default() {
+        let what = format!("the records before offset {first_base} are in remote storage");
+        findings.push(Finding::damage(&*context.dir, what, Remedy::Unread).with_severity(Severity::Note));
+    }
+    remote
 }
 
 /// Kafka always checkpoints the start offset of a tiered log, and that of other logs only if no segment starts there.
