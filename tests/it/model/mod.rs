@@ -4,6 +4,7 @@
 mod check;
 mod copies;
 mod damage;
+mod disasters;
 mod readers;
 mod segments;
 mod shell;
@@ -17,7 +18,8 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use proptest::strategy::{Strategy, ValueTree};
@@ -41,6 +43,13 @@ struct Failure {
     /// Failures with the same title count as one.
     title: String,
 }
+
+/// The first state, the steps, and how many of them were run.
+type History<P> = (
+    <P as ReferenceStateMachine>::State,
+    Vec<<P as ReferenceStateMachine>::Transition>,
+    Option<Arc<AtomicUsize>>,
+);
 
 /// Runs a history, with only these readers.
 type Run<P> = fn(&[<P as ReferenceStateMachine>::Transition], Option<&str>) -> Option<Failure>;
@@ -69,14 +78,25 @@ fn run(steps: &[Step], readers: Option<&str>) -> Option<Failure> {
     Some(Failure { violation, script: world.shell.script(), steps_run: index + 1, title })
 }
 
+fn history<P: ReferenceStateMachine + 'static>(seed: u64) -> impl ValueTree<Value = History<P>> {
+    let mut runner = TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() });
+    P::sequential_strategy(STEPS).new_tree(&mut runner).unwrap()
+}
+
+/// Whether the history has the steps that `KLAMM_MODEL_WITH` names, in that order.
+fn is_wanted<P: ReferenceStateMachine + 'static>(seed: u64) -> bool {
+    let Ok(wanted) = std::env::var("KLAMM_MODEL_WITH") else { return true };
+    let mut steps = history::<P>(seed).current().1.into_iter();
+    wanted.split(',').all(|start| steps.any(|step| format!("{step:?}").starts_with(start)))
+}
+
 /// Runs the history of a seed. A failure is shrunk, unless one with its title is among those `known`.
 fn run_case<P: ReferenceStateMachine + 'static>(
     run: Run<P>,
     seed: u64,
     known: &BTreeMap<String, Vec<u64>>,
 ) -> Option<Failure> {
-    let mut runner = TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() });
-    let mut tree = P::sequential_strategy(STEPS).new_tree(&mut runner).unwrap();
+    let mut tree = history::<P>(seed);
     let (_, steps, seen) = tree.current();
     let mut failure = run(&steps, std::env::var("KLAMM_MODEL_READERS").ok().as_deref())?;
     if known.contains_key(&failure.title) {
@@ -101,18 +121,17 @@ fn run_case<P: ReferenceStateMachine + 'static>(
     Some(failure)
 }
 
-/// Runs the histories of consecutive seeds. It continues after a failure, because one fault would hide all others.
+/// Runs the histories of these seeds. It continues after a failure, because one fault would hide all others.
 fn run_cases<P: ReferenceStateMachine + 'static>(
     run: Run<P>,
-    first_seed: u64,
-    cases: u64,
+    seeds: impl Iterator<Item = u64>,
     duration: Duration,
 ) {
-    eprintln!("KLAMM_SEED={first_seed}");
     let started = Instant::now();
     let mut failed = BTreeMap::<String, Vec<u64>>::new();
 
-    for seed in (first_seed..).take(cases as usize).take_while(|_| started.elapsed() < duration) {
+    for seed in seeds.take_while(|_| started.elapsed() < duration).filter(|seed| is_wanted::<P>(*seed)) {
+        eprintln!("KLAMM_SEED={seed}");
         let Some(Failure { violation, script, title, .. }) = run_case::<P>(run, seed, &failed) else {
             eprintln!("seed {seed} passed; {} s so far", started.elapsed().as_secs());
             continue;
@@ -131,14 +150,16 @@ fn run_cases<P: ReferenceStateMachine + 'static>(
 
 fn run_sample<P: ReferenceStateMachine + 'static>(run: Run<P>) {
     let cases = variable("KLAMM_MODEL_CASES").unwrap_or(SAMPLE_CASES);
-    run_cases::<P>(run, variable("KLAMM_SEED").unwrap_or(SAMPLE_SEED), cases, Duration::MAX);
+    let first_seed = variable("KLAMM_SEED").unwrap_or(SAMPLE_SEED);
+    run_cases::<P>(run, (first_seed..).take(cases as usize), Duration::MAX);
 }
 
 fn run_long<P: ReferenceStateMachine + 'static>(run: Run<P>) {
     let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
     let minutes = variable("KLAMM_MODEL_MINUTES").unwrap_or(LONG_RUN_MINUTES);
     let cases = variable("KLAMM_MODEL_CASES").unwrap_or(u64::MAX);
-    run_cases::<P>(run, variable("KLAMM_SEED").unwrap_or_else(now), cases, Duration::from_secs(minutes * 60));
+    let seeds = (variable("KLAMM_SEED").unwrap_or_else(now)..).take(cases as usize);
+    run_cases::<P>(run, seeds, Duration::from_secs(minutes * 60));
 }
 
 #[test]
@@ -172,4 +193,18 @@ fn copies_in_a_bucket_have_what_the_source_had_in_a_sample_of_histories() {
 #[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
 fn copies_in_a_bucket_have_what_the_source_had_in_a_long_run() {
     run_long::<copies::Plan<true>>(copies::run);
+}
+
+#[test]
+fn disasters_cost_only_what_they_destroy_in_a_sample_of_histories() {
+    if variable("KLAMM_SEED").or(variable("KLAMM_MODEL_CASES")).is_some() {
+        return run_sample::<disasters::Plan>(disasters::run);
+    }
+    run_cases::<disasters::Plan>(disasters::run, disasters::SAMPLE_SEEDS.into_iter(), Duration::MAX);
+}
+
+#[test]
+#[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
+fn disasters_cost_only_what_they_destroy_in_a_long_run() {
+    run_long::<disasters::Plan>(disasters::run);
 }

@@ -43,6 +43,8 @@ type Plan = Box<dyn FnMut(&Request) -> Option<Fault> + Send>;
 #[derive(Default)]
 pub struct Store {
     pub objects: BTreeMap<String, Vec<u8>>,
+    /// What each key was given, oldest first, since [`Bucket::with_versions`]. A deletion leaves them.
+    pub versions: Option<BTreeMap<String, Vec<Vec<u8>>>>,
     pub requests: Vec<Request>,
     pub ignores_conditions: bool,
     plan: Option<Plan>,
@@ -67,6 +69,13 @@ impl Bucket {
             }
         });
         Self { store, address }
+    }
+
+    /// A bucket that keeps the earlier versions of its objects.
+    pub fn with_versions() -> Self {
+        let bucket = Self::start();
+        bucket.store.lock().versions = Some(BTreeMap::new());
+        bucket
     }
 
     pub fn variables(&self) -> [(&'static str, String); 5] {
@@ -205,6 +214,14 @@ fn headers_of(bytes: &[u8]) -> String {
 }
 
 impl Store {
+    /// Stores an object as its newest version.
+    pub fn put(&mut self, key: &str, body: Vec<u8>) {
+        if let Some(versions) = &mut self.versions {
+            versions.entry(key.to_owned()).or_default().push(body.clone());
+        }
+        self.objects.insert(key.to_owned(), body);
+    }
+
     /// Stores an object after this many requests.
     pub fn put_late(&mut self, key: &str, body: Vec<u8>, others: usize) {
         self.late.push((
@@ -251,7 +268,7 @@ impl Store {
                 error(412, "PreconditionFailed")
             }
             "PUT" => {
-                self.objects.insert(request.key.clone(), request.body.clone());
+                self.put(&request.key, request.body.clone());
                 response(200, &headers_of(&request.body), b"")
             }
             "DELETE" => {

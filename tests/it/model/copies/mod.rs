@@ -5,7 +5,9 @@ mod state;
 mod steps;
 mod world;
 
-pub use steps::Plan;
+pub use state::{Record, Source};
+pub use steps::{Plan, Topic};
+pub use world::{LINES, TABLE_SETTINGS, lines_of};
 
 use super::{Failure, binary, variant};
 

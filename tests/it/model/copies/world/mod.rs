@@ -16,8 +16,8 @@ use crate::model::steps::KEYS;
 use crate::model::world::{SHORT_PERIODS, TIMEOUT, broker_settings};
 use crate::support::bucket::Bucket;
 
-const TABLE_SETTINGS: &str = "--config cleanup.policy=compact --config delete.retention.ms=1 --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
-const LINES: &str = r"-e -f '%o,%k,%s\n'";
+pub const TABLE_SETTINGS: &str = "--config cleanup.policy=compact --config delete.retention.ms=1 --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+pub const LINES: &str = r"-e -f '%o,%k,%s\n'";
 const SOURCE: &str = "-b $source_address";
 const TO_STANDBY: &str = "--from $source_address -b $standby_address";
 const FROM_STANDBY: &str = "--from $standby_address -b $source_address";
@@ -506,7 +506,7 @@ impl World {
     }
 }
 
-fn lines_of(output: &Output) -> Vec<Line> {
+pub fn lines_of(output: &Output) -> Vec<Line> {
     let line = |line: &str| {
         let fields: Vec<&str> = line.split(',').collect();
         Line { offset: fields[0].parse().unwrap(), key: fields[1].to_owned(), value: fields[2].to_owned() }
