@@ -194,17 +194,18 @@ fn a_run_is_not_complete_if_the_tier_has_lost_what_was_left_to_it() {
 #[test]
 fn nothing_is_left_to_a_tier_that_has_other_records_than_the_source() {
     let mut scene = tiered();
+    scene.user().produce("t", 0..5);
     scene.server.stop_with(Signal::SIGTERM).succeeded();
     let image = scene.home.path().join("image");
     run(Command::new("cp").arg("-a").arg(scene.dir()).arg(&image)).succeeded();
     scene.start();
-    produce(&scene, 0..100);
+    produce(&scene, 5..100);
     scene.server.stop_with(Signal::SIGTERM).succeeded();
     fs::remove_dir_all(scene.dir()).unwrap();
     fs::rename(image, scene.dir()).unwrap();
     scene.start();
     scene.user().produce("t", 500..700);
-    assert_eq!(back_up(&scene), 200);
+    assert_eq!(back_up(&scene), 205);
 }
 
 #[test]
