@@ -112,19 +112,19 @@ impl Tier {
     }
 
     /// Must precede all writes. Fails if the store ignores conditions, or another cluster writes here.
-    pub fn acquire(&self, cluster_id: &str, incarnation: Option<String>) -> Result<(), BucketError> {
+    pub fn acquire(&self, cluster_id: &str, incarnation: Option<&str>) -> Result<(), BucketError> {
         let consequence = "a former leader could overwrite records; use another store";
         self.store
             .run(|store| async move { store.probe(new_key(TIER_FOLDER, "probe", 0), consequence).await })?;
         self.change_owner(cluster_id, |owner| {
-            owner.incarnation = incarnation.clone().or(owner.incarnation.take())
+            owner.incarnation = incarnation.map(str::to_owned).or(owner.incarnation.take());
         })
     }
 
     /// Tells readers of the bucket which folders the cluster's metadata does not account for.
     pub fn note_unknown(&self, cluster_id: &str, folders: &[PartitionKey]) -> Result<(), BucketError> {
         self.change_owner(cluster_id, |owner| {
-            owner.unknown_folders = folders.iter().map(ToString::to_string).collect()
+            owner.unknown_folders = folders.iter().map(ToString::to_string).collect();
         })
     }
 

@@ -49,7 +49,7 @@ impl Shared {
         if !is_own {
             self.check_folders(tier)?;
         }
-        Ok(tier.acquire(&self.core.cluster_id, self.incarnation(image).filter(|_| !is_own))?)
+        Ok(tier.acquire(&self.core.cluster_id, self.incarnation(image).filter(|_| !is_own).as_deref())?)
     }
 
     /// Fails if the tier has records, and none of its topics is in this cluster's metadata.
