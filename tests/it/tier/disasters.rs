@@ -128,6 +128,18 @@ fn a_start_from_an_older_copy_uploads_again_once_the_tier_is_unlocked() {
 }
 
 #[test]
+fn an_older_copy_with_an_empty_log_serves_the_tier_before_it_is_unlocked() {
+    let mut scene = Scene::with("");
+    scene.run(&format!("topics create t {TIERED}")).succeeded();
+    let copy = scene.copy_while_stopped();
+    scene.fill("t", 0..50);
+    scene.start_from(&copy);
+    scene.server.wait_for_log("klamm tier unlock");
+    scene.user().produce("t", 50..60);
+    assert_eq!(scene.run("consume t -e").succeeded(), lines(0..60));
+}
+
+#[test]
 fn an_earlier_end_of_tiering_does_not_delete_what_was_tiered_after_it() {
     let mut scene = Scene::filled("");
     scene

@@ -50,6 +50,12 @@ impl Round<'_> {
         let writer = self.read_manifest(progress)?;
         let replaces = |log: &mut Log| Ok(writer.manifest().map_or(Ok(false), |found| found.replaces(log)));
         let is_replaced = self.with_log(replaces)??;
+        // An empty log has nothing to give up, so it need not wait for the tier to be unlocked.
+        if let Some(found) = writer.manifest().filter(|it| is_replaced && self.is_of_other_cluster(it))
+            && self.with_log(|log| Ok(log.log_end_offset() == Offset::ZERO))?
+        {
+            return self.restart_at(found, Offset(found.end_offset));
+        }
         // From here on, no former leader can add a segment.
         let claim = self.claim(writer, progress)?;
         if is_replaced {

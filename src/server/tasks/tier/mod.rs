@@ -202,6 +202,8 @@ impl Schedule {
             }
         };
         plan.due_at = core.clock.elapsed() + pause.min(interval);
+        let consequence =
+            if partition.awaits_tier() { "the partition has no leader" } else { "local segments are kept" };
         if pause.is_zero() {
             self.queue.push_back((key.clone(), partition));
         }
@@ -214,7 +216,7 @@ impl Schedule {
         let before = core.remote.update(&key, |known| std::mem::replace(&mut known.error, error.clone()));
         match error {
             Some(error) if before.as_ref() != Some(&error) => {
-                warn!(partition = %key.partition, "tiering has stopped, and local segments are kept: {error}");
+                warn!(partition = %key.partition, "tiering has stopped, and {consequence}: {error}");
             }
             None if before.is_some() => info!(partition = %key.partition, "tiering continues"),
             _ => {}
