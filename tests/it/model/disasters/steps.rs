@@ -415,7 +415,7 @@ impl ReferenceStateMachine for Plan {
             Step::Backup => plan.has_backup = true,
             Step::Grow => plan.has_three_nodes = true,
             Step::Suspend { aborts, .. } => {
-                (plan.is_suspended, plan.has_missed, plan.has_keys) = (true, aborts, true)
+                (plan.is_suspended, plan.has_missed, plan.has_keys) = (true, aborts, true);
             }
             Step::Resume => (plan.is_suspended, plan.has_missed, plan.is_compacted) = (false, false, false),
             Step::LoseAllDisks => {

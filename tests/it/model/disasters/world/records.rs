@@ -248,7 +248,8 @@ impl World {
         if !has_ended && is_sound && !prefix.has_rival_logs {
             return Err(Violation::new("a backup fails without a reason", &output));
         }
-        let missing = &self.model.cluster.served - &self.objects().published(&self.model.prefix().key(""));
+        let left = &self.model.cluster.served & &self.model.owed;
+        let missing = &left - &self.objects().published(&self.model.prefix().key(""));
         if output.code == 0 && !missing.is_empty() {
             let details = format!("{missing:?}\n{}", output.stderr);
             return Err(violation("a complete backup leaves records out of the bucket", &details));

@@ -121,7 +121,8 @@ impl World {
         unnamed.map(|key| upload_of(key).to_owned()).collect()
     }
 
-    /// An object is put back only if it is still missed, and a manifest only if it has more than the present one, and all its objects.
+    /// An object is put back only if it is still missed, and a manifest only if it has all its objects and no broker has
+    /// caught up with it.
     pub(super) fn put_back(&mut self) {
         if self.refused.take().is_some() {
             self.shell.note("# The store takes all objects again.");
@@ -134,7 +135,8 @@ impl World {
                 let order = |it| ["end_offset", "start_offset"].map(|name| field(it, name).as_i64());
                 let is_whole =
                     objects.named_by(&key, &bytes).iter().all(|named| objects.current.contains_key(named));
-                order(present) < order(&bytes) && is_whole
+                let is_still_earlier = objects.versions[&key].iter().filter(|it| *it == present).count() > 1;
+                (is_still_earlier || order(present) < order(&bytes)) && is_whole
             }
             Some(_) => false,
             None => {
