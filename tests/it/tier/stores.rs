@@ -41,10 +41,13 @@ fn is_upload(request: &Request) -> bool {
 #[test]
 fn an_earlier_manifest_or_store_loses_no_local_record() {
     for is_whole_store in [false, true] {
-        let scene = Scene::with_local_copies();
+        let mut scene = Scene::with_local_copies();
         scene.upload(0..50);
         let earlier = scene.bucket.store.lock().objects.clone();
         let (key, manifest) = scene.manifest_object();
+        if is_whole_store {
+            scene.restart(Signal::SIGTERM);
+        }
         scene.upload(50..300);
         match is_whole_store {
             true => scene.bucket.store.lock().objects = earlier,

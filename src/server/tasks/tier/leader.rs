@@ -74,7 +74,9 @@ impl Round<'_> {
             found = self.clear_mark(&mut writer)?;
         }
         self.core.remote.remember(self.key, &found);
-        found.check_writer(self.claimant(), progress.claimed_in == Some(self.epoch))?;
+        // A manifest that has gone back may be that of this broker's last process, and is no rival's.
+        let is_latest = self.core.remote.known(self.key).manifest.is_none_or(|it| it.number <= found.number);
+        found.check_writer(self.claimant(), is_latest && progress.claimed_in == Some(self.epoch))?;
         Ok(writer)
     }
 
