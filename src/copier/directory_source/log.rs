@@ -206,6 +206,18 @@ impl StoredLog {
         Ok(log)
     }
 
+    /// The records of this log, which has one piece, before those of `later`, and then those.
+    #[must_use]
+    pub fn continued_by(&self, later: &Self) -> Self {
+        let start = self.offsets.start.min(later.offsets.start);
+        let earlier = self
+            .pieces
+            .last()
+            .map(|it| Piece { reader: it.reader.clone(), offsets: start..later.offsets.start });
+        let pieces = earlier.into_iter().chain(later.pieces.iter().cloned());
+        Self::new(self.topic_id, pieces.collect(), start..later.offsets.end)
+    }
+
     fn header_at(&self, offset: Offset) -> Result<Option<BatchHeader>, ReadError> {
         let chunk = self.read_from(offset).next_chunk(1)?;
         chunk.map(|chunk| BatchHeader::parse(&chunk).map_err(|why| self.batch_error(offset, why))).transpose()

@@ -135,6 +135,32 @@ fn copied_records_that_the_tier_has_expired_are_kept_and_no_gap() {
     assert!(backup.code == Some(0) && backup.err.contains("kept in old.1.t-0"), "{backup:?}");
     assert_eq!(in_bucket(&scene, "old.1.t"), lines(0..5));
     assert!(in_bucket(&scene, "t").ends_with(&lines(100..200)));
+    assert_eq!(first_run(&scene), lines(0..5));
+}
+
+fn first_run(scene: &Scene) -> String {
+    scene.run("restore s3://b/p t --run 1 --as first --execute").succeeded();
+    scene.run("consume first -e").succeeded()
+}
+
+#[test]
+fn an_earlier_run_has_its_own_records_after_others_have_got_their_offsets() {
+    let mut scene = tiered();
+    produce(&scene, 0..100);
+    scene.run("configs set topic:t internal.segment.bytes=100000").succeeded();
+    scene.server.stop_with(Signal::SIGTERM).succeeded();
+    let image = scene.home.path().join("image");
+    run(Command::new("cp").arg("-a").arg(scene.dir()).arg(&image)).succeeded();
+    scene.start();
+    scene.user().produce("t", 100..130);
+    back_up(&scene);
+    scene.server.stop_with(Signal::SIGTERM).succeeded();
+    fs::remove_dir_all(scene.dir()).unwrap();
+    fs::rename(image, scene.dir()).unwrap();
+    scene.start();
+    scene.user().produce("t", 500..550);
+    scene.run("backup s3://b/p --cut").succeeded();
+    assert_eq!(first_run(&scene), lines(0..130));
 }
 
 #[test]

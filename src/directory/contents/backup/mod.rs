@@ -162,7 +162,7 @@ fn lacking_state(
 ) -> Option<String> {
     (cut.is_recopy && cut.complete_ms < Some(until_ms)).then(|| {
         format!(
-            "the source had compacted the records of {name}-{} from that time before they were copied, so the backup only \
+            "the source had compacted or deleted the records of {name}-{} from that time before they were copied, so the backup only \
              has the partition as of run {}; '--run {1}' restores that run",
             cut.partition, superseded.last_run
         )

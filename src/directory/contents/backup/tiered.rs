@@ -29,14 +29,34 @@ impl Reader<'_> {
         listed: &lists::Topic,
     ) -> anyhow::Result<Vec<StoredLog>> {
         let is_limited = self.choice.run.is_some() && !self.was_left_to_tier(topic);
-        let end_of = |number| {
-            self.run.offsets_of(name.as_str(), number).filter(|_| is_limited).map(|it| Offset(it.end))
-        };
-        let mut logs = tiered::logs_of(self.prefix, topic, listed.id, self.choice, end_of)?;
-        if is_limited {
-            logs.truncate(usize::try_from(listed.partitions)?);
+        if !is_limited {
+            return tiered::logs_of(self.prefix, topic, listed.id, self.choice, |_| None);
         }
-        Ok(logs)
+        let moved = (0..listed.partitions).map(|number| self.moved_since_run(name, listed, number));
+        let moved = moved.collect::<anyhow::Result<Vec<_>>>()?;
+        let end_of = |number: i32| match usize::try_from(number).ok().and_then(|at| moved.get(at)?.as_ref()) {
+            Some(moved) => Some(moved.offsets.start),
+            None => self.run.offsets_of(name.as_str(), number).map(|it| Offset(it.end)),
+        };
+        let logs = tiered::logs_of(self.prefix, topic, listed.id, self.choice, end_of)?;
+        let continued = |(log, moved): (StoredLog, &Option<StoredLog>)| {
+            moved.as_ref().map(|it| log.continued_by(it)).unwrap_or(log)
+        };
+        Ok(logs.into_iter().zip(&moved).map(continued).collect())
+    }
+
+    /// What the chosen run had copied of a partition, if a later one has cut that. Other records may have its offsets now.
+    fn moved_since_run(
+        &self,
+        name: &TopicName,
+        listed: &lists::Topic,
+        number: i32,
+    ) -> anyhow::Result<Option<StoredLog>> {
+        let mut cuts = self.backup.catalog.cuts_of(listed.id);
+        if !cuts.any(|(_, log, cut)| cut.partition == number && log.last_run >= self.run.number) {
+            return Ok(None);
+        }
+        Ok(Some(self.log_of_run(name, listed.id, number)?).filter(|log| !log.offsets.is_empty()))
     }
 
     /// Takes what the tier knows better than the backup.
@@ -74,6 +94,12 @@ impl Reader<'_> {
         };
         contents.notes.push(tiered::note(topic));
         contents.warnings.extend(self.unlimited(topic));
+        if self.choice.run.is_some() && stored.logs.iter().any(|log| log.offsets.start > Offset::ZERO) {
+            contents.warnings.push(format!(
+                "a run does not keep what it has left to the tier, so topic {} lacks any records that have expired there since",
+                stored.name()
+            ));
+        }
         true
     }
 
