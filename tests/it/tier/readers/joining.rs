@@ -183,6 +183,9 @@ fn a_copy_that_the_tier_hides_is_named_and_can_be_read() {
 fn the_topic_that_was_written_last_has_its_name_after_a_start_from_an_older_copy() {
     let mut scene = Scene::with("");
     let copy = scene.home.path().join("copy");
+    eventually_blocking("the prefix is its own", || {
+        scene.bucket.keys().iter().any(|key| key == "p/tiered/cluster.json")
+    });
     scene.server.stop_with(Signal::SIGTERM);
     run(Command::new("cp").arg("-a").args([&scene.dir(), &copy])).succeeded();
     let fill = |scene: &Scene, numbers| {
