@@ -59,6 +59,10 @@ impl ImageBuilder {
         self.image
     }
 
+    pub(super) fn note_snapshot(&mut self, end_offset: Offset) {
+        self.image.snapshot_end.0 = end_offset;
+    }
+
     /// The image so far, for decisions that depend on earlier ones.
     pub fn image(&self) -> &Image {
         &self.image

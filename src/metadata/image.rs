@@ -79,10 +79,21 @@ impl ConfigResource {
 /// A client quota entity: types and names, with `None` for the default.
 pub type QuotaEntity = Vec<(String, Option<String>)>;
 
+/// The end offset of the snapshot that an image was loaded from, or 0. Images are equal however they were loaded.
+#[derive(Clone, Default, Debug)]
+pub(super) struct SnapshotEnd(pub(super) Offset);
+
+impl PartialEq for SnapshotEnd {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
 #[derive(Clone, Default, PartialEq, Debug)]
 pub struct Image {
     pub(super) end_offset: Offset,
     pub(super) epoch: LeaderEpoch,
+    pub(super) snapshot_end: SnapshotEnd,
     pub(super) features: Arc<BTreeMap<String, i16>>,
     pub(super) brokers: Arc<BTreeMap<i32, Arc<BrokerRegistration>>>,
     pub(super) controllers: Arc<BTreeMap<i32, RegisterControllerRecord>>,
@@ -110,6 +121,11 @@ impl Image {
     /// The quorum leader epoch of that record.
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
+    }
+
+    /// Whether every change since `earlier` came as a record of the log, and none in a snapshot.
+    pub fn has_records_since(&self, earlier: &Image) -> bool {
+        self.snapshot_end.0 <= earlier.end_offset
     }
 
     /// The finalized features by name.

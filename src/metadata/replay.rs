@@ -112,6 +112,7 @@ impl Replay {
         if !has_footer {
             return Err(ReplayError::NotASnapshot("has no footer"));
         }
+        self.builder.note_snapshot(id.end_offset);
         self.end_offset = id.end_offset;
         self.epoch = id.epoch;
         Ok(())

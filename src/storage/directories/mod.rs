@@ -385,10 +385,17 @@ impl LogDirectories {
 
     /// See [`LogDirectory::delete_log`].
     pub fn delete_log(&self, log: &mut Log, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
-        match self.of(log) {
-            Some(directory) => directory.delete_log(log, unique, now_ms),
-            None => Err(StorageError::Rejected(format!("{} is in no log directory", log.dir().display()))),
-        }
+        self.holder_of(log)?.delete_log(log, unique, now_ms)
+    }
+
+    /// Renames the log's directory to `…-stray`, and returns the new path.
+    pub fn rename_as_stray(&self, log: &mut Log, unique: Uuid) -> Result<PathBuf, StorageError> {
+        self.holder_of(log)?.rename_as_stray(log, unique)
+    }
+
+    fn holder_of(&self, log: &Log) -> Result<&Arc<LogDirectory>, StorageError> {
+        let outside = || StorageError::Rejected(format!("{} is in no log directory", log.dir().display()));
+        self.of(log).ok_or_else(outside)
     }
 
     /// Removes stale checkpoint entries of logs that are about to be created. An I/O error takes the directory offline.

@@ -296,6 +296,13 @@ impl LogDirectory {
         Ok(())
     }
 
+    /// Renames the log's directory to `…-stray`, and returns the new path.
+    pub(crate) fn rename_as_stray(&self, log: &mut Log, unique: Uuid) -> Result<PathBuf, StorageError> {
+        let dir = log.rename_as_stray(unique)?;
+        self.partitions.fetch_sub(1, Ordering::Relaxed);
+        Ok(dir)
+    }
+
     /// Replaces one checkpoint file. Entries of other log directories are ignored.
     pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogCheckpoint]) -> Result<(), StorageError> {
         self.context.checkpoints.write(&*self.context.disk, kind, points)

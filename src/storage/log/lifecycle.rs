@@ -273,6 +273,12 @@ impl Log {
         self.rename_dir(&dir_name_for_delete(&self.partition, unique))
     }
 
+    /// As [`Log::rename_for_delete`], to `…-stray`, which nothing removes.
+    pub(crate) fn rename_as_stray(&mut self, unique: Uuid) -> Result<PathBuf, StorageError> {
+        self.generation.advance();
+        self.rename_dir(&dir_name_for_stray(&self.partition, unique))
+    }
+
     pub(super) fn rename_dir(&mut self, name: &str) -> Result<PathBuf, StorageError> {
         self.abort_cleaning();
         let target = self.directory().join(name);

@@ -2,9 +2,11 @@
 //! behind that they take a snapshot of the metadata.
 
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+use nix::sys::signal::Signal;
 
 use crate::support::nodes::{Nodes, connect};
 use crate::support::{eventually, klamm, run};
@@ -124,31 +126,62 @@ fn a_new_node_without_a_cluster_id_does_not_start_and_writes_nothing() {
     assert!(left.is_empty(), "{left:?}");
 }
 
+/// Snapshots every few records, and nothing kept behind them.
+const FREQUENT_SNAPSHOTS: [&str; 4] = [
+    "--set=metadata.log.segment.ms=1",
+    "--set=metadata.log.max.record.bytes.between.snapshots=500",
+    "--set=metadata.max.retention.bytes=1000",
+    "--set=metadata.max.retention.ms=1",
+];
+
+/// Creates topics until the leader has deleted all that its metadata log has now.
+async fn outgrow_metadata_log(nodes: &Nodes, leader: usize) {
+    let files = std::fs::read_dir(nodes.dir(leader).join("__cluster_metadata-0")).unwrap();
+    let paths = files.map(|entry| entry.unwrap().path());
+    let last = paths.filter(|path| path.extension().is_some_and(|it| it == "log")).max().unwrap();
+    for number in 0..500 {
+        assert_eq!(nodes.create(leader, &format!("topic-{number}"), 1, 1).await, 0);
+        if !last.exists() {
+            return;
+        }
+    }
+    panic!("{} is still there", last.display());
+}
+
+#[tokio::test]
+async fn a_running_broker_keeps_the_logs_that_a_snapshot_only_lacks() {
+    let mut nodes = Nodes::start_with(&FREQUENT_SNAPSHOTS);
+    let leader = nodes.index_of(nodes.describe(0).await.leader_id);
+    let behind = (leader + 1) % 3;
+    assert_eq!(nodes.create(leader, "t", 1, 3).await, 0);
+    nodes.output_of(&["produce", "t"], "kept\n");
+    nodes.signal(behind, Signal::SIGSTOP);
+    // A fetch that waits at the leader may still bring the next records.
+    nodes.partitions(leader, "t", "has left the ISR", |it| it.isr_nodes.len() == 2).await;
+    let request = DeleteTopicsRequest {
+        topics: vec![DeleteTopicState { name: Some("t".into()), ..Default::default() }],
+        timeout_ms: 30_000,
+        ..Default::default()
+    };
+    assert_eq!(nodes.client(leader).await.call(&request).await.unwrap().responses[0].error_code, 0);
+    outgrow_metadata_log(&nodes, leader).await;
+    nodes.signal(behind, Signal::SIGCONT);
+    nodes.until_logged(behind, "stray partition renamed to").await;
+    let paths = std::fs::read_dir(nodes.dir(behind)).unwrap().map(|entry| entry.unwrap().path());
+    let stray = paths.filter(|path| path.to_string_lossy().ends_with("-stray")).last().unwrap();
+    let segment = std::fs::read(stray.join("00000000000000000000.log")).unwrap();
+    assert!(String::from_utf8_lossy(&segment).contains("kept"));
+    (0..3).for_each(|index| nodes.kill(index));
+}
+
 #[tokio::test]
 async fn who_is_far_behind_takes_a_snapshot_over_the_wire() {
-    // Snapshots every few records, and nothing kept behind them.
-    let mut arguments = Vec::new();
-    for setting in [
-        "metadata.log.segment.ms=1",
-        "metadata.log.max.record.bytes.between.snapshots=500",
-        "metadata.max.retention.bytes=1000",
-        "metadata.max.retention.ms=1",
-    ] {
-        arguments.extend(["--set", setting]);
-    }
-    let mut nodes = Nodes::start_with(&arguments);
+    let mut nodes = Nodes::start_with(&FREQUENT_SNAPSHOTS);
     let leader = nodes.index_of(nodes.describe(0).await.leader_id);
     let behind = (leader + 1) % 3;
     nodes.kill(behind);
-    let begin = nodes.dir(leader).join("__cluster_metadata-0/00000000000000000000.log");
-    for number in 0..500 {
-        assert_eq!(nodes.create(leader, &format!("topic-{number}"), 1, 1).await, 0);
-        if !begin.exists() {
-            break;
-        }
-    }
-    assert!(!begin.exists(), "the log's begin is deleted by now");
-    let fourth = nodes.add(4, &arguments);
+    outgrow_metadata_log(&nodes, leader).await;
+    let fourth = nodes.add(4, &FREQUENT_SNAPSHOTS);
     nodes.start_all();
     for index in [behind, fourth] {
         assert!(nodes.log(index).contains("metadata snapshot fetched from the leader"));

@@ -4,6 +4,8 @@
 //! A single caller passes images to [`Partitions::apply`] in order, while lookups continue. A partition is added to the
 //! map once its log is open, and removed before its directory is renamed.
 
+mod removal;
+
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
@@ -22,6 +24,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
+use self::removal::{Removal, rename_as_stray};
 use super::absent_logs::{is_given_up, may_be_in_offline_dir};
 use super::partition::Partition;
 use super::partition::context::ReplicaContext;
@@ -128,14 +131,7 @@ impl Partitions {
         let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(id.partition)) else {
             // If the current log is offline, the future log may be the only usable copy, so keep it.
             if !topic.is_some_and(|topic| topic.is_offline(id.partition)) {
-                match planned.rename_as_stray(random::id()) {
-                    Ok(path) => {
-                        warn!(partition = %id, "the directory belongs to no topic: stray partition renamed to {}", path.display());
-                    }
-                    Err(error) => {
-                        error!(partition = %id, "the directory belongs to no topic: cannot rename the stray partition: {error}");
-                    }
-                }
+                rename_as_stray(planned);
             }
             return;
         };
@@ -153,11 +149,6 @@ impl Partitions {
                 error!(partition = %id, "cannot continue the move to another log directory: {error}");
             }
         }
-    }
-
-    /// Deletes a log that is no longer served: the old log after a move, or the future log of a canceled one.
-    pub fn remove_log(&self, log: &mut Log) -> Result<(), StorageError> {
-        self.directories.delete_log(log, random::id(), self.clock.now_ms())
     }
 
     /// Starts moving a partition's log to `directory`, and cancels any other move of it. Fails on an I/O error, or if
@@ -289,15 +280,16 @@ impl Partitions {
         let is_gone = |topic: &TopicImage| {
             image.topic_by_id(topic.id).is_none_or(|now| now.is_newer_than(&before.image))
         };
+        let removal = Removal::between(&before.image, &image);
         for gone in before.image.topics().iter().filter(|topic| is_gone(topic)) {
-            self.delete(gone);
+            self.remove_topic(gone, removal);
         }
         let all_settings_changed = !Arc::ptr_eq(&before.config, &config);
         let shares_settings = image.shares_configs_with(&before.image);
         for topic in image.topics().iter() {
             let known = before.image.topic_by_id(topic.id).filter(|_| !topic.is_newer_than(&before.image));
             if known.is_none_or(|known| !Arc::ptr_eq(known, topic)) {
-                self.follow(&image, &config, topic);
+                self.follow(&image, &config, topic, removal);
             }
             let own_changed = !shares_settings && settings_differ(&before.image, &image, &topic.name);
             if known.is_none() || own_changed {
@@ -444,14 +436,7 @@ impl Partitions {
                 planned.ignore();
                 return None;
             }
-            match planned.rename_as_stray(random::id()) {
-                Ok(path) => {
-                    warn!(partition = %id, "the directory belongs to no topic: stray partition renamed to {}", path.display());
-                }
-                Err(error) => {
-                    error!(partition = %id, "the directory belongs to no topic: cannot rename the stray partition: {error}");
-                }
-            }
+            rename_as_stray(planned);
             return None;
         };
         let settings = settings.get(&topic.id).cloned().unwrap_or_default();
@@ -497,7 +482,7 @@ impl Partitions {
     }
 
     /// Applies a new or changed topic.
-    fn follow(&self, image: &Image, config: &BrokerConfig, topic: &TopicImage) {
+    fn follow(&self, image: &Image, config: &BrokerConfig, topic: &TopicImage, removal: Removal) {
         let current = self.topic_by_id(topic.id);
         let settings = Arc::new(self.settings_of(image, config, &topic.name));
         let is_here = |index| current.as_ref().is_some_and(|topic| topic.partition(index).is_some());
@@ -532,7 +517,7 @@ impl Partitions {
         self.put_without(next, &gone);
         // These replicas were reassigned to other brokers.
         if !gone.is_empty() {
-            gone.iter().for_each(|partition| self.discard(partition));
+            gone.iter().for_each(|partition| self.discard(partition, removal));
             self.directories.sync_entries();
         }
     }
@@ -613,36 +598,6 @@ impl Partitions {
             self.compacts.store(true, Ordering::Relaxed);
         }
         settings
-    }
-
-    fn delete(&self, topic: &TopicImage) {
-        let mut map = self.map.write();
-        let removed = map.by_id.remove(&topic.id);
-        // A new topic may already have this name.
-        if map.by_name.get(topic.name.as_str()).is_some_and(|current| current.id == topic.id) {
-            map.by_name.remove(topic.name.as_str());
-        }
-        let gone = removed.iter().flat_map(|topic| topic.online_partitions());
-        gone.for_each(|partition| {
-            self.context.removed_traffic().add(partition.topic_id(), partition.traffic());
-        });
-        drop(map);
-        let Some(removed) = removed else { return };
-        removed.online_partitions().for_each(|partition| self.discard(partition));
-        self.context.removed_traffic().forget(removed.id);
-        self.directories.sync_entries();
-    }
-
-    /// Deletes a replica that was removed from the map.
-    fn discard(&self, partition: &Arc<Partition>) {
-        partition.set_deleted();
-        self.changed.lock().push(Arc::clone(partition));
-        let renamed = partition
-            .with_log_exclusive(|log| self.directories.delete_log(log, random::id(), self.clock.now_ms()));
-        let future = partition.cancel_move().map_or(Ok(()), |mut future| self.remove_log(&mut future));
-        if let Err(error) = renamed.and(future) {
-            error!(partition = %partition.id(), "cannot delete the log: {error}");
-        }
     }
 }
 

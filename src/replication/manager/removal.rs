@@ -1,0 +1,85 @@
+//! Removes the replicas that the metadata no longer assigns to this broker.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use klamm_metadata::{Image, Topic as TopicImage};
+use klamm_storage::{Log, PlannedLog, StorageError};
+use klamm_types::{TopicPartition, random};
+use tracing::{error, warn};
+
+use super::Partitions;
+use crate::partition::Partition;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Removal {
+    /// A record of the metadata log has deleted or reassigned the replica.
+    Delete,
+    /// A snapshot only lacks it, as it also does after most voters have started from older copies.
+    RenameAsStray,
+}
+
+impl Removal {
+    pub(super) fn between(before: &Image, after: &Image) -> Self {
+        if after.has_records_since(before) { Self::Delete } else { Self::RenameAsStray }
+    }
+}
+
+impl Partitions {
+    /// Deletes a log that is no longer served: the old log after a move, or the future log of a canceled one.
+    pub fn remove_log(&self, log: &mut Log) -> Result<(), StorageError> {
+        self.directories.delete_log(log, random::id(), self.clock.now_ms())
+    }
+
+    pub(super) fn remove_topic(&self, topic: &TopicImage, removal: Removal) {
+        let mut map = self.map.write();
+        let removed = map.by_id.remove(&topic.id);
+        // A new topic may already have this name.
+        if map.by_name.get(topic.name.as_str()).is_some_and(|current| current.id == topic.id) {
+            map.by_name.remove(topic.name.as_str());
+        }
+        let gone = removed.iter().flat_map(|topic| topic.online_partitions());
+        gone.for_each(|partition| {
+            self.context.removed_traffic().add(partition.topic_id(), partition.traffic());
+        });
+        drop(map);
+        let Some(removed) = removed else { return };
+        removed.online_partitions().for_each(|partition| self.discard(partition, removal));
+        self.context.removed_traffic().forget(removed.id);
+        self.directories.sync_entries();
+    }
+
+    /// Gives up a replica that was removed from the map.
+    pub(super) fn discard(&self, partition: &Arc<Partition>, removal: Removal) {
+        partition.set_deleted();
+        self.changed.lock().push(Arc::clone(partition));
+        let removed = partition.with_log_exclusive(|log| match removal {
+            Removal::Delete => self.remove_log(log),
+            Removal::RenameAsStray => {
+                log_stray(partition.id(), self.directories.rename_as_stray(log, random::id()));
+                Ok(())
+            }
+        });
+        let future = partition.cancel_move().map_or(Ok(()), |mut future| self.remove_log(&mut future));
+        if let Err(error) = removed.and(future) {
+            error!(partition = %partition.id(), "cannot delete the log: {error}");
+        }
+    }
+}
+
+/// For a log that was found at the start.
+pub(super) fn rename_as_stray(planned: PlannedLog) {
+    let id = planned.partition().clone();
+    log_stray(&id, planned.rename_as_stray(random::id()));
+}
+
+fn log_stray(id: &TopicPartition, renamed: Result<PathBuf, StorageError>) {
+    match renamed {
+        Ok(path) => {
+            warn!(partition = %id, "the directory belongs to no topic: stray partition renamed to {}", path.display());
+        }
+        Err(error) => {
+            error!(partition = %id, "the directory belongs to no topic: cannot rename the stray partition: {error}");
+        }
+    }
+}
