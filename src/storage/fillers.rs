@@ -44,6 +44,17 @@ pub fn fill_offsets(
     bytes
 }
 
+/// As [`fill_offsets`], with `markers` at the first offsets. `None` if they do not fit: a later marker would then decide a
+/// transaction that is not its own.
+pub fn fill_with_markers(
+    offsets: Range<Offset>,
+    epochs: &[(LeaderEpoch, Offset)],
+    markers: Vec<MarkerBatch>,
+) -> Option<Vec<u8>> {
+    let markers: BTreeMap<_, _> = (offsets.start.0..).map(Offset).zip(markers).collect();
+    markers.range(offsets.end..).next().is_none().then(|| fill_offsets(offsets, epochs, &markers))
+}
+
 /// Empty batches for `first` to `last`, one per leader epoch, in the form that the cleaner leaves.
 pub fn fillers(
     first: Offset,
@@ -74,4 +85,19 @@ pub fn fillers(
         from = until.next();
     }
     batches
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lost_offsets_are_filled_only_if_every_marker_has_one() {
+        let markers = [1, 2].map(|id| new_marker(ProducerId(id), ProducerEpoch(0), false).unwrap());
+        let filled =
+            |end| fill_with_markers(Offset(5)..Offset(end), &[], markers.to_vec()).map(|it| it.len());
+        assert_eq!(filled(6), None);
+        assert_eq!(filled(7), Some(2 * MARKER_BYTES));
+        assert_eq!(filled(9), Some(2 * MARKER_BYTES + BATCH_HEADER_SIZE));
+    }
 }

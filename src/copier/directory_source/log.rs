@@ -1,13 +1,12 @@
 //! The part of one partition's log that is restored, and reading its batches.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use bytes::{Buf as _, Bytes};
 use klamm_log_reader::{LogCursor, LogReader};
 use klamm_record::{Batch, BatchError, BatchHeader, DecompressionLimits, batches};
-use klamm_storage::fillers::{fill_offsets, new_marker};
+use klamm_storage::fillers::{fill_with_markers, new_marker};
 use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome};
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Offset, Uuid};
@@ -78,18 +77,17 @@ impl StoredLog {
         let is_open = |it: &&InterruptedTransaction| {
             it.offsets.end <= lost.start && it.next_batch.is_none_or(|next| next >= lost.end)
         };
-        let mut markers = BTreeMap::new();
-        for (slot, open) in (0..).zip(known.get().into_iter().flatten().filter(is_open)) {
-            if lost.start + slot >= lost.end {
-                return Err(
-                    Damage::new(DamageKind::Missing, reader.dir(), lost, open.describe_unknown()).into()
-                );
-            }
-            let marker =
-                new_marker(open.producer_id, open.epoch, open.outcome == TransactionOutcome::Committed);
-            markers.insert(lost.start + slot, marker.map_err(StorageError::io("read", reader.dir()))?);
-        }
-        Ok(Some(fill_offsets(lost, &reader.leader_epochs()?, &markers).into()))
+        let open: Vec<_> = known.get().into_iter().flatten().filter(is_open).collect();
+        let marker = |it: &&InterruptedTransaction| {
+            new_marker(it.producer_id, it.epoch, it.outcome == TransactionOutcome::Committed)
+        };
+        let markers = open.iter().map(marker).collect::<Result<_, _>>();
+        let markers = markers.map_err(StorageError::io("read", reader.dir()))?;
+        let Some(bytes) = fill_with_markers(lost.clone(), &reader.leader_epochs()?, markers) else {
+            let why = open.last().map(|it| it.describe_unknown()).unwrap_or_default();
+            return Err(Damage::new(DamageKind::Missing, reader.dir(), lost, why).into());
+        };
+        Ok(Some(bytes.into()))
     }
 
     /// Logs with the same identity have the same records.

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_storage::StorageError;
 use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, render_epochs};
 use klamm_storage::disk::ReadFile;
-use klamm_storage::fillers::{fill_offsets, new_marker};
+use klamm_storage::fillers::{fill_with_markers, new_marker};
 use klamm_storage::log_files::{Suffix, file_name, parse_file_name};
 use klamm_storage::scan::{SCAN_WINDOW, ScannedBatch};
 use klamm_storage::source::{InMemory, SegmentFile, SegmentSource, Window};
+use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::LogReader;
@@ -125,12 +125,14 @@ impl Splice {
                 }
             }
         }
-        let marker =
-            |(slot, (id, epoch)): (i64, (&_, &_))| Ok((hole.start + slot, new_marker(*id, *epoch, false)?));
-        let markers = (0..).zip(&open).map(marker).collect::<io::Result<_>>();
+        let markers =
+            open.iter().map(|(id, epoch)| new_marker(*id, *epoch, false)).collect::<io::Result<_>>();
         let markers = markers.map_err(StorageError::io("read", &self.location))?;
-        self.parts
-            .insert(hole.start, Part::Filler(fill_offsets(hole.clone(), &self.epochs, &markers).into()));
+        let Some(bytes) = fill_with_markers(hole.clone(), &self.epochs, markers) else {
+            let why = format!("it is unknown which of {} open transactions ended there", open.len());
+            return Err(Damage::new(DamageKind::Missing, &self.location, hole, why).into());
+        };
+        self.parts.insert(hole.start, Part::Filler(bytes.into()));
         self.holes.push((hole, open.len()));
         Ok(())
     }
