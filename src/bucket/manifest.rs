@@ -25,7 +25,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::error::BucketError;
 use crate::store::Store;
 
-pub(crate) const FOLDER: &str = "copied";
+pub const BACKUP_FOLDER: &str = "copied";
 pub const MANIFEST_KEY: &str = "copied/manifest.json";
 /// The most that one checksum covers, and so the least that a read fetches of a large object.
 pub(crate) const BLOCK_BYTES: u64 = 1 << 20;
@@ -185,7 +185,7 @@ fn nonce() -> String {
 }
 
 pub(crate) fn new_folder(directory: &str) -> String {
-    format!("{FOLDER}/{directory}.{}", nonce())
+    format!("{BACKUP_FOLDER}/{directory}.{}", nonce())
 }
 
 /// The offset stays before the first dot and the extension at the end, where Kafka's tools look for them.

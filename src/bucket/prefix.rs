@@ -60,7 +60,7 @@ impl Prefix {
             directory => directory,
         };
         let is_plain = directory.as_ref().is_ok_and(|it| !it.is_backup());
-        if let Some((_, address)) = Address::around(path, manifest::FOLDER)?.filter(|_| is_plain)
+        if let Some((_, address)) = Address::around(path, manifest::BACKUP_FOLDER)?.filter(|_| is_plain)
             && let Ok(backup) = BucketDirectory::open(path, Store::open(address, None)?, &failures)
             && backup.is_backup()
         {

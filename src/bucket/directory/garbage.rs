@@ -15,7 +15,7 @@ use bytes::Bytes;
 use super::upload::Uploads;
 use super::{BucketDirectory, Head};
 use crate::error::BucketError;
-use crate::manifest::{FOLDER, Garbage, Manifest, number_in};
+use crate::manifest::{BACKUP_FOLDER, Garbage, Manifest, number_in};
 
 /// How long a reader can use a manifest after it has been replaced.
 const RETIRED_MS: u64 = 24 * 3_600_000;
@@ -37,16 +37,16 @@ impl BucketDirectory {
     /// Returns the key of the mark.
     pub(super) fn mark_unpublished(&self, number: u64) -> io::Result<String> {
         let mut uploads = Uploads::new(self, number);
-        let mark = uploads.object(FOLDER, UNPUBLISHED, Bytes::new(), 0)?;
+        let mark = uploads.object(BACKUP_FOLDER, UNPUBLISHED, Bytes::new(), 0)?;
         uploads.finish()?;
         Ok(mark.key.clone())
     }
 
     /// `number` is that of the manifest.
     pub(super) fn find_leftovers(&self, number: u64) -> Result<Leftovers, BucketError> {
-        let is_mark = |key: &str| key.starts_with(&format!("{FOLDER}/{UNPUBLISHED}."));
+        let is_mark = |key: &str| key.starts_with(&format!("{BACKUP_FOLDER}/{UNPUBLISHED}."));
         let is_wanted = move |key: &str| is_mark(key) || number_in(key) > Some(number);
-        let found = self.store.run(|store| async move { store.find(FOLDER, is_wanted).await })?;
+        let found = self.store.run(|store| async move { store.find(BACKUP_FOLDER, is_wanted).await })?;
         let (mut abandoned, later): (Vec<_>, Vec<_>) = found.into_iter().partition(|key| is_mark(key));
         let last = later.iter().filter_map(|key| number_in(key)).max().unwrap_or(number);
         if last == number + 1 && abandoned.iter().any(|mark| number_in(mark) == Some(last)) {
@@ -77,10 +77,10 @@ impl BucketDirectory {
                 |it: u64| it <= number && !spared.iter().any(|&(first, last)| (first..=last).contains(&it));
             let is_garbage = |key: &str| number_in(key).is_some_and(is_own) && !named.contains(key);
             store.delete(due.into_iter().filter(|key| is_garbage(key)).collect()).await?;
-            store.find(FOLDER, is_garbage).await
+            store.find(BACKUP_FOLDER, is_garbage).await
         })?;
         let mut uploads = Uploads::new(self, number + 1);
-        let list = uploads.object(FOLDER, "garbage.json", serde_json::to_vec(&found)?.into(), 0)?;
+        let list = uploads.object(BACKUP_FOLDER, "garbage.json", serde_json::to_vec(&found)?.into(), 0)?;
         uploads.finish()?;
         let garbage = Garbage { time_ms, list: Some(list), ..head.manifest.garbage.clone() };
         let manifest = Manifest { garbage, ..head.manifest.clone() };

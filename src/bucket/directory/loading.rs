@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use super::content::Content;
 use super::{BucketDirectory, Folder, Head, Name, Node};
 use crate::error::BucketError;
-use crate::manifest::{self, FOLDER, Files, MANIFEST_KEY, Object, Subdirectory, parse_checked};
+use crate::manifest::{self, BACKUP_FOLDER, Files, MANIFEST_KEY, Object, Subdirectory, parse_checked};
 use crate::store::{Listed, Store};
 
 /// A follower looks for a new manifest this often. In a plain copy or a tier, that is a request for every partition that it reads.
@@ -69,10 +69,10 @@ impl BucketDirectory {
     )]
     fn list_plain_root(&self) -> Result<(Files, Vec<(String, String, Option<Arc<Object>>)>), BucketError> {
         let (objects, mut folders) = self.store.run(|store| async move { store.list("").await })?;
-        if folders.iter().any(|name| name == FOLDER) {
+        if folders.iter().any(|name| name == BACKUP_FOLDER) {
             // A writer creates the manifest before any object but its probe.
             let is_named = |key: &str| manifest::number_in(key).is_some_and(|number| number > 0);
-            let found = self.store.run(|store| async move { store.find(FOLDER, is_named).await })?;
+            let found = self.store.run(|store| async move { store.find(BACKUP_FOLDER, is_named).await })?;
             if !found.is_empty() {
                 return Err(match read_head(&self.store)?.version {
                     Some(_) => {
@@ -81,7 +81,7 @@ impl BucketDirectory {
                     None => self.store.damage(MANIFEST_KEY, "is missing"),
                 });
             }
-            folders.retain(|name| name != FOLDER);
+            folders.retain(|name| name != BACKUP_FOLDER);
         }
         folders.retain(|name| name != crate::address::TIER_FOLDER);
         Ok((plain_files(objects), folders.into_iter().map(|name| (name.clone(), name, None)).collect()))

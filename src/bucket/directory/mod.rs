@@ -151,7 +151,7 @@ impl BucketDirectory {
             store,
             is_plain: head.version.is_none(),
             head: Mutex::new(head),
-            root: Folder::new(manifest::FOLDER.to_owned(), None, Some(BTreeMap::new())),
+            root: Folder::new(manifest::BACKUP_FOLDER.to_owned(), None, Some(BTreeMap::new())),
             subdirectories: Mutex::default(),
             staging: is_writable.then(Mutex::default),
             has_changed: AtomicBool::new(false),

@@ -17,7 +17,7 @@ use super::garbage::Leftovers;
 use super::upload::Uploads;
 use super::{BucketDirectory, Folder, Head};
 use crate::error::BucketError;
-use crate::manifest::{self, FOLDER, Files, MANIFEST_KEY, Manifest, Subdirectory};
+use crate::manifest::{self, BACKUP_FOLDER, Files, MANIFEST_KEY, Manifest, Subdirectory};
 
 impl BucketDirectory {
     /// The size of the local file that has the changes.
@@ -35,7 +35,7 @@ impl BucketDirectory {
         let consequence =
             "two backups could overwrite each other; back up into a local directory, and copy that";
         self.store.run(|store| async move {
-            store.probe(manifest::new_key(FOLDER, "probe", 0), consequence).await
+            store.probe(manifest::new_key(BACKUP_FOLDER, "probe", 0), consequence).await
         })?;
         let Leftovers { abandoned, spared } = self.find_leftovers(head.manifest.number)?;
         let mut manifest =

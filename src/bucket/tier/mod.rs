@@ -154,8 +154,7 @@ impl Tier {
 
     /// The partitions that have objects.
     pub fn partitions(&self) -> Result<Vec<PartitionKey>, BucketError> {
-        let (_, folders) = self.store.run(|store| async move { store.list(TIER_FOLDER).await })?;
-        Ok(folders.iter().filter_map(|name| PartitionKey::parse(name)).collect())
+        Ok(self.store.run(|store| async move { Self::folders_in(&store).await })?.1)
     }
 
     pub fn manifest(&self, key: &PartitionKey) -> Result<Option<Arc<TierManifest>>, BucketError> {

@@ -50,6 +50,10 @@ impl Store {
         if self.catalog.topics.get(name).is_none_or(|copy| copy.is_tail == is_tail) {
             return Ok(());
         }
+        if is_tail && !self.marker.has_tails {
+            self.marker.has_tails = true;
+            self.marker.write(&*self.directory.context().disk, self.directory.path())?;
+        }
         let mut catalog = self.catalog.clone();
         catalog.topics.entry(name.to_owned()).and_modify(|copy| copy.is_tail = is_tail);
         self.update(catalog)

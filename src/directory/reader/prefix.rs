@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klamm_bucket::{Location, TIER_FOLDER, TierTopic};
+use klamm_bucket::{BACKUP_FOLDER, Location, TIER_FOLDER, TierTopic};
 use klamm_log_reader::backup::{self as lists, Backup, OmittedKind, Run};
 use klamm_log_reader::{CleanupPolicy, LogReader, Splice};
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image, MetadataRecord};
@@ -94,6 +94,12 @@ fn vanished(run: &Run, found: &[Arc<TierTopic>]) -> Vec<Arc<TierTopic>> {
         })
     });
     vanished.map(Arc::new).collect()
+}
+
+/// Whether the backup's copy is a tail that does not begin where its topic did.
+fn lacks_older_records(run: &Run, name: &TopicName) -> bool {
+    run.catalog.topics.get(name.as_str()).is_some_and(|copy| copy.is_tail)
+        && run.offsets.get(name.as_str()).into_iter().flatten().any(|offsets| offsets.start > 0)
 }
 
 /// Whether `run` has copied nothing of a topic that the source had.
@@ -320,8 +326,8 @@ impl Directory {
             Some(_) => (Severity::Damage, "the brokers have begun to remove the topic"),
             None => (
                 if starts_at_zero && topic.is_tail() { Severity::Warning } else { Severity::Damage },
-                "put its objects back from the bucket's earlier versions, unless the topic is new or was deleted, or its \
-                 leader has no --tier",
+                "put its objects back from the bucket's earlier versions, unless the topic is new or its leader has no \
+                 --tier. If the topic was deleted, the next 'klamm backup' notes that",
             ),
         };
         let folder =
@@ -359,7 +365,7 @@ impl Directory {
     }
 
     fn backup_alone(&self) -> String {
-        format!("{} is the backup alone", self.path().join("copied").display())
+        format!("{} is the backup alone", self.path().join(BACKUP_FOLDER).display())
     }
 
     /// What the reader of a topic with this name should know about the tier.
@@ -376,6 +382,10 @@ impl Directory {
                 format!("the backup has an earlier topic {name}, which is left out; {}", self.backup_alone())
             };
             warnings.extend(topic.hides_copy.then(hidden));
+        } else if self.run_beside_tier().is_some_and(|run| lacks_older_records(run, name)) {
+            warnings.push(format!(
+                "the older records of topic {name} were left to the tier, which has removed them"
+            ));
         }
         let others =
             self.tiered_topics().filter(|it| it.tier.name == *name && it.is_former() && !it.is_listed());

@@ -25,6 +25,8 @@ pub const CATALOG_FILE: &str = "backup-catalog.json";
 pub const RELEASE_FILE: &str = "backup-released";
 const RUN_PREFIX: &str = "backup-run-";
 const VERSION: i64 = 1;
+/// Version 0.2.0 must refuse such a backup: it would take a tail for a whole copy.
+const VERSION_WITH_TAILS: i64 = 2;
 
 pub fn run_file_name(number: u64) -> String {
     format!("{RUN_PREFIX}{number:010}.json")
@@ -69,6 +71,8 @@ pub struct Marker {
     pub has_listened: bool,
     /// The operator has allowed retention, compaction and the expiration of offsets.
     pub is_released: bool,
+    /// A run has left the older records of a topic to the tier beside the backup.
+    pub has_tails: bool,
     /// Renames that must all happen before the directory is written again, relative to it.
     pub renames: Vec<(PathBuf, PathBuf)>,
 }
@@ -80,6 +84,7 @@ impl Marker {
             stage: Stage::Backup,
             has_listened: false,
             is_released: false,
+            has_tails: false,
             renames: Vec::new(),
         }
     }
@@ -91,7 +96,7 @@ impl Marker {
         let Some(bytes) = bytes else { return Ok(None) };
         let json: Value = serde_json::from_slice(&bytes).unwrap_or_default();
         let why = match json["klamm_backup"].as_i64() {
-            Some(version) if version > VERSION => {
+            Some(version) if version > VERSION_WITH_TAILS => {
                 format!("the backup has format {version}; use the newer klamm that wrote it")
             }
             _ => match Self::parse(&json) {
@@ -117,12 +122,12 @@ impl Marker {
             path.components().all(|part| matches!(part, std::path::Component::Normal(_))).then_some(path)
         };
         let renames = json["renames"].as_array()?.iter();
-        json["klamm_backup"].as_i64()?;
         Some(Self {
             source_cluster_id: json["source_cluster_id"].as_str()?.to_owned(),
             stage: Stage::NAMES.into_iter().find(|(_, name)| json["stage"] == *name)?.0,
             has_listened: json["listened"] == true,
             is_released: json["released"].as_bool()?,
+            has_tails: json["klamm_backup"].as_i64()? >= VERSION_WITH_TAILS,
             renames: renames.map(|pair| inside(&pair[0]).zip(inside(&pair[1]))).collect::<Option<_>>()?,
         })
     }
@@ -131,7 +136,7 @@ impl Marker {
     pub fn write(&self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
         let renames = self.renames.iter().map(|(from, to)| [from.to_string_lossy(), to.to_string_lossy()]);
         let json = json!({
-            "klamm_backup": VERSION,
+            "klamm_backup": if self.has_tails { VERSION_WITH_TAILS } else { VERSION },
             "source_cluster_id": self.source_cluster_id,
             "stage": self.stage.name(),
             "listened": self.has_listened,

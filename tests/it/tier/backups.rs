@@ -4,8 +4,12 @@ use std::fs;
 use std::ops::Range;
 use std::process::Command;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use nix::sys::signal::Signal;
+use serde_json::Value;
 
+use super::retention::NO_DELAY;
 use super::{SERVE, Scene, User, lines, manifest_of, serve};
 use crate::support::{Process, eventually_blocking, run};
 
@@ -246,4 +250,44 @@ fn the_rest_of_a_topic_that_was_created_again_is_kept() {
     back_up(&scene);
     assert_eq!(in_bucket(&scene, "old.1.t"), lines(0..5));
     assert_eq!(restored(&scene, "consume t -e"), lines(500..600));
+}
+
+#[test]
+fn only_a_backup_with_a_tail_has_a_format_that_earlier_versions_refuse() {
+    let scene = Scene::with("");
+    let format = || {
+        let manifest = scene.bucket.store.lock().objects["p/copied/manifest.json"].clone();
+        let manifest: Value = serde_json::from_slice(&manifest).unwrap();
+        let marker = STANDARD.decode(manifest["files"]["backup.json"]["base64"].as_str().unwrap()).unwrap();
+        serde_json::from_slice::<Value>(&marker).unwrap()["klamm_backup"].clone()
+    };
+    scene.user().produce("plain", 0..5);
+    back_up(&scene);
+    assert_eq!(format(), 1);
+    scene.run(CREATE).succeeded();
+    for _ in 0..2 {
+        back_up(&scene);
+        assert_eq!(format(), 2);
+    }
+}
+
+#[test]
+fn a_reader_is_told_that_the_tier_has_removed_the_older_records_of_a_deleted_topic() {
+    let scene = Scene::with(NO_DELAY);
+    scene.run(CREATE).succeeded();
+    produce(&scene, 0..205);
+    back_up(&scene);
+    let start = tier_end(&scene);
+    scene.run("topics delete t --execute").succeeded();
+    eventually_blocking("it is swept", || manifest_of(&scene.bucket, "t-0").is_none());
+    let verify = scene.offline("verify s3://b/p");
+    assert!(
+        verify.code == Some(3) && verify.out.contains("the next 'klamm backup' notes that"),
+        "{verify:?}"
+    );
+    back_up(&scene);
+    scene.offline("verify s3://b/p").succeeded();
+    let read = scene.offline("consume t -e -d s3://b/p");
+    assert!(read.err.contains("were left to the tier, which has removed them"), "{read:?}");
+    assert_eq!(read.succeeded(), lines(start..205));
 }
