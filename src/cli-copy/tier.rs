@@ -9,6 +9,7 @@ use clap::Subcommand;
 use klamm_bucket::{BucketError, PartitionKey, TIER_FOLDER, Tier, TierManifest};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
+use klamm_directory::paths::shown;
 use klamm_types::{ByteSize, plural};
 use serde::Serialize;
 
@@ -104,24 +105,41 @@ struct Folder {
     folder: String,
     topic: String,
     partition: i32,
-    state: &'static str,
+    state: State,
     start_offset: Option<i64>,
     end_offset: Option<i64>,
     size_bytes: Option<u64>,
 }
 
-const IN_USE: &str = "in-use";
-const DAMAGED: &str = "damaged";
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(into = "&str")]
+enum State {
+    InUse,
+    Deleted,
+    Unknown,
+    Damaged,
+}
+
+impl From<State> for &str {
+    fn from(state: State) -> Self {
+        match state {
+            State::InUse => "in-use",
+            State::Deleted => "deleted",
+            State::Unknown => "unknown",
+            State::Damaged => "damaged",
+        }
+    }
+}
 
 impl Folder {
     /// `manifest` is `None` if it is missing or damaged.
     fn new(key: PartitionKey, manifest: Option<&TierManifest>, unknown: &[String]) -> Self {
         let folder = key.to_string();
         let state = match manifest {
-            None => DAMAGED,
-            Some(_) if unknown.contains(&folder) => "unknown",
-            Some(manifest) if manifest.deleted_ms.is_some() => "deleted",
-            Some(_) => IN_USE,
+            None => State::Damaged,
+            Some(_) if unknown.contains(&folder) => State::Unknown,
+            Some(manifest) if manifest.deleted_ms.is_some() => State::Deleted,
+            Some(_) => State::InUse,
         };
         Self {
             folder,
@@ -138,7 +156,7 @@ impl Folder {
 
 /// Takes `URL/tiered` too, as the readers do.
 fn open(url: &Path) -> anyhow::Result<(Arc<Tier>, Vec<Folder>)> {
-    let tier = Tier::open(url, None)?;
+    let tier = Tier::open(url, None).with_context(|| shown(url))?;
     let named = || tier.url().display().to_string();
     let (owner, keys) = (tier.owner().with_context(named)?, tier.partitions().with_context(named)?);
     if owner.is_none() && keys.is_empty() {
@@ -166,7 +184,7 @@ fn show(folders: &[Folder], as_json: bool, output: &mut Output) -> anyhow::Resul
         let [start, end] =
             [it.start_offset, it.end_offset].map(|offset| known(offset.map(|it| it.to_string())));
         let size = known(it.size_bytes.map(|bytes| ByteSize(bytes).to_string()));
-        table.row([it.folder.clone(), it.state.to_owned(), start, end, size]);
+        table.row([it.folder.clone(), <&str>::from(it.state).to_owned(), start, end, size]);
     }
     Ok(output.table(&table)?)
 }
@@ -174,7 +192,7 @@ fn show(folders: &[Folder], as_json: bool, output: &mut Output) -> anyhow::Resul
 fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let (tier, folders) = open(&args.url)?;
     show(&folders, args.json, output)?;
-    if folders.iter().all(|it| it.state != DAMAGED) {
+    if folders.iter().all(|it| it.state != State::Damaged) {
         return Ok(Exit::Done);
     }
     output.error(format_args!(
@@ -191,7 +209,7 @@ fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
         bail!("{0} has no folder {name}; 'klamm tier list {0}' shows their whole names", url.display());
     }
     folders.retain(|it| args.folders.contains(&it.folder));
-    for folder in folders.iter().filter(|it| it.state == IN_USE) {
+    for folder in folders.iter().filter(|it| it.state == State::InUse) {
         output.warn(format_args!(
             "{}: unless its cluster is lost, a topic still needs these records",
             folder.folder
@@ -212,7 +230,7 @@ fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
 fn unlock(args: &UnlockArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let (tier, mut folders) = open(&args.url)?;
     // The others belong to topics that the cluster does not have, and stay as they are.
-    folders.retain(|it| it.state == IN_USE);
+    folders.retain(|it| it.state == State::InUse);
     let count = plural(folders.len(), "folder");
     if !args.execute {
         output.info(format_args!(
