@@ -9,12 +9,12 @@ use klamm_client::admin::{
     ConfigChange, ConfigOperation, ConfigResource, Configs, EARLIEST, LATEST, ReplicaSize,
 };
 use klamm_client::{Cluster, IsolationLevel, TopicMetadata, Topics};
-use klamm_config::{BrokerConfig, ConfigSource, RecordedDefaults, TopicConfig};
+use klamm_config::{
+    BrokerConfig, CLEANUP_POLICY, ConfigSource, REMOTE_STORAGE_ENABLE, RecordedDefaults, TopicConfig,
+};
 use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition, duration_of_ms, plural, print_duration};
 
-const POLICY: &str = "cleanup.policy";
-const REMOTE: &str = "remote.storage.enable";
-const TOPIC_KEYS: [&str; 4] = [POLICY, REMOTE, "retention.bytes", "retention.ms"];
+const TOPIC_KEYS: [&str; 4] = [CLEANUP_POLICY, REMOTE_STORAGE_ENABLE, "retention.bytes", "retention.ms"];
 const BROKER_KEYS: [&str; 5] = [
     "log.cleanup.policy",
     "log.retention.bytes",
@@ -216,7 +216,7 @@ impl Layers {
         };
         let broker =
             BrokerConfig::default().with_recorded(&recorded).with_dynamic(&self.cluster, &self.broker);
-        let is_tiered = self.topic.get(REMOTE).is_some_and(|it| klamm_config::is_true(it));
+        let is_tiered = self.topic.get(REMOTE_STORAGE_ENABLE).is_some_and(|it| klamm_config::is_true(it));
         Resolved { config: TopicConfig::resolve(&broker, &self.topic), is_tiered }
     }
 }

@@ -24,7 +24,7 @@ struct Retention {
 
 /// The topic's retention time, if it deletes records by age.
 pub(crate) fn retention_ms(settings: &Configs) -> Option<i64> {
-    let deletes = settings.value("cleanup.policy")?.contains("delete");
+    let deletes = settings.cleanup_policy()?.delete;
     settings.value("retention.ms")?.parse().ok().filter(|kept| deletes && *kept >= 0)
 }
 

@@ -97,7 +97,7 @@ pub use tls::{
 };
 pub use tokens::TokenConfig;
 pub use topic::{
-    CleanupPolicy, CompressionSetting, IgnoredSetting, MessageTimestampType, TopicConfig,
+    CLEANUP_POLICY, CleanupPolicy, CompressionSetting, IgnoredSetting, MessageTimestampType, TopicConfig,
     consequence_for_topics,
 };
 pub use transactions::TransactionSettings;

@@ -12,6 +12,8 @@ use super::table;
 use super::throttled::ThrottledReplicas;
 use super::tier::{AgeOrSize, Tiering, TopicTier, Values};
 
+pub const CLEANUP_POLICY: &str = "cleanup.policy";
+
 /// With neither flag, segments are retained forever.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CleanupPolicy {
@@ -19,6 +21,13 @@ pub struct CleanupPolicy {
     pub delete: bool,
     /// The last record of each key is retained.
     pub compact: bool,
+}
+
+impl CleanupPolicy {
+    /// `value` is one that a broker has accepted.
+    pub fn parse(value: &str) -> Self {
+        Self { delete: value.contains("delete"), compact: value.contains("compact") }
+    }
 }
 
 /// The codec batches are stored in.
@@ -44,7 +53,7 @@ pub enum MessageTimestampType {
 
 /// Keys that determine which records are deleted and when, including the segment boundaries.
 const DELETING: &[&str] = &[
-    "cleanup.policy",
+    CLEANUP_POLICY,
     "internal.segment.bytes",
     "local.retention.bytes",
     "local.retention.ms",
@@ -60,8 +69,6 @@ const DELETING: &[&str] = &[
 /// Keys that affect only compaction.
 const COMPACTING: &[&str] =
     &["delete.retention.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms"];
-
-pub(super) const CLEANUP_POLICY: &str = "cleanup.policy";
 
 /// Keys that determine which records a compaction keeps. The others only determine when it runs.
 pub(super) const KEEPING_IN_COMPACTION: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
@@ -136,15 +143,14 @@ pub struct TopicConfig {
 impl TopicConfig {
     pub(super) fn resolve_layers(layers: &BrokerLayers, overrides: &BTreeMap<String, String>) -> Self {
         let view = View { layers, overrides };
-        let policy = view.list(CLEANUP_POLICY);
-        let has = |word: &str| policy.iter().any(|item| item == word);
+        let policy = view.cleanup_policy();
         let retention =
             AgeOrSize { ms: view.retention_ms(), bytes: u64::try_from(view.integer("retention.bytes")).ok() };
         let tier = Values(|name: &str| view.value(name)).resolve(retention);
         // The broker's default policy may have changed since the topic was tiered.
-        let compact = has("compact") && tier.tiering != Tiering::On;
+        let compact = policy.compact && tier.tiering != Tiering::On;
         let read = Self {
-            cleanup_policy: CleanupPolicy { delete: has("delete"), compact },
+            cleanup_policy: CleanupPolicy { compact, ..policy },
             compression_type: view.compression(),
             delays_delivery: view.value(DELAY_ENABLE) == Value::Boolean(true),
             delete_retention_ms: view.integer("delete.retention.ms"),
@@ -279,6 +285,10 @@ impl View<'_> {
     /// Whether the value may come from a `server.properties` that this broker has not seen.
     pub(super) fn is_unknown(&self, name: &str) -> bool {
         self.layers.lacks_defaults && !self.is_set(name)
+    }
+
+    pub(super) fn cleanup_policy(&self) -> CleanupPolicy {
+        CleanupPolicy::parse(&self.list(CLEANUP_POLICY).join(","))
     }
 
     pub(super) fn retention_ms(&self) -> Option<i64> {

@@ -25,7 +25,7 @@ impl TopicConfig {
     pub fn of_mirror(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Self {
         let mut settings = broker.topic_defaults.kafka_defaults_that_keep_more();
         // A mirror by an earlier version lacks the source's default policy, which may be this broker's too.
-        if !broker.topic_defaults.cleanup_policy.delete && !overrides.contains_key("cleanup.policy") {
+        if !broker.topic_defaults.cleanup_policy.delete && !overrides.contains_key(CLEANUP_POLICY) {
             settings.insert("retention.ms".to_owned(), "-1".to_owned());
         }
         settings.extend(overrides.clone());
@@ -34,7 +34,7 @@ impl TopicConfig {
 
     /// Kafka's defaults for the retention and cleanup policy, where this configuration deletes records that they keep.
     pub fn kafka_defaults_that_keep_more(&self) -> BTreeMap<String, String> {
-        let policy = self.cleanup_policy.compact.then(|| ("cleanup.policy", "delete".to_owned()));
+        let policy = self.cleanup_policy.compact.then(|| (CLEANUP_POLICY, "delete".to_owned()));
         let by_size = self.retention_bytes.map(|_| ("retention.bytes", "-1".to_owned()));
         let is_shorter = self.retention_ms.is_some_and(|ms| ms < KAFKA_RETENTION_MS);
         let by_age = is_shorter.then(|| ("retention.ms", KAFKA_RETENTION_MS.to_string()));
@@ -51,7 +51,7 @@ impl TopicConfig {
         if view.retention_ms().is_some() || view.integer("retention.bytes") >= 0 {
             needed.push(CLEANUP_POLICY);
         }
-        if view.list(CLEANUP_POLICY).iter().any(|policy| policy == "compact") {
+        if view.cleanup_policy().compact {
             needed.extend(KEEPING_IN_COMPACTION);
         }
         needed.retain(|name| view.is_unknown(name));
@@ -83,7 +83,7 @@ impl TopicConfig {
                 "min.compaction.lag.ms ({min}) is larger than max.compaction.lag.ms ({max})"
             )));
         }
-        let is_compacted = view.list(CLEANUP_POLICY).iter().any(|policy| policy == "compact");
+        let is_compacted = view.cleanup_policy().compact;
         Values(|name: &str| view.value(name)).check(changed, is_compacted)
     }
 }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use klamm_bucket::RemoteLog;
 use klamm_client::admin::AclBinding;
+use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 pub use klamm_log_reader::backup::{Acl, Quota};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 use serde::Serialize;
@@ -90,7 +91,7 @@ pub struct Topic {
 /// The settings that decide which records are kept or accepted, with Kafka's defaults. A copy would keep or accept other
 /// records if it took them from its own brokers.
 pub const KAFKA_DEFAULTS: [(&str, &str); 8] = [
-    ("cleanup.policy", "delete"),
+    (CLEANUP_POLICY, "delete"),
     ("delete.retention.ms", "86400000"),
     ("max.compaction.lag.ms", "9223372036854775807"),
     ("max.message.bytes", "1048588"),
@@ -104,7 +105,7 @@ pub(crate) const DELETE_RETENTION_MS: &str = "delete.retention.ms";
 
 /// With these settings, a topic deletes and compacts nothing.
 const KEEPING_EVERYTHING: [(&str, &str); 3] =
-    [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
+    [(CLEANUP_POLICY, "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
 
 pub fn kafka_default(key: &str) -> Option<&'static str> {
     KAFKA_DEFAULTS.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)
@@ -117,7 +118,6 @@ const LOCAL_SETTINGS: [&str; 4] = [
     "min.insync.replicas",
     "unclean.leader.election.enable",
 ];
-pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
 
 impl Topic {
     pub fn topic_partitions(&self) -> impl Iterator<Item = (TopicPartition, Option<Bounds>)> {
@@ -130,6 +130,11 @@ impl Topic {
     pub fn setting(&self, key: &str) -> Option<&str> {
         let own = self.settings.as_ref().and_then(|settings| settings.get(key));
         own.or_else(|| self.inherited_settings.get(key)).map(String::as_str).or_else(|| kafka_default(key))
+    }
+
+    /// False if its settings could not be read.
+    pub fn is_compacted(&self) -> bool {
+        self.setting(CLEANUP_POLICY).is_some_and(|value| CleanupPolicy::parse(value).compact)
     }
 
     /// For how long the source keeps tombstones and markers. If that cannot be read, it may be no time at all.

@@ -2,6 +2,7 @@
 
 use klamm_client::admin::{ConfigResource, NewTopic};
 use klamm_client::{Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, Topics};
+use klamm_config::CLEANUP_POLICY;
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
@@ -11,7 +12,6 @@ use super::{RegistryError, WriteFailure};
 const REPLICAS: usize = 3;
 /// Above the limit of a schema, because its stored text may be longer than the one that was sent.
 pub(super) const RECORD_BYTES_MAX: usize = 8 << 20;
-const CLEANUP_POLICY: &str = "cleanup.policy";
 
 pub(super) fn partition(topic: &str) -> Result<TopicPartition, RegistryError> {
     let name = TopicName::new(topic)
@@ -77,10 +77,10 @@ async fn check_policy(cluster: &Cluster, topic: &str) -> Result<(), RegistryErro
     let described =
         cluster.describe_configs(None, &[ConfigResource::topic(topic).only(&[CLEANUP_POLICY])]).await?;
     // Without the DescribeConfigs permission there is no value, and the check is skipped.
-    let policy = described.first().and_then(|configs| configs.value(CLEANUP_POLICY));
+    let policy = described.first().and_then(|configs| configs.cleanup_policy());
     match policy {
-        Some(policy) if !policy.contains("compact") => Err(RegistryError::NotCompacted(topic.to_owned())),
-        Some(policy) if policy.contains("delete") => {
+        Some(policy) if !policy.compact => Err(RegistryError::NotCompacted(topic.to_owned())),
+        Some(policy) if policy.delete => {
             tracing::warn!(
                 "topic {topic} loses schemas to retention: 'klamm configs set topic:{topic} cleanup.policy=compact'"
             );

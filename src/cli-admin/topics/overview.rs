@@ -14,7 +14,7 @@ use klamm_client::admin::ConfigResource;
 use klamm_client::{
     Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, Position, ReadState, Unread,
 };
-use klamm_config::ConfigSource;
+use klamm_config::{CLEANUP_POLICY, CleanupPolicy, ConfigSource};
 use klamm_directory::topic_defaults;
 use klamm_directory::{Directory, PartitionReader, unread};
 use klamm_record::BatchError;
@@ -124,8 +124,8 @@ impl Overview {
     }
 
     fn set_retention(&mut self, value: impl Fn(&str) -> Option<String>) {
-        self.cleanup_policy = value("cleanup.policy");
-        let deletes = self.cleanup_policy.as_ref().map(|policy| policy.contains("delete"));
+        self.cleanup_policy = value(CLEANUP_POLICY);
+        let deletes = self.cleanup_policy.as_ref().map(|policy| CleanupPolicy::parse(policy).delete);
         let limit = |key| if deletes? { value(key)?.parse().ok() } else { Some(-1) };
         self.retention_ms = limit("retention.ms");
         self.retention_bytes = limit("retention.bytes");
@@ -134,7 +134,7 @@ impl Overview {
     fn retention_text(&self) -> String {
         let Some(retention_ms) = self.retention_ms else { return "unknown".to_owned() };
         let mut rules = Vec::new();
-        if self.cleanup_policy.as_ref().is_some_and(|policy| policy.contains("compact")) {
+        if self.cleanup_policy.as_ref().is_some_and(|policy| CleanupPolicy::parse(policy).compact) {
             rules.push("compacted".to_owned());
         }
         if retention_ms >= 0 {
@@ -174,7 +174,7 @@ pub(super) fn of_directory(directory: &Arc<Directory>, topics: &[TopicView]) -> 
         let is_built_in = |key| find(key).is_some_and(|it| it.source == ConfigSource::DefaultConfig.name());
         overview.set_retention(|key| find(key)?.value.clone());
         overview.is_only_when_served = is_built_in("retention.ms") && overview.retention_ms > Some(-1);
-        if !knows_defaults && (is_built_in("cleanup.policy") || overview.is_only_when_served) {
+        if !knows_defaults && (is_built_in(CLEANUP_POLICY) || overview.is_only_when_served) {
             overview.set_retention(|_| None);
         }
         overview

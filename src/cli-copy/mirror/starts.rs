@@ -59,14 +59,11 @@ async fn has_expired(
     let resource = ConfigResource::topic(partition.topic.as_str());
     let in_source = settings::describe(source, &resource).await?;
     let limit = |of: &Described, key: &str| of.number(key).filter(|limit| *limit >= 0);
-    let policy = in_source.effective.get("cleanup.policy").map_or("", String::as_str);
-    if !policy.contains("delete") {
-        return Ok(false);
-    }
+    let Some(policy) = in_source.cleanup_policy().filter(|policy| policy.delete) else { return Ok(false) };
     if let Some(bytes) = limit(&in_source, "retention.bytes")
         && limit(&settings::describe(target, &resource).await?, "retention.bytes") == Some(bytes)
         // Deleting by size leaves at least the limit, unless the cleaner shrinks the rest.
-        && size_of(target, partition).await.is_none_or(|size| size >= bytes || (size > 0 && policy.contains("compact")))
+        && size_of(target, partition).await.is_none_or(|size| size >= bytes || (size > 0 && policy.compact))
     {
         return Ok(true);
     }

@@ -246,7 +246,7 @@ async fn diverged(
 async fn may_be_compacted(cluster: &Cluster, topic: &TopicName) -> bool {
     let described =
         settings::describe(cluster, &ConfigResource::topic(topic.as_str())).await.unwrap_or_default();
-    described.effective.get("cleanup.policy").is_none_or(|policy| policy.contains("compact"))
+    described.cleanup_policy().is_none_or(|policy| policy.compact)
 }
 
 pub(super) fn partitions_of(topic: &TopicName, count: usize) -> impl Iterator<Item = TopicPartition> {

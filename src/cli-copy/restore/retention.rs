@@ -1,6 +1,6 @@
 //! Restored records keep their timestamps, so a topic's retention may delete them as soon as the restore ends.
 
-use klamm_config::{REMOTE_STORAGE_ENABLE, is_true};
+use klamm_config::{CLEANUP_POLICY, CleanupPolicy, REMOTE_STORAGE_ENABLE, is_true};
 use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::kafka_default;
 use klamm_types::{ByteSize, duration_of_ms, plural, print_duration};
@@ -9,13 +9,12 @@ use super::plan::{Action, Step};
 
 pub(super) const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";
-const CLEANUP_POLICY: &str = "cleanup.policy";
 
 /// Returns warnings. If not one record would be left, and the user has not chosen the retention, it is lifted.
 pub(super) fn check(step: &mut Step, may_lift: bool, now_ms: i64) -> anyhow::Result<Vec<String>> {
     let value = |key: &str| step.settings.get(key).map(String::as_str).or(kafka_default(key));
     let limit = |key: &str| value(key)?.parse::<i64>().ok().filter(|limit| *limit >= 0);
-    if !value(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete")) {
+    if !value(CLEANUP_POLICY).is_some_and(|policy| CleanupPolicy::parse(policy).delete) {
         return Ok(Vec::new());
     }
     let name = step.stored.name();
@@ -87,7 +86,7 @@ pub(super) fn kept_compacted<'a>(step: &Step, left_out: impl Iterator<Item = &'a
 /// The target would reject the policy of such a topic, and then expire its records.
 pub(super) fn compacted_and_tiered(step: &Step) -> Option<String> {
     let is_tiered = step.settings.get(REMOTE_STORAGE_ENABLE).is_some_and(|it| is_true(it));
-    (is_tiered && step.settings.get(CLEANUP_POLICY)?.contains("compact")).then(|| {
+    (is_tiered && CleanupPolicy::parse(step.settings.get(CLEANUP_POLICY)?).compact).then(|| {
         format!(
             "topic {} is compacted, which a tiered topic cannot be; restore it under another name with '--as', or give up \
              its compaction with '--config {CLEANUP_POLICY}=delete'",

@@ -291,8 +291,7 @@ impl TargetSnapshot {
         let earlier_id = mirror.source.restore.directory_id;
         let is_other =
             if earlier_id.is_zero() { action == Action::TopUp } else { earlier_id != self.backup_id };
-        if is_other && stored.topic.setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
-        {
+        if is_other && stored.topic.is_compacted() {
             return Ok(Err(
                 "it is compacted, and its records in the target are not known to be from this backup"
                     .to_owned(),

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use klamm_cli_base::output::Output;
 use klamm_client::admin::ConfigResource;
 use klamm_client::{Cluster, TopicMetadata};
-
-const CLEANUP_POLICY: &str = "cleanup.policy";
+use klamm_config::CLEANUP_POLICY;
 
 /// The names of the compacted topics.
 pub(super) async fn compacted(
@@ -25,7 +24,7 @@ pub(super) async fn compacted(
                 error.code.message(),
                 error.code.name()
             ));
-        } else if configs.value(CLEANUP_POLICY).is_some_and(|policy| policy.contains("compact")) {
+        } else if configs.cleanup_policy().is_some_and(|policy| policy.compact) {
             compacted.insert(configs.name);
         }
     }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::exit::in_one_line;
+use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 use klamm_directory::read_image;
 use klamm_log_reader::LogReader;
 use klamm_log_reader::verify::{
@@ -21,7 +22,6 @@ use klamm_storage::{Disk, METADATA_TOPIC};
 use klamm_types::{Offset, Uuid};
 
 const READ_BYTES: usize = 1 << 20;
-const CLEANUP_POLICY: &str = "cleanup.policy";
 
 /// The directory of the metadata log.
 pub(super) fn metadata_dir(directory: &Path) -> PathBuf {
@@ -133,7 +133,7 @@ fn known(disk: &dyn Disk, image: &Image, directory: &Path) -> KnownMetadata {
         let policy = configs.get(CLEANUP_POLICY);
         let known = KnownTopic {
             id: topic.id,
-            is_compacted: policy.map_or(compacts_by_default, |policy| policy.contains("compact")),
+            is_compacted: policy.map_or(compacts_by_default, |policy| CleanupPolicy::parse(policy).compact),
             is_tiered: image.is_tiered(topic.name.as_str()),
             created_at: topic.created_at(),
             partitions: topic

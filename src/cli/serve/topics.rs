@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use klamm_cli_base::exit::usage;
-use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_config::{BrokerConfig, CLEANUP_POLICY, TopicConfig};
 use klamm_types::TopicName;
 
 use super::BootstrapTopic;
 
 const FLUSH: &str = "log.flush.interval.messages";
 /// The fourth part of a topic in `KAFKA_CREATE_TOPICS`.
-const POLICY: &str = "cleanup.policy";
 const POLICIES: [&str; 2] = ["compact", "delete"];
 
 #[derive(Debug, Default, clap::Args)]
@@ -106,13 +105,13 @@ fn add_word(topics: &mut Vec<BootstrapTopic>, word: &str) -> Result<bool, String
     let setting = word.strip_prefix("--config=").unwrap_or(word).split_once('=');
     if let (Some((key, value)), Some(topic)) = (setting, topics.last_mut()) {
         add_setting(topic, key, value)?;
-        return Ok(key == POLICY);
+        return Ok(key == CLEANUP_POLICY);
     }
     let counts = word.splitn(4, ':').collect::<Vec<_>>();
     let mut topic = parse_counts(&counts[..counts.len().min(3)].join(":"))?;
     let policy = counts.get(3);
     if let Some(policy) = policy {
-        add_setting(&mut topic, POLICY, policy)?;
+        add_setting(&mut topic, CLEANUP_POLICY, policy)?;
     }
     topics.push(topic);
     Ok(policy.is_some())
@@ -120,7 +119,7 @@ fn add_word(topics: &mut Vec<BootstrapTopic>, word: &str) -> Result<bool, String
 
 /// Adds a second policy. Returns `false` if the word is not a policy, or the topic already has it.
 fn add_policy(topic: &mut BootstrapTopic, word: &str) -> bool {
-    let Some(policies) = topic.settings.get_mut(POLICY) else { return false };
+    let Some(policies) = topic.settings.get_mut(CLEANUP_POLICY) else { return false };
     let is_another = POLICIES.contains(&word) && policies.split(',').all(|known| known != word);
     if is_another {
         *policies = format!("{policies},{word}");

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use klamm_config::ConfigSource;
+use klamm_config::{CLEANUP_POLICY, CleanupPolicy, ConfigSource};
 use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 pub use klamm_protocol::messages::describe_configs_response::DescribeConfigsResourceResult as ConfigEntry;
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
@@ -114,6 +114,11 @@ impl Configs {
     /// The effective value; `None` if the key is unset, sensitive or not described.
     pub fn value(&self, key: &str) -> Option<&str> {
         self.entries.iter().find(|entry| entry.name == key)?.value.as_deref()
+    }
+
+    /// `None` if it was not described.
+    pub fn cleanup_policy(&self) -> Option<CleanupPolicy> {
+        self.value(CLEANUP_POLICY).map(CleanupPolicy::parse)
     }
 
     pub fn is(&self, key: &str, value: &str) -> bool {

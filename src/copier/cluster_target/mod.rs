@@ -21,6 +21,7 @@ use groups::Existing;
 use klamm_client::admin::concurrently;
 use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors, RestorePoint};
 use klamm_client::{Assignment, ClientError, Cluster};
+use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 use klamm_protocol::ErrorCode;
 use klamm_storage::backup::gap_batches;
 use klamm_types::{Boxed, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
@@ -31,7 +32,7 @@ use settings::Settings;
 use topics::Copy;
 pub use topics::{Topics, is_copy_of};
 
-use crate::description::{CLEANUP_POLICY, is_of_tier};
+use crate::description::is_of_tier;
 use crate::{
     Checkpoint, CopyError, Cut, Description, Group, GroupOffset, PartitionError, Position, Prepared, Run,
     SkippedItem, SkippedKind, Target, Topic,
@@ -76,13 +77,14 @@ impl TargetOptions {
     /// The overriding settings, without those that would let a compacted topic expire by accident. It cannot be tiered, and the
     /// schemas come along with any topic.
     pub fn settings_for(&self, topic: &Topic) -> Settings {
-        let compacts = |policy: &str| policy.contains("compact");
-        let was_compacted = topic.setting(CLEANUP_POLICY).is_some_and(compacts);
+        let was_compacted = topic.is_compacted();
         let mut settings = self.settings.clone();
         if was_compacted && topic.name.as_str() == crate::SCHEMAS_TOPIC {
             settings.remove(CLEANUP_POLICY);
         }
-        if was_compacted && settings.get(CLEANUP_POLICY).is_none_or(|it| compacts(it)) {
+        if was_compacted
+            && settings.get(CLEANUP_POLICY).is_none_or(|value| CleanupPolicy::parse(value).compact)
+        {
             settings.retain(|key, _| !is_of_tier(key));
         }
         settings

@@ -60,7 +60,7 @@ pub async fn cuts_to_reopen(
 
 async fn is_compacted(cluster: &Cluster, name: &TopicName) -> Result<bool, PartitionError> {
     let settings = settings::describe(cluster, &ConfigResource::topic(name.as_str())).await?;
-    Ok(settings.effective.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")))
+    Ok(settings.cleanup_policy().is_some_and(|policy| policy.compact))
 }
 
 /// Whether a partition of a compacted topic lacks any of the records at `offsets`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_client::admin::{ConfigChange, ConfigResource, Configs};
 use klamm_client::{ClientError, Cluster};
-use klamm_config::ConfigSource;
+use klamm_config::{CLEANUP_POLICY, CleanupPolicy, ConfigSource};
 use klamm_protocol::ErrorCode;
 
 use crate::{KAFKA_DEFAULTS, SkippedItem, SkippedKind};
@@ -26,6 +26,11 @@ impl Described {
         let sources = [ConfigSource::DynamicTopicConfig, ConfigSource::DynamicGroupConfig];
         let own = sources.into_iter().flat_map(|source| configs.values_from(source));
         Self { own: own.map(owned).collect(), effective: configs.values().map(owned).collect() }
+    }
+
+    /// `None` if it was not described.
+    pub fn cleanup_policy(&self) -> Option<CleanupPolicy> {
+        self.effective.get(CLEANUP_POLICY).map(|value| CleanupPolicy::parse(value))
     }
 
     pub fn number(&self, key: &str) -> Option<i64> {

@@ -98,7 +98,7 @@ struct Accepted {
 impl Reading {
     pub(super) fn new(partition: TopicPartition, topic: &Topic, plan: Plan, options: &Options) -> Self {
         let Plan { position, bounds, first_offset, mut tombstones } = plan;
-        let is_compacted = topic.setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+        let is_compacted = topic.is_compacted();
         let may_be_compacted = is_compacted || topic.settings.is_none();
         let retention_ms =
             topic.delete_retention_ms().min(position.earlier_delete_retention_ms.unwrap_or(i64::MAX));

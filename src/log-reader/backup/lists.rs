@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 use klamm_types::Uuid;
 use serde::{Deserialize, Serialize};
 
@@ -97,7 +98,7 @@ pub struct Topic {
 
 impl Topic {
     pub fn is_compacted(&self) -> bool {
-        self.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+        self.settings.get(CLEANUP_POLICY).is_some_and(|value| CleanupPolicy::parse(value).compact)
     }
 
     /// Whether `settings` include the source's defaults that differ from Kafka's. The versions that lack

@@ -129,7 +129,7 @@ impl Store {
         }
         // The permissions to read and write do not imply DESCRIBE_CONFIGS.
         if let Ok(settings) = cluster.configs_of(None, ConfigResource::topic(POSITIONS_TOPIC)).await
-            && settings.value("cleanup.policy").is_some_and(|policy| policy != "compact")
+            && settings.cleanup_policy().is_some_and(|policy| policy.delete || !policy.compact)
         {
             bail!(
                 "retention would delete the positions in topic {POSITIONS_TOPIC}; run 'klamm configs set {resource} \
