@@ -8,9 +8,9 @@ use std::time::Duration;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, Command};
-use klamm_client::{Backoff, Bootstrap, ClientConfig, ClientError, ClientOptions, Cluster};
+use klamm_client::{Bootstrap, ClientConfig, ClientError, ClientOptions, Cluster};
 use klamm_directory::require_log_directory;
-use klamm_types::parse_duration;
+use klamm_types::{Backoff, parse_duration};
 
 use crate::client_settings::{Properties, RegistryProperties, variable};
 use crate::embedded::Embedded;

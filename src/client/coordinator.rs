@@ -7,14 +7,13 @@ use klamm_net::outgoing::{Connection, ConnectionError, Pending};
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::find_coordinator_response::FindCoordinatorResponse;
 use klamm_protocol::{ErrorCode, Request};
-use klamm_types::BrokerId;
+use klamm_types::{Backoff, BrokerId};
 use parking_lot::Mutex;
 
 use crate::address::Bootstrap;
 use crate::cluster::{Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
-use crate::options::Backoff;
 use crate::retry::Retry;
 
 /// The first FindCoordinator version that takes a list of keys.

@@ -68,7 +68,7 @@ pub use membership::{
     Subscription, read_assignment, read_subscribed_topics,
 };
 pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
-pub use options::{Backoff, ClientOptions};
+pub use options::ClientOptions;
 pub use partitioner::{Partitioner, murmur2};
 pub use produce_batch::ProducedBatch;
 pub use producer::{

@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_net::outgoing::{ConnectionOptions, Login};
 use klamm_net::tls::TlsClient;
 use klamm_protocol::ErrorCode;
-use klamm_types::{Clock, SystemClock};
+use klamm_types::{Backoff, Clock, SystemClock};
 
 use crate::error::ClientError;
 
@@ -111,41 +111,5 @@ impl fmt::Debug for ClientOptions {
             .field("bootstrap_timeout", &self.bootstrap_timeout)
             .field("request_timeout", &self.request_timeout)
             .finish_non_exhaustive()
-    }
-}
-
-/// Exponential backoff from `first` to `max`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Backoff {
-    /// `retry.backoff.ms`.
-    pub first: Duration,
-    /// `retry.backoff.max.ms`.
-    pub max: Duration,
-}
-
-impl Default for Backoff {
-    fn default() -> Self {
-        Self { first: Duration::from_millis(100), max: Duration::from_secs(1) }
-    }
-}
-
-impl Backoff {
-    /// The delay after `failures` consecutive failures, counted from 1.
-    pub fn after(&self, failures: u32) -> Duration {
-        let doublings = failures.saturating_sub(1).min(20);
-        self.first.saturating_mul(1 << doublings).min(self.max.max(self.first))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pauses_double_up_to_the_longest() {
-        let backoff = Backoff::default();
-        let pauses: Vec<u128> = (1..=6).map(|n| backoff.after(n).as_millis()).collect();
-        assert_eq!(pauses, [100, 200, 400, 800, 1_000, 1_000]);
-        assert_eq!(backoff.after(u32::MAX).as_millis(), 1_000);
     }
 }

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use klamm_types::Backoff;
+
 use crate::error::ClientError;
-use crate::options::{Backoff, ClientOptions};
+use crate::options::ClientOptions;
 
 /// Decides whether a call is tried again. The deadline counts from the creation of this value.
 #[derive(Debug)]

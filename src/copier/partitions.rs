@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use klamm_client::Backoff;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Backoff, TopicName, TopicPartition};
 
 use super::fetcher::Ticket;
 use super::reading::{Plan, Progress, TombstoneWatch};

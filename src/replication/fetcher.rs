@@ -19,7 +19,7 @@ use klamm_protocol::messages::list_offsets_request::{
 };
 use klamm_protocol::{ErrorCode, Records};
 use klamm_storage::{EpochEnd, Log, LogDirectory, StorageError};
-use klamm_types::{BrokerId, Clock, LeaderEpoch, Offset, duration_of_ms};
+use klamm_types::{Backoff, BrokerId, Clock, LeaderEpoch, Offset, duration_of_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
@@ -44,7 +44,6 @@ const CANCEL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The initial backoff when leader and follower disagree about the leader. It doubles with each attempt.
 const LEADER_MISMATCH_BACKOFF: Duration = Duration::from_millis(10);
-const BACKOFF_DOUBLINGS_MAX: u32 = 10;
 /// Keeps a throttled fetcher from spinning if `replica.fetch.backoff.ms` is 0.
 const QUOTA_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
@@ -265,10 +264,11 @@ impl ReplicaFetcher {
 
     /// Both brokers learn of a new leader within milliseconds of each other, so the first backoff is short.
     fn delay_for_leader_mismatch(&mut self, key: Key) {
+        let max = self.backoff();
         let times = self.leader_mismatches.entry(key).or_default();
-        let pause = LEADER_MISMATCH_BACKOFF.saturating_mul(1 << (*times).min(BACKOFF_DOUBLINGS_MAX));
         *times = times.saturating_add(1);
-        self.delay_for(key, pause.min(self.backoff()));
+        let pause = Backoff::up_to(LEADER_MISMATCH_BACKOFF, max).after(*times);
+        self.delay_for(key, pause);
     }
 
     /// Sends one fetch and processes the response. Returns `false` if no partition can be fetched now.

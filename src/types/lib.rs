@@ -3,6 +3,7 @@
 //! This crate has no files, sockets or protocol messages. Only `clock.rs` reads the system time, only `random.rs` the
 //! system's randomness, and only `task.rs` uses the runtime.
 
+mod backoff;
 mod clock;
 mod ids;
 mod plural;
@@ -15,6 +16,7 @@ mod topic;
 mod units;
 mod uuid;
 
+pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use ids::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 pub use plural::plural;

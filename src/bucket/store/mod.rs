@@ -16,7 +16,7 @@ use bytes::Bytes;
 use connector::Connector;
 pub use connector::{Traffic, traffic};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use klamm_types::{Clock, SystemClock, random};
+use klamm_types::{Backoff, Clock, SystemClock, random};
 use object_store::path::Path as ObjectPath;
 use object_store::{Error, GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use tokio::runtime::{Builder, Runtime};
@@ -30,8 +30,7 @@ use crate::error::{BucketError, Part};
 pub const PATIENCE: Duration = Duration::from_secs(30);
 /// A store that has never responded probably has another address.
 const FIRST_CONTACT: Duration = Duration::from_secs(3);
-const BACKOFF_FIRST: Duration = Duration::from_millis(50);
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(5) };
 const WARN_AFTER: Duration = Duration::from_secs(5);
 const SIGNAL_POLL: Duration = Duration::from_millis(200);
 const CONCURRENT_DELETES: usize = 16;
@@ -297,7 +296,7 @@ impl Store {
         F: Future<Output = Result<T, Error>>,
     {
         let began = self.clock.elapsed();
-        let mut backoff = BACKOFF_FIRST;
+        let mut failures = 0;
         loop {
             let error = match attempt().await {
                 Ok(done) => return Ok(done),
@@ -312,9 +311,9 @@ impl Store {
             if waited >= WARN_AFTER && self.connector.begins_outage() {
                 warn(format!("{}: {error}; trying again", self.address));
             }
-            let jittered = backoff.mul_f64(0.5 + (random::seed() % 512) as f64 / 1024.0);
+            failures += 1;
+            let jittered = BACKOFF.after(failures).mul_f64(0.5 + (random::seed() % 512) as f64 / 1024.0);
             self.clock.wait(jittered.min(limit - waited)).await;
-            backoff = BACKOFF_MAX.min(backoff * 2);
         }
     }
 }

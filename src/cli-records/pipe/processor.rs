@@ -15,11 +15,11 @@ use klamm_cli_base::format::input::{Splitter, Take};
 use klamm_cli_base::format::seconds_warning;
 use klamm_cli_base::output::Output;
 use klamm_client::{
-    Backoff, ClientConfig, ClientError, Cluster, Committed, Consumer, ConsumerEvent, Group, Membership,
+    ClientConfig, ClientError, Cluster, Committed, Consumer, ConsumerEvent, Group, Membership,
     MembershipEvent, NewRecord, Producer, Subscription, TopicHandle, TransactionError,
 };
 use klamm_record::HeaderRef;
-use klamm_types::{Clock, TopicPartition, print_duration};
+use klamm_types::{Backoff, Clock, TopicPartition, print_duration};
 
 use super::partitions::{Batch, BatchPolicy, Partitions, Start};
 use super::starts;

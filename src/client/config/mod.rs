@@ -12,13 +12,14 @@ use std::time::Duration;
 
 use klamm_config::properties::shortened;
 use klamm_record::{Codec, Compression};
+use klamm_types::Backoff;
 use thiserror::Error;
 
 use self::properties::{PROPERTIES, Property};
 use self::sasl::{SASL_PROPERTIES, SaslOptions};
 use self::security::{SECURITY_PROPERTIES, SecurityOptions};
 use crate::assignor::Assignor;
-use crate::options::{Backoff, ClientOptions};
+use crate::options::ClientOptions;
 use crate::partitioner::Partitioner;
 
 /// Everything that `-X` can set.

@@ -14,12 +14,11 @@ use klamm_protocol::messages::join_group_response::JoinGroupResponse;
 use klamm_protocol::messages::leave_group_request::LeaveGroupRequest;
 use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
-use klamm_types::Uuid;
+use klamm_types::{Backoff, Uuid};
 
 use super::{ConsumerGroupMetadata, MembershipError};
 use crate::assignor::{PartitionCounts, PartitionKey};
 use crate::error::ClientError;
-use crate::options::Backoff;
 
 /// The membership fails after this many consecutive retriable errors, which takes about a minute.
 const FAILURES_MAX: u32 = 60;

@@ -24,11 +24,10 @@ use klamm_record::{
     BatchBuilder, BatchError, BatchRef, Compression, DecompressionLimits, ProducerState, Scratch,
     advance_sequence, assign_producer,
 };
-use klamm_types::{ProducerEpoch, ProducerId};
+use klamm_types::{Backoff, ProducerEpoch, ProducerId};
 
 use super::delivery::Tags;
 use super::pool::Pool;
-use crate::options::Backoff;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ProducerIdAndEpoch {

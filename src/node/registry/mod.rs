@@ -17,9 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use child::{Child, Event};
-use klamm_client::Backoff;
 use klamm_net::tls::TlsServer;
-use klamm_types::{Clock, SystemClock, print_duration};
+use klamm_types::{Backoff, Clock, SystemClock, print_duration};
 use parking_lot::Mutex;
 use security::ClientChecker;
 pub use security::RegistrySecurity;

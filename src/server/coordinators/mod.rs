@@ -4,11 +4,11 @@
 //! A request is handled under its shard's lock, and its records are appended to the page cache immediately. The
 //! response is sent once everything that the shard has appended is committed. If an append fails, the shard is reloaded
 //! from its log, and waiting clients are told to find their coordinator again. Writes that the shard retries on its own
-//! back off (`backoff`).
+//! back off (`failed_writes`).
 //!
 //! To add a coordinator, implement [`Shard`].
 
-mod backoff;
+mod failed_writes;
 mod load;
 mod shard;
 mod slot;

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tracing::error;
 
-use super::backoff::{Backoff, Trigger};
+use super::failed_writes::{FailedWrites, Trigger};
 use super::shard::{Effects, Shard, ShardContext, ShardRequest, Step};
 use super::{Coordinators, Outcome, PendingOutcome, load, now_of};
 use crate::core::Core;
@@ -34,7 +34,7 @@ pub struct Slot<S: Shard> {
     /// The offset after the last batches that must be flushed.
     flush_end: AtomicI64,
     /// Survives a reload. Locked after `state`, and only briefly.
-    backoff: Mutex<Backoff>,
+    failed_writes: Mutex<FailedWrites>,
 }
 
 enum State<S: Shard> {
@@ -78,7 +78,7 @@ impl<S: Shard> Slot<S> {
             state: Mutex::new(State::Loading),
             next_deadline_ms: AtomicI64::new(NEVER_MS),
             flush_end: AtomicI64::new(0),
-            backoff: Mutex::default(),
+            failed_writes: Mutex::default(),
         }
     }
 
@@ -95,7 +95,7 @@ impl<S: Shard> Slot<S> {
         if !matches!(*state, State::Loading) {
             return;
         }
-        let timers_resume_ms = Some(self.backoff.lock().timers_resume_ms);
+        let timers_resume_ms = Some(self.failed_writes.lock().timers_resume_ms);
         let active = Active { shard, end, waiting: HashMap::new(), expires_at_ms, timers_resume_ms };
         *state = State::Active(Box::new(active));
         let taken = self.take(&mut state, None, Step::Loaded);
@@ -338,7 +338,7 @@ impl<S: Shard> Slot<S> {
             Err(failure) => return Err(self.reload(state, &failure, trigger)),
         };
         if end.is_some() && active.timers_resume_ms.take().is_some() {
-            *self.backoff.lock() = Backoff::default();
+            *self.failed_writes.lock() = FailedWrites::default();
         }
         active.end = end.unwrap_or(active.end);
         if must_flush {
@@ -404,7 +404,7 @@ impl<S: Shard> Slot<S> {
             active.reject_waiting(code);
         }
         self.next_deadline_ms.store(NEVER_MS, Ordering::Release);
-        let pause_ms = self.backoff.lock().failed(trigger, now_of(&self.core).timer_ms);
+        let pause_ms = self.failed_writes.lock().failed(trigger, now_of(&self.core).timer_ms);
         load::after(Arc::clone(self), duration_of_ms(pause_ms));
         code
     }

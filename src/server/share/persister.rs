@@ -21,6 +21,7 @@ use klamm_protocol::messages::initialize_share_group_state_request::InitializeSh
 use klamm_protocol::messages::read_share_group_state_request::ReadShareGroupStateRequest;
 use klamm_protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest;
 use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
+use klamm_types::Backoff;
 
 use super::coordinator::ShareCoordinator;
 use crate::coordinators::{Shard as _, coordinator_of};
@@ -30,8 +31,7 @@ use crate::inter_broker::channel::{Batched, BrokerChannels};
 /// A request times out after this many times `share.coordinator.write.timeout.ms`. By default that is longer than the
 /// session of an unresponsive broker.
 const TIMEOUTS: u32 = 3;
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(250);
+const BACKOFF: Backoff = Backoff { first: Duration::from_millis(5), max: Duration::from_millis(250) };
 
 pub struct Persister {
     pub(super) core: Arc<Core>,
@@ -122,11 +122,12 @@ impl Persister {
     ) -> Result<State, ErrorCode> {
         let request = Request { operation: A::OPERATION, key: key.clone(), state };
         let pending = async {
-            let mut pause = PAUSE_MIN;
+            let mut failures = 0;
             loop {
                 match self.call_once(channels, request.clone()).await {
                     Err(code) if self.is_retriable(key, code) => {
-                        self.core.clock.wait_until(self.core.clock.elapsed() + pause).await;
+                        failures += 1;
+                        self.core.clock.wait_until(self.core.clock.elapsed() + BACKOFF.after(failures)).await;
                     }
                     // The state was deleted with its topic.
                     Err(ErrorCode::InvalidRequest) if !key.is_in(&self.core.image()) => {
@@ -134,7 +135,6 @@ impl Persister {
                     }
                     outcome => return outcome,
                 }
-                pause = PAUSE_MAX.min(pause * 2);
             }
         };
         let timeout = async {

@@ -5,14 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use klamm_client::{
-    Backoff, Bootstrap, ClientOptions, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle,
-    Topics,
+    Bootstrap, ClientOptions, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle, Topics,
 };
 use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use klamm_protocol::{Records, Str};
 use klamm_record::{DecompressionLimits, Scratch, batches};
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Backoff, TopicName, TopicPartition};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::simulation::history::{Op, Outcome, anomalies};

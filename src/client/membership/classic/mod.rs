@@ -21,6 +21,7 @@ use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIde
 use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Backoff;
 
 use super::protocol::{Call, Common, LeaveRequest, Notification, Protocol, Response, Step};
 use super::subscription::{MemberSubscription, encode_assignment, read_assignment, read_subscription};
@@ -28,7 +29,6 @@ use super::{ConsumerGroupMetadata, MembershipError};
 use crate::assignor::{Assignor, PartitionCounts, PartitionKey, Subscriber};
 use crate::config::GroupOptions;
 use crate::error::{BrokerError, ClientError};
-use crate::options::Backoff;
 
 const PROTOCOL_TYPE: &str = "consumer";
 

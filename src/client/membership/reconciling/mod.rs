@@ -15,14 +15,13 @@ use klamm_protocol::messages::consumer_group_heartbeat_response::{
     Assignment, ConsumerGroupHeartbeatResponse,
 };
 use klamm_protocol::{ErrorCode, Str};
-use klamm_types::Uuid;
+use klamm_types::{Backoff, Uuid};
 
 use super::ConsumerGroupMetadata;
 use super::protocol::{Call, Common, LeaveRequest, Notification, Protocol, Response, Step};
 use crate::assignor::{PartitionCounts, PartitionKey};
 use crate::config::GroupOptions;
 use crate::error::{BrokerError, ClientError};
-use crate::options::Backoff;
 
 /// The member epochs that join and leave the group.
 const JOINING: i32 = 0;

@@ -6,9 +6,10 @@
 //! state.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use klamm_protocol::{ApiError, ErrorCode};
-use klamm_types::Uuid;
+use klamm_types::{Backoff, Uuid, duration_of_ms};
 use tracing::warn;
 
 use super::ShareGroup;
@@ -22,7 +23,7 @@ use crate::timers::Timer;
 /// The start offset that defers to `share.auto.offset.reset`.
 const BY_OFFSET_RESET: i64 = -1;
 /// Doubles after each failure, up to `group.share.initialize.retry.interval.ms`.
-const INITIAL_BACKOFF_MS: i64 = 100;
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 /// How long after a task's deadline its report is still awaited.
 const REPORT_GRACE_MS: i64 = 1000;
 
@@ -38,7 +39,7 @@ pub(super) struct PendingTask {
 #[derive(Debug, Default)]
 pub(super) struct Retry {
     at_ms: i64,
-    backoff_ms: i64,
+    failures: u32,
 }
 
 impl State {
@@ -190,10 +191,10 @@ impl ShareGroup {
             self.retry = Retry::default();
             return;
         };
-        let backoff_ms = (self.retry.backoff_ms * 2)
-            .max(INITIAL_BACKOFF_MS)
-            .min(step.settings.share.initialize_retry_interval_ms);
-        self.retry = Retry { at_ms: step.now.timer_ms + backoff_ms, backoff_ms };
+        let failures = self.retry.failures.saturating_add(1);
+        let max = duration_of_ms(step.settings.share.initialize_retry_interval_ms);
+        let backoff_ms = Backoff::up_to(INITIAL_BACKOFF, max).after(failures).as_millis() as i64;
+        self.retry = Retry { at_ms: step.now.timer_ms + backoff_ms, failures };
         if let Some(topic) = step.image.topic_by_id(*topic_id) {
             warn!(
                 group = self.id.as_str(),

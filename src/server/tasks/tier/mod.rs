@@ -17,7 +17,7 @@ use std::time::Duration;
 use klamm_bucket::PartitionKey;
 use klamm_config::{Tiering, TopicConfig};
 use klamm_replication::Partition;
-use klamm_types::{LeaderEpoch, Offset, Throttle, duration_of_ms, random};
+use klamm_types::{Backoff, LeaderEpoch, Offset, Throttle, duration_of_ms, random};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -69,8 +69,8 @@ struct Plan {
     progress: Option<Progress>,
     seen: Option<Seen>,
     due_at: Duration,
-    /// Doubles while the partition fails, or waits for its log.
-    pause: Duration,
+    /// The rounds in a row that have failed, or have waited for the log.
+    retries: u32,
     has_failed: bool,
 }
 
@@ -175,7 +175,7 @@ impl Schedule {
         let Some(mut progress) = plan.progress.take() else { return };
         let seen = Some(Seen::of(&partition));
         if plan.seen != seen && !plan.has_failed {
-            plan.pause = Duration::ZERO;
+            plan.retries = 0;
         }
         plan.seen = seen;
         let shared = Arc::clone(&self.shared);
@@ -197,8 +197,8 @@ impl Schedule {
         let pause = match &outcome {
             Ok(Some(pause)) => *pause,
             _ => {
-                plan.pause = (plan.pause * 2).max(TICK).min(interval);
-                plan.pause
+                plan.retries = plan.retries.saturating_add(1);
+                Backoff::up_to(TICK, interval).after(plan.retries)
             }
         };
         plan.due_at = core.clock.elapsed() + pause.min(interval);

@@ -4,10 +4,12 @@
 //! timers are suspended for a while, and it still serves requests that need no write. If loading itself causes the
 //! write, the reload is delayed too.
 
-/// The pause after the second failure in a row; it doubles with each further one.
-const FIRST_PAUSE_MS: i64 = 200;
-/// The interval at which Kafka checks for transactions to abort.
-const PAUSE_MS_MAX: i64 = 10_000;
+use std::time::Duration;
+
+use klamm_types::Backoff;
+
+/// From the second failure in a row on, up to the interval at which Kafka checks for transactions to abort.
+const BACKOFF: Backoff = Backoff { first: Duration::from_millis(200), max: Duration::from_secs(10) };
 /// Shorter, because an unloaded shard serves no requests.
 const LOAD_PAUSE_MS_MAX: i64 = 2_000;
 
@@ -23,20 +25,20 @@ pub(super) enum Trigger {
 
 /// Tracks the consecutive failed writes of one shard.
 #[derive(Debug, Default)]
-pub(super) struct Backoff {
-    next_pause_ms: i64,
+pub(super) struct FailedWrites {
+    count: u32,
     /// No timer of the shard is due before this.
     pub(super) timers_resume_ms: i64,
 }
 
-impl Backoff {
+impl FailedWrites {
     /// Records a failed write, and returns how long to wait before reloading the shard.
     pub(super) fn failed(&mut self, trigger: Trigger, now_ms: i64) -> i64 {
         if trigger == Trigger::Request {
             return 0;
         }
-        let pause_ms = self.next_pause_ms;
-        self.next_pause_ms = (2 * pause_ms).clamp(FIRST_PAUSE_MS, PAUSE_MS_MAX);
+        let pause_ms = if self.count == 0 { 0 } else { BACKOFF.after(self.count).as_millis() as i64 };
+        self.count = self.count.saturating_add(1);
         self.timers_resume_ms = now_ms + pause_ms;
         if trigger == Trigger::Event { pause_ms.min(LOAD_PAUSE_MS_MAX) } else { 0 }
     }
@@ -48,10 +50,10 @@ mod tests {
 
     #[test]
     fn timers_rest_ever_longer_while_the_shard_is_loaded_at_once() {
-        let mut backoff = Backoff::default();
+        let mut writes = FailedWrites::default();
         let rest = |_| {
-            assert_eq!(backoff.failed(Trigger::Timer, 5), 0);
-            backoff.timers_resume_ms - 5
+            assert_eq!(writes.failed(Trigger::Timer, 5), 0);
+            writes.timers_resume_ms - 5
         };
         let rests: Vec<i64> = (0..9).map(rest).collect();
         assert_eq!(rests, [0, 200, 400, 800, 1_600, 3_200, 6_400, 10_000, 10_000]);
@@ -59,10 +61,10 @@ mod tests {
 
     #[test]
     fn a_load_that_leads_to_a_failed_write_is_delayed_and_a_client_delays_nobody() {
-        let mut backoff = Backoff::default();
-        assert!((0..9).all(|_| backoff.failed(Trigger::Request, 5) == 0));
-        assert_eq!(backoff.timers_resume_ms, 0);
-        let pauses: Vec<i64> = (0..7).map(|_| backoff.failed(Trigger::Event, 5)).collect();
+        let mut writes = FailedWrites::default();
+        assert!((0..9).all(|_| writes.failed(Trigger::Request, 5) == 0));
+        assert_eq!(writes.timers_resume_ms, 0);
+        let pauses: Vec<i64> = (0..7).map(|_| writes.failed(Trigger::Event, 5)).collect();
         assert_eq!(pauses, [0, 200, 400, 800, 1_600, 2_000, 2_000]);
     }
 }
