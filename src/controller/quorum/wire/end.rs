@@ -7,7 +7,6 @@ use klamm_types::LeaderEpoch;
 
 use super::super::message::{EndEpoch, Leadership, NO_DIRECTORY, Response};
 use super::super::voters::ReplicaKey;
-use super::{TOPIC, code, id_of, leadership, only};
 
 pub fn request(end: &EndEpoch, cluster_id: &str) -> end_request::EndQuorumEpochRequest {
     let candidate = |key: &ReplicaKey| end_request::ReplicaInfo {
@@ -15,22 +14,15 @@ pub fn request(end: &EndEpoch, cluster_id: &str) -> end_request::EndQuorumEpochR
         candidate_directory_id: key.directory_id,
         ..end_request::ReplicaInfo::default()
     };
-    let partition = end_request::PartitionData {
-        partition_index: 0,
+    let topics = topics!(end_request {
         leader_id: end.leader_id,
         leader_epoch: end.epoch.0,
         preferred_successors: end.preferred.iter().map(|key| key.id).collect(),
         preferred_candidates: end.preferred.iter().map(candidate).collect(),
-        ..end_request::PartitionData::default()
-    };
-    let topic = end_request::TopicData {
-        topic_name: TOPIC.into(),
-        partitions: vec![partition],
-        ..end_request::TopicData::default()
-    };
+    });
     end_request::EndQuorumEpochRequest {
         cluster_id: Some(cluster_id.into()),
-        topics: vec![topic],
+        topics,
         leader_endpoints: listeners!(end_request::LeaderEndpoint, end.leader_endpoints),
         ..end_request::EndQuorumEpochRequest::default()
     }
@@ -38,12 +30,7 @@ pub fn request(end: &EndEpoch, cluster_id: &str) -> end_request::EndQuorumEpochR
 
 /// Parses and validates the request.
 pub fn from_request(request: &end_request::EndQuorumEpochRequest) -> Result<EndEpoch, ErrorCode> {
-    let partition = only(
-        &request.topics,
-        |topic| &topic.topic_name,
-        |topic| &topic.partitions,
-        |partition| partition.partition_index,
-    )?;
+    let partition = partition_of!(request)?;
     if partition.leader_id < 0 || partition.leader_epoch < 0 {
         return Err(ErrorCode::InvalidRequest);
     }
@@ -68,45 +55,11 @@ pub fn rejected(error: ErrorCode) -> end_response::EndQuorumEpochResponse {
 }
 
 pub fn response(error: ErrorCode, leadership: &Leadership) -> end_response::EndQuorumEpochResponse {
-    let partition = end_response::PartitionData {
-        partition_index: 0,
-        error_code: error.code(),
-        leader_id: id_of(leadership),
-        leader_epoch: leadership.epoch.0,
-        ..end_response::PartitionData::default()
-    };
-    let topic = end_response::TopicData {
-        topic_name: TOPIC.into(),
-        partitions: vec![partition],
-        ..end_response::TopicData::default()
-    };
-    end_response::EndQuorumEpochResponse {
-        topics: vec![topic],
-        node_endpoints: listing!(end_response, leadership),
-        ..Default::default()
-    }
+    response!(end_response::EndQuorumEpochResponse, error, leadership)
 }
 
 /// Parses the response.
 pub fn from_response(response: &end_response::EndQuorumEpochResponse) -> Response {
-    let partition = only(
-        &response.topics,
-        |topic| &topic.topic_name,
-        |topic| &topic.partitions,
-        |partition| partition.partition_index,
-    );
-    match (code(response.error_code), partition) {
-        (ErrorCode::None, Ok(partition)) => Response::EndEpoch {
-            error: code(partition.error_code),
-            leadership: leadership(
-                partition.leader_id,
-                partition.leader_epoch,
-                listed!(response.node_endpoints, partition.leader_id),
-            ),
-        },
-        (error, partition) => Response::EndEpoch {
-            error: partition.err().filter(|_| error == ErrorCode::None).unwrap_or(error),
-            leadership: Leadership::default(),
-        },
-    }
+    let (error, leadership) = outcome_of!(response);
+    Response::EndEpoch { error, leadership }
 }

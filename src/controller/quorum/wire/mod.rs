@@ -108,6 +108,64 @@ macro_rules! named {
     };
 }
 
+// Vote, BeginQuorumEpoch and EndQuorumEpoch have the same form, in types of their own.
+
+/// The `topics` of such a message, with these fields for the metadata partition.
+macro_rules! topics {
+    ($module:ident { $($field:ident: $value:expr),* $(,)? }) => {
+        vec![$module::TopicData {
+            topic_name: $crate::quorum::wire::TOPIC.into(),
+            partitions: vec![$module::PartitionData { $($field: $value,)* ..Default::default() }],
+            ..Default::default()
+        }]
+    };
+}
+
+/// Its entry for the metadata partition; see [`only`].
+macro_rules! partition_of {
+    ($message:expr) => {
+        $crate::quorum::wire::only(
+            &$message.topics,
+            |topic| &topic.topic_name,
+            |topic| &topic.partitions,
+            |partition| partition.partition_index,
+        )
+    };
+}
+
+/// Builds such a response, with any further fields for the partition.
+macro_rules! response {
+    ($module:ident::$response:ident, $error:expr, $leadership:expr $(, $field:ident: $value:expr)*) => {
+        $module::$response {
+            topics: topics!($module {
+                error_code: $error.code(),
+                leader_id: $crate::quorum::wire::id_of($leadership),
+                leader_epoch: $leadership.epoch.0,
+                $($field: $value,)*
+            }),
+            node_endpoints: listing!($module, $leadership),
+            ..Default::default()
+        }
+    };
+}
+
+/// The error and the leadership in such a response.
+macro_rules! outcome_of {
+    ($response:expr) => {{
+        use $crate::quorum::wire::{code, leadership};
+        match (code($response.error_code), partition_of!($response)) {
+            (ErrorCode::None, Ok(partition)) => {
+                let endpoint = listed!($response.node_endpoints, partition.leader_id);
+                (
+                    code(partition.error_code),
+                    leadership(partition.leader_id, partition.leader_epoch, endpoint),
+                )
+            }
+            (ErrorCode::None, Err(error)) | (error, _) => (error, Leadership::default()),
+        }
+    }};
+}
+
 pub mod add;
 pub mod begin;
 pub mod end;
