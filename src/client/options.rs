@@ -82,11 +82,14 @@ impl ClientOptions {
     /// How long to retry a call that fails with `error`.
     pub fn timeout_after(&self, error: &ClientError) -> Duration {
         match error.code() {
-            Some(ErrorCode::LeaderNotAvailable) => {
-                self.leader_timeout.unwrap_or(self.api_timeout).min(self.api_timeout)
-            }
+            Some(ErrorCode::LeaderNotAvailable) => self.leaderless_timeout(),
             _ => self.api_timeout,
         }
+    }
+
+    /// How long to wait for a partition that is unavailable.
+    pub(crate) fn leaderless_timeout(&self) -> Duration {
+        self.leader_timeout.unwrap_or(self.api_timeout).min(self.api_timeout)
     }
 
     /// The options for one connection.

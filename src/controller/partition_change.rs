@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use klamm_config::BrokerConfig;
+use klamm_config::{BrokerConfig, is_true};
 use klamm_metadata::record::{LEVEL_DIRECTORIES, LEVEL_ELIGIBLE_REPLICAS};
 use klamm_metadata::{
     ConfigResource, Image, LeaderRecoveryState, METADATA_VERSION, MetadataRecord, PartitionRegistration,
@@ -69,7 +69,7 @@ pub(super) fn is_elr_enabled(image: &Image) -> bool {
 pub(super) fn may_elect_uncleanly(image: &Image, config: &BrokerConfig, topic: &Topic) -> bool {
     const KEY: &str = "unclean.leader.election.enable";
     match image.configs(&ConfigResource::topic(topic.name.as_str())).get(KEY) {
-        Some(value) => value.trim().eq_ignore_ascii_case("true"),
+        Some(value) => is_true(value),
         None => config.topic_defaults.unclean_leader_election_enable,
     }
 }

@@ -11,6 +11,8 @@ use klamm_record::{
 };
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
+use crate::epoch_at;
+
 /// The size of a marker batch: the header, and one record with a 4-byte key and a 6-byte value.
 pub const MARKER_BYTES: usize = 78;
 
@@ -35,8 +37,7 @@ pub fn fill_offsets(
     for (&offset, marker) in markers.range(offsets.start..offsets.end.max(offsets.start)) {
         bytes.extend(fillers(next, offset + -1, epochs).concat());
         let mut marker = *marker;
-        let epoch = epochs.iter().rfind(|(_, start)| *start <= offset);
-        assign_offsets(&mut marker, offset, epoch.map_or(LeaderEpoch::UNKNOWN, |(epoch, _)| *epoch));
+        assign_offsets(&mut marker, offset, epoch_at(epochs, offset).unwrap_or(LeaderEpoch::UNKNOWN));
         bytes.extend(marker);
         next = offset.next();
     }

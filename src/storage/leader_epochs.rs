@@ -29,6 +29,12 @@ impl EpochEnd {
     pub const UNKNOWN: Self = Self { epoch: LeaderEpoch::UNKNOWN, end_offset: Offset::UNKNOWN };
 }
 
+/// The epoch of `offset` in a list of epochs and their start offsets. Batches of old formats have none.
+pub fn epoch_at(epochs: &[(LeaderEpoch, Offset)], offset: Offset) -> Option<LeaderEpoch> {
+    let after = epochs.partition_point(|(_, start)| *start <= offset);
+    after.checked_sub(1).map(|index| epochs[index].0)
+}
+
 impl LeaderEpochs {
     /// Reads the checkpoint. A torn or unordered one yields an empty cache and `false`; recovery then rebuilds it from
     /// the batches.
@@ -67,8 +73,7 @@ impl LeaderEpochs {
 
     /// The epoch that `offset` belongs to.
     pub fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
-        let after = self.entries.partition_point(|(_, start)| *start <= offset);
-        after.checked_sub(1).map(|index| self.entries[index].0)
+        epoch_at(&self.entries, offset)
     }
 
     /// The largest known epoch at or below `requested`, and its end offset (KIP-279).
@@ -129,7 +134,7 @@ impl LeaderEpochs {
     }
 
     /// Removes the epochs before `start`, and moves the start of the epoch that contains it to `start`.
-    pub(super) fn truncate_from_start(&mut self, start: Offset) -> bool {
+    pub fn truncate_from_start(&mut self, start: Offset) -> bool {
         let after = self.entries.partition_point(|(_, begin)| *begin <= start);
         let Some(holder) = after.checked_sub(1) else { return false };
         if holder == 0 && self.entries[0].1 == start {

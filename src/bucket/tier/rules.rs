@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use klamm_storage::{Log, StorageError};
+use klamm_storage::{Log, StorageError, epoch_at};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 use thiserror::Error;
 
@@ -181,9 +181,4 @@ impl TierManifest {
         self.topic = topic;
         self.deleted_ms = None;
     }
-}
-
-/// Batches of old formats have none.
-fn epoch_at(epochs: &[(LeaderEpoch, Offset)], offset: Offset) -> Option<LeaderEpoch> {
-    epochs.partition_point(|(_, start)| *start <= offset).checked_sub(1).map(|index| epochs[index].0)
 }

@@ -98,7 +98,7 @@ async fn locate(context: &FetchContext, state: &mut PartitionState, unknown: &mu
     let cluster = &context.cluster;
     let is_given_up = state.failures > 0 && matches!(state.last_failure, Some(ClientError::NoBroker { .. }));
     // Like a partition without a leader, it is unavailable.
-    let limit = cluster.options().leader_timeout.unwrap_or(cluster.options().api_timeout);
+    let limit = cluster.options().leaderless_timeout();
     let is_overdue = |since: Duration| cluster.clock().elapsed() >= since + limit;
     if (is_given_up || state.tier_failed_at.is_some_and(is_overdue) || state.failures >= FAILURES_MAX)
         && let Some(error) = state.last_failure.clone()

@@ -1,6 +1,7 @@
 //! Checks that a log directory has the partitions a command needs, and explains missing ones: lost, in another log
 //! directory, or on another broker.
 
+use std::ops::Range;
 use std::path::Path;
 
 use anyhow::bail;
@@ -154,22 +155,28 @@ impl Directory {
         found
     }
 
+    /// The offsets of a replica that are not known to be committed, if it has any.
+    fn uncommitted(&self, partition: &TopicPartition, log: &LogReader) -> Option<Range<Offset>> {
+        if !self.is_replicated(partition) {
+            return None;
+        }
+        Some(self.end_offset(partition, log).ok()?..log.log_end_offset().ok()?).filter(|it| !it.is_empty())
+    }
+
     /// A broker checkpoints its high watermarks every few seconds, so the last records of a replica may well be committed.
     pub(crate) fn beyond_high_watermark(
         &self,
         partition: &TopicPartition,
         log: &LogReader,
     ) -> Option<Finding> {
-        if !self.is_replicated(partition) || !self.high_watermarks.contains_key(partition) {
-            return None;
-        }
-        let (start, end) = (self.end_offset(partition, log).ok()?, log.log_end_offset().ok()?);
+        self.high_watermarks.get(partition)?;
+        let Range { start, end } = self.uncommitted(partition, log)?;
         let text = format!(
             "offsets {start} to {} are beyond the checkpointed high watermark, and are skipped; a broker, with -b, knows \
              whether they are committed",
             end + -1
         );
-        (start < end).then(|| Finding::new(Severity::Warning, text))
+        Some(Finding::new(Severity::Warning, text))
     }
 
     /// Without a checkpointed high watermark, no record of a replicated partition is known to be committed.
@@ -178,11 +185,10 @@ impl Directory {
         partition: &TopicPartition,
         log: &LogReader,
     ) -> Option<Finding> {
-        if !self.is_replicated(partition) || self.high_watermarks.contains_key(partition) {
+        if self.high_watermarks.contains_key(partition) {
             return None;
         }
-        let start = log.log_start_offset().ok()?;
-        let end = log.log_end_offset().ok()?;
+        let Range { start, end } = self.uncommitted(partition, log)?;
         let severity = if self.reader.is_clean().ok()? { Severity::Damage } else { Severity::Warning };
         let text = format!(
             "{}: no high watermark for {partition}, so offsets {start} to {} are not known to be committed and are \
@@ -190,7 +196,7 @@ impl Directory {
             self.path().join(HIGH_WATERMARK_FILE).display(),
             end + -1
         );
-        (start < end).then(|| Finding::new(severity, text))
+        Some(Finding::new(severity, text))
     }
 
     /// The partitions of the selected topics that are in this directory, or should be.

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use klamm_bucket::{RemoteLog, TierFolder};
 use klamm_log_reader::{LogReader, Splice, Stretch};
-use klamm_storage::StorageError;
 use klamm_storage::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
 use klamm_storage::disk::ReadFile;
 use klamm_storage::gaps::{is_filler, shows_compaction};
 use klamm_storage::log_files::Suffix;
 use klamm_storage::source::{SegmentFile, SegmentSource};
+use klamm_storage::{StorageError, epoch_at};
 use klamm_types::{Offset, Uuid};
 use parking_lot::Mutex;
 
@@ -171,12 +171,9 @@ fn goes_back(
     later: &LogReader,
     start: Offset,
 ) -> Result<bool, StorageError> {
-    let epoch = |log: &LogReader, offset| {
-        Ok::<_, StorageError>(
-            log.leader_epochs()?.into_iter().rfind(|(_, from)| *from <= offset).map(|(epoch, _)| epoch),
-        )
-    };
-    Ok(epoch(earlier, end + -1)?.zip(epoch(later, start)?).is_some_and(|(earlier, later)| later < earlier))
+    let earlier = epoch_at(&earlier.leader_epochs()?, end + -1);
+    let later = epoch_at(&later.leader_epochs()?, start);
+    Ok(earlier.zip(later).is_some_and(|(earlier, later)| later < earlier))
 }
 
 /// Joins the two again whenever a follower has let one of them change.

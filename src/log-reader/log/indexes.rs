@@ -7,7 +7,7 @@ use klamm_storage::gaps::is_filler;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use klamm_storage::source::SegmentFile;
-use klamm_storage::{DamageKind, StorageError, TimeEntry, TimestampOffset, record_in};
+use klamm_storage::{DamageKind, StorageError, TimeEntry, TimestampOffset, epoch_at, record_in};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::{LogCursor, LogReader};
@@ -94,11 +94,7 @@ impl LogReader {
     pub fn epoch_at(&self, offset: Offset) -> Result<Option<LeaderEpoch>, StorageError> {
         // In a bucket, the batch would cost a request, and the list cannot be behind it.
         if self.source.has_checksums(offset) {
-            return Ok(self
-                .leader_epochs()?
-                .iter()
-                .rfind(|(_, from)| *from <= offset)
-                .map(|(epoch, _)| *epoch));
+            return Ok(epoch_at(&self.leader_epochs()?, offset));
         }
         let bytes = match self.cursor(offset).read(1, Offset(i64::MAX)) {
             // The damage is reported when those records are read.

@@ -187,15 +187,20 @@ fn a_cut_link_carries_nothing_and_a_slow_node_is_late() {
     assert!(late(&mut world) > 5 * before);
 }
 
+/// Runs the first `seeds`, and returns their number and sums. With `KLAMM_SEED` it traces only that one.
+fn run_seeds(seeds: u64, how: Run) -> Option<(u64, Sums)> {
+    if let Ok(seed) = std::env::var("KLAMM_SEED") {
+        one(seed.parse().unwrap(), &config(), how, true);
+        return None;
+    }
+    let seeds = number("KLAMM_SEEDS", seeds);
+    Some((seeds, runs(0..seeds, how)))
+}
+
 fn run_all(seeds: u64, steps: u64, is_pursued: bool, kinds: &'static [usize]) {
     let how =
         Run { steps: number("KLAMM_STEPS", steps), flaw: None, is_pursued, kinds, tiering: Tiering::Off };
-    if let Ok(seed) = std::env::var("KLAMM_SEED") {
-        one(seed.parse().unwrap(), &config(), how, true);
-        return;
-    }
-    let seeds = number("KLAMM_SEEDS", seeds);
-    let sums = runs(0..seeds, how);
+    let Some((seeds, sums)) = run_seeds(seeds, how) else { return };
     let [events, acknowledged, faults, agreed, excused] =
         [sums.events, sums.acknowledged, sums.faults, sums.agreed, sums.excused].map(AtomicU64::into_inner);
     assert!(acknowledged > seeds, "a simulation in which nothing is acknowledged shows nothing");
@@ -235,12 +240,7 @@ fn run_tiered(tiering: Tiering) {
         kinds: &[],
         tiering,
     };
-    if let Ok(seed) = std::env::var("KLAMM_SEED") {
-        one(seed.parse().unwrap(), &config(), how, true);
-        return;
-    }
-    let seeds = number("KLAMM_SEEDS", sampled(6, 300));
-    let sums = runs(0..seeds, how);
+    let Some((seeds, sums)) = run_seeds(sampled(6, 300), how) else { return };
     let [faults, restarts, deletions, excused] =
         [sums.faults, sums.restarts, sums.local_deletions, sums.excused].map(AtomicU64::into_inner);
     eprintln!(

@@ -185,16 +185,16 @@ impl Replica {
 
     /// Keeps those from the log start offset on.
     fn set_epochs(&mut self, epochs: &[(LeaderEpoch, Offset)]) {
-        let holder = epochs.partition_point(|(_, offset)| offset.0 <= self.start).saturating_sub(1);
         self.epochs = LeaderEpochs::default();
-        epochs[holder..].iter().for_each(|(epoch, offset)| self.assign(epoch.0, offset.0.max(self.start)));
+        epochs.iter().for_each(|(epoch, offset)| self.assign(epoch.0, offset.0));
+        self.epochs.truncate_from_start(Offset(self.start));
     }
 
     pub fn advance_start(&mut self, start: i64) {
         let start = start.min(self.high_watermark).min(self.flushed as i64);
         if start > self.start {
             (self.start, self.local_start) = (start, self.local_start.max(start));
-            self.set_epochs(self.epochs.clone().entries());
+            self.epochs.truncate_from_start(Offset(start));
         }
     }
 
