@@ -29,3 +29,12 @@ pub mod text_file;
 pub mod times;
 pub mod topics;
 pub mod transactions;
+
+/// What a build of the `dev` profile says about itself, so that nobody takes its speed for klamm's.
+pub const UNOPTIMIZED: Option<&str> = if cfg!(debug_assertions) {
+    Some(
+        "this binary is not optimized, and many times slower; 'cargo install --locked --path .' builds the real one",
+    )
+} else {
+    None
+};

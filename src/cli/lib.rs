@@ -27,10 +27,9 @@ use klamm_cli_admin::{
     transactions, users,
 };
 use klamm_cli_base::args::Timeout;
-use klamm_cli_base::buckets;
-use klamm_cli_base::directory;
 use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::{UNOPTIMIZED, buckets, directory};
 use klamm_cli_copy::{backup, mirror, restore, tier};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
@@ -329,5 +328,8 @@ fn print_clap(mut error: clap::Error) -> ExitCode {
     }
     // If printing fails, there is nowhere to report that.
     let _ = error.print();
+    if let Some(note) = UNOPTIMIZED.filter(|_| error.kind() == ErrorKind::DisplayVersion) {
+        Output::new().info(note);
+    }
     if error.use_stderr() { Exit::Usage.into() } else { Exit::Done.into() }
 }

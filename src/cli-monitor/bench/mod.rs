@@ -135,6 +135,9 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
     };
     report.print(json, output)?;
+    if let Some(note) = klamm_cli_base::UNOPTIMIZED {
+        output.warn(note);
+    }
     Ok(Exit::Done)
 }
 
