@@ -19,12 +19,12 @@ use klamm_protocol::messages::produce_response::{
 };
 use klamm_protocol::{ApiKey, ErrorCode, Records};
 use klamm_record::{BatchRef, DecompressionLimits, Scratch, advance_sequence};
-use klamm_types::Uuid;
+use klamm_types::{Backoff, Uuid};
 use parking_lot::Mutex;
 
 use super::*;
+use crate::ClientOptions;
 use crate::fake::{Fake, MockRequest, MockResponse};
-use crate::{Backoff, ClientOptions};
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 

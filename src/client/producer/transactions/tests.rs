@@ -21,13 +21,14 @@ use klamm_protocol::messages::txn_offset_commit_response::{
 use klamm_protocol::{ApiKey, Records};
 use klamm_record::BatchRef;
 use klamm_test_support::mock_broker::api_versions;
+use klamm_types::Backoff;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::super::{Delivery, NewRecord, TopicHandle};
 use super::*;
 use crate::fake::{Fake, MockRequest, MockResponse};
-use crate::options::{Backoff, ClientOptions};
+use crate::options::ClientOptions;
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 
