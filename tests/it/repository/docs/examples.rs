@@ -31,30 +31,36 @@ macro_rules! pages {
 
 pages! {
     readme: "README.md",
+    avro_and_json_schema: "docs/avro-and-json-schema.md",
     backup: "docs/backup.md",
     broker: "docs/broker.md",
-    certificates: "docs/certificates.md",
+    changing_nodes: "docs/changing-nodes.md",
     cluster: "docs/cluster.md",
     command_line: "docs/command-line.md",
     consumer_groups: "docs/consumer-groups.md",
+    copying_a_node: "docs/copying-a-node.md",
+    csv: "docs/csv.md",
     disaster_recovery: "docs/disaster-recovery.md",
-    from_kafka: "docs/from-kafka.md",
+    disks: "docs/disks.md",
+    failover: "docs/failover.md",
+    growing: "docs/growing.md",
     inspecting: "docs/inspecting.md",
     install: "docs/install.md",
+    keys: "docs/keys.md",
     log_directories: "docs/log-directories.md",
     mirror: "docs/mirror.md",
     monitoring: "docs/monitoring.md",
     producing: "docs/producing.md",
+    querying: "docs/querying.md",
     queues: "docs/queues.md",
-    recovery: "docs/recovery.md",
+    reference_kafka: "docs/reference/kafka.md",
+    repairing: "docs/repairing.md",
+    replacing_secrets: "docs/replacing-secrets.md",
     restore: "docs/restore.md",
     schemas: "docs/schemas.md",
-    avro_and_json_schema: "docs/avro-and-json-schema.md",
     security: "docs/security.md",
+    serving_a_backup: "docs/serving-a-backup.md",
     shipping: "docs/shipping.md",
-    csv: "docs/csv.md",
-    querying: "docs/querying.md",
-    streams_groups: "docs/streams-groups.md",
     tailing: "docs/tailing.md",
     tour: "docs/tour.md",
     transactions: "docs/transactions.md",
@@ -95,7 +101,7 @@ fn run_page(page: &Page) -> Result<(), String> {
         |text: &str| ports.iter().fold(text.to_owned(), |text, (shown, own)| text.replace(shown, own));
     let mut shell = Shell::start(&localize("127.0.0.1:9092"));
     for example in page.blocks.iter().filter(|block| is_run(block)).flat_map(examples) {
-        let command = localize(&with_explicit_listener(&example.command));
+        let command = localize(&without_rebalance_delay(&with_explicit_listener(&example.command)));
         let shown = example.output.iter().map(|line| localize(line)).collect();
         run_example(&mut shell, &command, shown).map_err(|failure| {
             format!("{}:{}: {command}\n{failure}\n{}", page.path.display(), example.line, shell.logs())
@@ -115,6 +121,11 @@ fn with_explicit_listener(command: &str) -> String {
     command
         .replace("klamm serve ", "klamm serve --listen 127.0.0.1:9092 ")
         .replace("klamm registry ", "klamm registry --listen 127.0.0.1:8081 ")
+}
+
+/// A reader's broker lets each new group wait three seconds for more members, which changes no output.
+fn without_rebalance_delay(command: &str) -> String {
+    command.replace("klamm serve ", "klamm serve --set group.initial.rebalance.delay.ms=0 ")
 }
 
 fn run_example(shell: &mut Shell, command: &str, mut shown: Vec<String>) -> Result<(), String> {

@@ -57,6 +57,14 @@ impl Page {
         page
     }
 
+    /// The targets of the relative links in the prose.
+    pub fn link_targets(&self) -> impl Iterator<Item = &str> {
+        let after_brackets = self.prose.iter().flat_map(|line| line.split("](").skip(1));
+        after_brackets
+            .filter_map(|rest| Some(rest.split_once(')')?.0))
+            .filter(|target| !target.contains("://"))
+    }
+
     /// The text between backticks in the prose.
     pub fn code_spans(&self) -> impl Iterator<Item = &str> {
         self.prose.iter().flat_map(|line| line.split('`').skip(1).step_by(2))

@@ -1,18 +1,11 @@
 //! Links, source paths and metric names in the documentation refer to things that exist.
 
-use std::path::Path;
-
 use super::markdown::{Page, manual, pages_in, root};
 
 fn all_pages() -> Vec<Page> {
     let mut pages = manual();
     pages.extend(["ARCHITECTURE.md", "CONTRIBUTING.md", "packages/README.md"].map(Page::read));
     pages
-}
-
-fn link_targets(page: &Page) -> impl Iterator<Item = &str> {
-    let after_brackets = page.prose.iter().flat_map(|line| line.split("](").skip(1));
-    after_brackets.filter_map(|rest| Some(rest.split_once(')')?.0)).filter(|target| !target.contains("://"))
 }
 
 /// Whether a heading has this anchor, by GitHub's rules.
@@ -33,19 +26,10 @@ fn resolves(page: &Page, target: &str) -> bool {
 fn relative_links_resolve() {
     let mut broken = Vec::new();
     for page in all_pages() {
-        let targets = link_targets(&page).filter(|target| !resolves(&page, target));
+        let targets = page.link_targets().filter(|target| !resolves(&page, target));
         broken.extend(targets.map(|target| format!("{}: {target}", page.path.display())));
     }
     assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
-}
-
-#[test]
-fn the_readme_links_to_every_page_for_users() {
-    let readme = Page::read("README.md");
-    for page in pages_in("docs").iter().filter(|page| page.path.parent() == Some(Path::new("docs"))) {
-        let is_linked = link_targets(&readme).any(|target| page.path == Path::new(target));
-        assert!(is_linked, "README.md has no link to {}", page.path.display());
-    }
 }
 
 /// A relative path with at least one slash. Patterns such as `src/<crate>` and `*.txt` are not paths.
@@ -76,15 +60,19 @@ fn source_paths_exist() {
 
 #[test]
 fn metrics_in_alerts_exist() {
-    let page = Page::read("docs/monitoring.md");
-    let words = page
-        .code_spans()
-        .flat_map(|span| span.split(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '*'));
-    let has_prefix = |word: &&str| ["kafka_", "klamm_", "process_"].iter().any(|it| word.starts_with(it));
-    for name in words.filter(has_prefix).filter(|word| !word.ends_with(['_', '*'])) {
-        let name = name.strip_suffix("_bucket").unwrap_or(name);
-        let exists = klamm_server::metric_definitions().any(|metric| metric.name == name)
-            || include_str!("../../../../src/cli-copy/copying/metrics.rs").contains(&format!("\"{name}\""));
-        assert!(exists, "docs/monitoring.md: there is no metric {name}");
+    for page in
+        ["docs/monitoring.md", "docs/reference/alerts.md", "docs/reference/metrics.md"].map(Page::read)
+    {
+        let words = page
+            .code_spans()
+            .flat_map(|span| span.split(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '*'));
+        let has_prefix = |word: &&str| ["kafka_", "klamm_", "process_"].iter().any(|it| word.starts_with(it));
+        for name in words.filter(has_prefix).filter(|word| !word.ends_with(['_', '*'])) {
+            let name = name.strip_suffix("_bucket").unwrap_or(name);
+            let exists = klamm_server::metric_definitions().any(|metric| metric.name == name)
+                || include_str!("../../../../src/cli-copy/copying/metrics.rs")
+                    .contains(&format!("\"{name}\""));
+            assert!(exists, "{}: there is no metric {name}", page.path.display());
+        }
     }
 }

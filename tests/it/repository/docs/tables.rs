@@ -45,7 +45,7 @@ fn the_table_of_metrics_is_up_to_date() {
         [format!("`{}`", metric.name), kind, metric.labels.join(", "), metric.help.to_owned()]
     });
     let table = render(["Metric", "Type", "Labels", "Description"], rows);
-    check_or_update("docs/monitoring.md", &[("metrics", table)]);
+    check_or_update("docs/reference/metrics.md", &[("metrics", table)]);
 }
 
 fn differing_defaults() -> String {
@@ -80,15 +80,14 @@ async fn advertised_apis() -> String {
 #[tokio::test]
 async fn the_tables_of_defaults_and_apis_are_up_to_date() {
     let tables = [("defaults", differing_defaults()), ("apis", advertised_apis().await)];
-    check_or_update("docs/from-kafka.md", &tables);
+    check_or_update("docs/reference/kafka.md", &tables);
 }
 
 #[test]
 fn the_rules_file_has_the_alerts_of_the_manual() {
     let read = |path: &str| fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    let manual = read("docs/monitoring.md");
-    let section = manual.split("\n## Alerts\n").nth(1).unwrap().split("\n#").next().unwrap();
-    let rows = section.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
+    let manual = read("docs/reference/alerts.md");
+    let rows = manual.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
     let listed: Vec<_> = rows
         .map(|(condition, rest)| (condition, rest.split('|').next().unwrap().trim().replace(" min", "m")))
         .collect();
