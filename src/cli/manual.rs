@@ -74,7 +74,9 @@ fn page(command: &Command) -> io::Result<Vec<u8>> {
     let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let (notes, examples) = after.split_once("Examples:\n").unwrap_or((&after, ""));
     let mut page = Vec::new();
-    Man::new(command.clone().after_help(Resettable::Reset)).render(&mut page)?;
+    // clap_mangen leaves out the descriptions that `-h` does not show.
+    let command = command.clone().mut_args(|arg| arg.hide_short_help(false));
+    Man::new(command.after_help(Resettable::Reset)).render(&mut page)?;
     let mut behind = Roff::new();
     if !notes.is_empty() {
         behind.control("SH", ["NOTES"]).text([roman(notes.trim_end())]);

@@ -65,6 +65,24 @@ fn examples_stand_in_manual_pages_as_they_are_typed() {
 }
 
 #[test]
+fn manual_pages_describe_every_argument_as_the_long_help_does() {
+    fn check(command: &Command, name: &str, pages: &Files) {
+        let page = String::from_utf8_lossy(&pages[&format!("{name}.1")]).replace("\\*(Aq", "'");
+        let words =
+            |text: &str| text.replace(['\\', '&'], "").split_whitespace().collect::<Vec<_>>().join(" ");
+        let page = words(&page);
+        for arg in command.get_arguments().filter(|arg| !arg.is_hide_set() && !arg.is_hide_long_help_set()) {
+            let help = arg.get_long_help().or(arg.get_help()).unwrap().to_string();
+            assert!(page.contains(&words(&help)), "{name} does not describe {}", arg.get_id());
+        }
+        command
+            .get_subcommands()
+            .for_each(|below| check(below, &format!("{name}-{}", below.get_name()), pages));
+    }
+    check(&klamm_cli::command(), "klamm", &klamm_cli::manual::pages().unwrap().into_iter().collect());
+}
+
+#[test]
 fn every_documented_configuration_key_stands_in_the_manual() {
     let page = String::from_utf8(klamm_cli::manual::settings_page()).unwrap().replace("\\-", "-");
     for scope in [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics] {
