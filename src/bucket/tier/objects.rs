@@ -1,6 +1,6 @@
 //! Looks at a partition's objects, for the proof that another copy of their records may be deleted.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::ScannedBatch;
 use klamm_types::Offset;
 
-use super::manifest::{RemoteSegment, TierManifest, parts_of};
+use super::manifest::{PartitionKey, RemoteSegment, TierManifest, parts_of};
 use super::{CONCURRENT_READS, Tier};
 use crate::error::BucketError;
 use crate::manifest::{Files, Object};
@@ -98,6 +98,33 @@ fn read(store: &Arc<Store>, key: &str) -> Result<Bytes, BucketError> {
 }
 
 impl Tier {
+    /// The offsets of the first segment whose records or list of files the store lacks. It takes one listing.
+    pub fn first_incomplete_segment(
+        &self,
+        key: &PartitionKey,
+        manifest: &TierManifest,
+    ) -> Result<Option<Range<Offset>>, BucketError> {
+        let folder = key.folder();
+        let (objects, _) = self.store.run(|store| async move { store.list(&folder).await })?;
+        let keys: HashSet<&str> = objects.iter().map(|object| object.key.as_str()).collect();
+        let mut record_bytes: HashMap<&str, u64> = HashMap::new();
+        for object in objects.iter().filter(|object| has_records(&object.key)) {
+            *record_bytes.entry(parts_of(&object.key).unwrap_or_default().1).or_default() += object.bytes;
+        }
+        let is_whole = |segment: &RemoteSegment| {
+            keys.contains(segment.list.key.as_str())
+                && record_bytes.get(segment.id.as_str()).copied().unwrap_or(0) == segment.bytes()
+        };
+        let Some(first) = manifest.segments.iter().find(|segment| !is_whole(segment)) else {
+            return Ok(None);
+        };
+        // Retention may have removed it since the manifest was read.
+        let is_named = self.manifest(key)?.is_some_and(|now| {
+            now.deleted_ms.is_none() && now.segments.iter().any(|segment| segment.id == first.id)
+        });
+        Ok(is_named.then_some(Offset(first.base_offset)..Offset(first.end_offset)))
+    }
+
     /// Checks that the store has every object of the segments with these `offsets`, in its full size. It uses no cache.
     pub fn check_objects(&self, manifest: &TierManifest, offsets: Range<Offset>) -> Result<(), BucketError> {
         let segments = manifest.segments[manifest.slot_of(offsets.start)..].iter();

@@ -30,6 +30,7 @@ pub struct BackupSource {
     has_topics: AtomicBool,
     /// Where a tier in the backup's prefix would be.
     tier: Option<Arc<Tier>>,
+    checked_ends: tier::CheckedEnds,
 }
 
 impl BackupSource {
@@ -43,6 +44,7 @@ impl BackupSource {
             known,
             has_topics: AtomicBool::new(!catalog.topics.is_empty()),
             tier,
+            checked_ends: Arc::default(),
         }
     }
 
@@ -85,7 +87,7 @@ impl BackupSource {
             description.skipped.push(SkippedItem::failure(SkippedKind::NoTopics, "", why));
         }
         if let Some(tier) = &self.tier {
-            tier::describe(&self.cluster, tier, &mut description).await?;
+            tier::describe(&self.cluster, tier, &self.checked_ends, &mut description).await?;
         }
         Ok(description)
     }

@@ -1,6 +1,6 @@
 //! Finds out which records of the source are in a tier beside the backup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::sync::Arc;
 
@@ -10,19 +10,27 @@ use klamm_config::{COPY_DISABLE, REMOTE_STORAGE_ENABLE, is_true};
 use klamm_log_reader::LogReader;
 use klamm_record::BatchRef;
 use klamm_types::{Offset, TopicPartition};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::batch_search::find;
 use crate::cluster_source::add_bounds;
-use crate::{Bounds, Context as _, CopyError, Description, PartitionError, Topic, Uploaded};
+use crate::{
+    Bounds, Context as _, CopyError, Description, PartitionError, SkippedItem, SkippedKind, Topic, Uploaded,
+};
 
 const CONCURRENT_PARTITIONS: usize = 16;
+
+/// The end of each partition's tier when all its objects were last found, so that a backup that follows lists them only after
+/// an upload.
+pub(super) type CheckedEnds = Arc<Mutex<HashMap<PartitionKey, i64>>>;
 
 /// Fills [`Description::tiered`], if `tier` is that of the source.
 pub(super) async fn describe(
     cluster: &Cluster,
     tier: &Arc<Tier>,
+    checked: &CheckedEnds,
     description: &mut Description,
 ) -> Result<(), CopyError> {
     let mut topics: Vec<Topic> = description.topics.iter().filter(|it| is_uploaded(it)).cloned().collect();
@@ -44,6 +52,11 @@ pub(super) async fn describe(
     let keys: BTreeMap<_, _> = keys.into_iter().map(|key| (key.partition.clone(), key)).collect();
     let found = for_each(keys.into_values().map(|key| read(Arc::clone(tier), key))).await?;
     let found = found.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let checks =
+        found.iter().flatten().map(|it| check(Arc::clone(tier), it.log.clone(), Arc::clone(checked)));
+    for incomplete in for_each(checks.collect::<Vec<_>>()).await? {
+        description.skipped.extend(incomplete?);
+    }
     // Ends that are read after the manifests include the markers of all transactions that the tier has.
     add_bounds(cluster, &mut topics).await;
     for topic in topics {
@@ -128,6 +141,33 @@ async fn read(tier: Arc<Tier>, key: PartitionKey) -> Result<Option<Uploaded>, Co
             let seam = open.filter_map(|it| it.transaction_first_offset).fold(Offset(end), Offset::min);
             Uploaded { log, seam: seam.0 }
         }))
+    })
+    .await
+}
+
+/// A run relies on the tier for the records that it does not copy, and a manifest does not prove that their objects exist.
+async fn check(
+    tier: Arc<Tier>,
+    log: RemoteLog,
+    checked: CheckedEnds,
+) -> Result<Option<SkippedItem>, CopyError> {
+    let end = log.manifest().end_offset;
+    if checked.lock().get(log.key()) == Some(&end) {
+        return Ok(None);
+    }
+    ask(&tier, move |tier| {
+        let Some(offsets) = tier.first_incomplete_segment(log.key(), log.manifest())? else {
+            checked.lock().insert(log.key().clone(), end);
+            return Ok(None);
+        };
+        let why = format!(
+            "the tier lacks an object of offsets {} to {}; 'klamm verify {}' names it. Put it back from the bucket's earlier \
+             versions, or back the topic up elsewhere while a broker's disk has these records",
+            offsets.start,
+            offsets.end + -1,
+            tier.url().display()
+        );
+        Ok(Some(SkippedItem::failure(SkippedKind::Records, &log.key().partition, why)))
     })
     .await
 }

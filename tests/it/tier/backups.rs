@@ -200,8 +200,26 @@ fn a_batch_whose_object_the_tier_has_lost_stays_in_the_backup() {
     produce(&scene, 5..200);
     let is_first = |key: &str| key.starts_with("p/tiered/") && key.contains("/00000000000000000000.");
     scene.bucket.store.lock().objects.retain(|key, _| !is_first(key));
-    back_up(&scene);
+    scene.run("backup s3://b/p").failed(1);
     assert_eq!(in_bucket(&scene, "old.1.t"), lines(0..5));
+}
+
+#[test]
+fn no_run_is_complete_while_the_tier_lacks_an_object() {
+    for extension in [".log", ".json"] {
+        let scene = tiered();
+        produce(&scene, 0..205);
+        let is_first = |key: &String| key.contains("/00000000000000000000.") && key.ends_with(extension);
+        let key = scene.bucket.keys().into_iter().find(is_first).unwrap();
+        let object = scene.bucket.store.lock().objects.remove(&key).unwrap();
+        for _ in 0..2 {
+            let error = scene.run("backup s3://b/p").failed(1);
+            assert!(error.contains("t-0 is incomplete: the tier lacks an object of offsets 0 to"), "{error}");
+        }
+        scene.bucket.store.lock().objects.insert(key, object);
+        assert_eq!(in_bucket(&scene, "t"), lines(0..205));
+        back_up(&scene);
+    }
 }
 
 #[test]
