@@ -1,4 +1,4 @@
-# Alerts for klamm. docs/monitoring.md explains them, and a test keeps the two alike.
+# Alerts for klamm. docs/reference/alerts.md explains them, and a test keeps the two alike.
 groups:
   - name: klamm
     rules:

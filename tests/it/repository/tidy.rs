@@ -20,7 +20,7 @@ const PURE: &[(&str, &[&str])] = &[
     (
         "replication",
         &[
-            "replication/manager.rs",
+            "replication/manager/mod.rs",
             "replication/fetcher.rs",
             "replication/fetchers.rs",
             "replication/refetch.rs",
