@@ -130,18 +130,18 @@ impl World {
         }
         let Some((key, bytes)) = self.harmed.take() else { return };
         let objects = self.objects();
+        let is_whole =
+            || objects.named_by(&key, &bytes).iter().all(|named| objects.current.contains_key(named));
         let is_missed = match objects.current.get(&key) {
             Some(present) if is_manifest(&key) => {
                 let order = |it| ["end_offset", "start_offset"].map(|name| field(it, name).as_i64());
-                let is_whole =
-                    objects.named_by(&key, &bytes).iter().all(|named| objects.current.contains_key(named));
                 let is_still_earlier = objects.versions[&key].iter().filter(|it| *it == present).count() > 1;
-                (is_still_earlier || order(present) < order(&bytes)) && is_whole
+                (is_still_earlier || order(present) < order(&bytes)) && is_whole()
             }
             Some(_) => false,
-            None => {
-                kind_of(&key) == Some(Object::Owner) || is_manifest(&key) || objects.named("").contains(&key)
-            }
+            // The sweep removes the folder of a deleted topic at once if it has no manifest.
+            None if is_manifest(&key) => !key.contains("/tiered/") || is_whole(),
+            None => kind_of(&key) == Some(Object::Owner) || objects.named("").contains(&key),
         };
         self.shell.note(&format!(
             "# Put {key} back as it was{}.",
