@@ -97,14 +97,14 @@ fn nothing_is_given_up_while_the_tier_cannot_be_read() {
 #[test]
 fn a_batch_that_a_repair_has_dropped_from_the_tier_stays_in_the_backup() {
     let mut scene = Scene::filled("");
-    scene.run("configs set topic:t internal.segment.bytes=100000").succeeded();
+    scene.run("configs set topic:t internal.segment.bytes=100000 local.retention.ms=-2").succeeded();
     scene.user().produce("t", 200..300);
     scene.run("backup s3://b/p").succeeded();
     scene.server.stop_with(Signal::SIGTERM).succeeded();
     change(&scene, 250);
     scene.offline("verify DIR --repair").succeeded();
     scene.start();
-    scene.run("configs set topic:t internal.segment.bytes=4096").succeeded();
+    scene.run("configs set topic:t internal.segment.bytes=4096 local.retention.ms=1").succeeded();
     scene.user().produce("t", 300..400);
     scene.user().await_all_remote();
     let backup = scene.run("backup s3://b/p");
