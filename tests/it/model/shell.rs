@@ -40,6 +40,7 @@ pub struct Shell {
 
 impl Shell {
     pub fn start(binary: &Path) -> Self {
+        crate::support::give_children_default_signals();
         let home = tempfile::tempdir().unwrap();
         fs::create_dir(home.path().join("bin")).unwrap();
         std::os::unix::fs::symlink(binary, home.path().join("bin/klamm")).unwrap();

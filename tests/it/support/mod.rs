@@ -13,7 +13,8 @@ mod server;
 mod wait;
 
 pub use process::{
-    CommandOutput, KLAMM, NO_CLIENT_TIMEOUTS, Process, klamm, raw_output, run, run_with_input, send_signal,
+    CommandOutput, KLAMM, NO_CLIENT_TIMEOUTS, Process, give_children_default_signals, klamm, raw_output, run,
+    run_with_input, send_signal,
 };
 pub use server::Server;
 pub use wait::{Deadline, PATIENCE, eventually, eventually_blocking};

@@ -6,6 +6,7 @@ use std::os::fd::AsFd as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
+use std::sync::{Arc, Once};
 
 use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::signal::{Signal, kill};
@@ -25,14 +26,31 @@ pub const NO_CLIENT_TIMEOUTS: [&str; 2] = ["-Xdefault.api.timeout.ms=3600000", "
 
 /// The binary, without the settings and the stdin of the developer's shell.
 pub fn klamm() -> Command {
+    give_children_default_signals();
     let mut command = Command::new(KLAMM);
     command
         .env_remove("KLAMM_BOOTSTRAP")
         .env_remove("KLAMM_DIR")
         .env_remove("KLAMM_CLIENT_CONFIG")
+        .env_remove("RUST_BACKTRACE")
         .env("NO_COLOR", "1")
         .stdin(Stdio::null());
     command
+}
+
+/// `nohup` and the `&` of a script start a process with signals ignored, and its children inherit that. They do not inherit a
+/// handler, and this one does nothing.
+pub fn give_children_default_signals() {
+    static DONE: Once = Once::new();
+    DONE.call_once(|| {
+        let status = fs::read_to_string("/proc/self/status").unwrap();
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
+        let ignored = u64::from_str_radix(mask.trim(), 16).unwrap();
+        let signals = [Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM].map(|it| it as i32);
+        for signal in signals.into_iter().filter(|signal| ignored >> (signal - 1) & 1 == 1) {
+            signal_hook::flag::register(signal, Arc::default()).unwrap();
+        }
+    });
 }
 
 /// How a command ended, and what it printed.
@@ -108,6 +126,7 @@ pub struct Process {
 
 impl Process {
     pub fn start(command: &mut Command) -> Self {
+        give_children_default_signals();
         let log = NamedTempFile::new().unwrap();
         let mut child = command.stdout(Stdio::piped()).stderr(log.reopen().unwrap()).spawn().unwrap();
         let stdout = Mutex::new(BufReader::new(child.stdout.take().unwrap()));
