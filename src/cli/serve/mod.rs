@@ -206,7 +206,6 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let (config, own) = prepare(config, tls, users)?;
     let mut own = Startup { topics, registry, is_for_image, timeout, ..own };
     let audit = audit.map(|target| open_audit(&target, audit_allowed, &config)).transpose()?;
-    klamm_cli_base::UNOPTIMIZED.inspect(|note| tracing::info!("{note}"));
     let workers = available_parallelism().map_or(2, usize::from);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(workers)
@@ -346,6 +345,7 @@ async fn announce(
     output: &mut Output,
 ) -> anyhow::Result<()> {
     own.write_client_files(broker, output)?;
+    klamm_cli_base::UNOPTIMIZED.inspect(|note| tracing::info!("{note}"));
     output.line(broker.ready())?;
     if let Some(config) = own.registry.take() {
         let registry = registry.insert(SupervisedRegistry::start(broker, config).await?);
