@@ -9,7 +9,7 @@ use klamm_client::{Address, ClientOptions, Cluster, Connection};
 use klamm_config::{Scope, is_klamm_only};
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::{ApiKey, programs};
-use klamm_types::BrokerId;
+use klamm_types::{Boxed, BrokerId};
 use tokio::task::JoinSet;
 
 /// How long a node may take to answer. A controller's listener is often closed to clients.
@@ -65,27 +65,32 @@ impl fmt::Display for Program {
 
 /// The programs of `nodes`, which are brokers and voters, each with the address of its controller listener if that is
 /// known. A node is missing from the result if it does not answer and no klamm broker knows it to run klamm.
-pub async fn of_nodes(cluster: &Cluster, nodes: &BTreeMap<i32, Option<String>>) -> BTreeMap<i32, Program> {
-    let mut running = JoinSet::new();
-    for (&id, controller) in nodes {
-        let cluster = cluster.clone();
-        let controller = controller.clone();
-        running.spawn(async move {
-            tokio::select! {
-                program = program_of(&cluster, id, controller) => program.map(|program| (id, program)),
-                () = cluster.clock().wait(RESPONSE_TIMEOUT) => None,
-            }
-        });
-    }
-    let mut found: BTreeMap<i32, Program> = running.join_all().await.into_iter().flatten().collect();
-    if found.len() < nodes.len()
-        && let Some(others) = other_nodes(cluster, &found).await
-    {
-        for &id in nodes.keys().filter(|id| !others.contains(id)) {
-            found.entry(id).or_insert(Program::Klamm(None));
+pub fn of_nodes<'a>(
+    cluster: &'a Cluster,
+    nodes: &'a BTreeMap<i32, Option<String>>,
+) -> Boxed<'a, BTreeMap<i32, Program>> {
+    Box::pin(async move {
+        let mut running = JoinSet::new();
+        for (&id, controller) in nodes {
+            let cluster = cluster.clone();
+            let controller = controller.clone();
+            running.spawn(async move {
+                tokio::select! {
+                    program = program_of(&cluster, id, controller) => program.map(|program| (id, program)),
+                    () = cluster.clock().wait(RESPONSE_TIMEOUT) => None,
+                }
+            });
         }
-    }
-    found
+        let mut found: BTreeMap<i32, Program> = running.join_all().await.into_iter().flatten().collect();
+        if found.len() < nodes.len()
+            && let Some(others) = other_nodes(cluster, &found).await
+        {
+            for &id in nodes.keys().filter(|id| !others.contains(id)) {
+                found.entry(id).or_insert(Program::Klamm(None));
+            }
+        }
+        found
+    })
 }
 
 /// Refuses a topic key that only klamm has, if some brokers run klamm and others Apache Kafka. A Kafka controller would

@@ -7,7 +7,7 @@ use klamm_net::outgoing::{Connection, ConnectionError, Pending};
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::find_coordinator_response::FindCoordinatorResponse;
 use klamm_protocol::{ErrorCode, Request};
-use klamm_types::{Backoff, BrokerId};
+use klamm_types::{Backoff, Boxed, BrokerId};
 use parking_lot::Mutex;
 
 use crate::address::Bootstrap;
@@ -139,19 +139,21 @@ impl Coordinator {
         Ok(node)
     }
 
-    pub(crate) async fn connection(&self, channel: Channel) -> Result<Connection, ClientError> {
-        let broker = self.broker().await?;
-        let connection = self.cluster.connection(broker, channel).await;
-        if connection.is_err() {
-            self.forget();
-        }
-        connection.map_err(|error| match error {
-            // FindCoordinator named a broker that has died; another will take over soon.
-            ClientError::NoSuchBroker(_) => {
-                let code = ErrorCode::CoordinatorNotAvailable;
-                BrokerError { code, about: self.about(), message: None }.into()
+    pub(crate) fn connection(&self, channel: Channel) -> Boxed<'_, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let broker = self.broker().await?;
+            let connection = self.cluster.connection(broker, channel).await;
+            if connection.is_err() {
+                self.forget();
             }
-            error => error,
+            connection.map_err(|error| match error {
+                // FindCoordinator named a broker that has died; another will take over soon.
+                ClientError::NoSuchBroker(_) => {
+                    let code = ErrorCode::CoordinatorNotAvailable;
+                    BrokerError { code, about: self.about(), message: None }.into()
+                }
+                error => error,
+            })
         })
     }
 

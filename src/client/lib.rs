@@ -36,6 +36,7 @@ pub mod mirror;
 mod options;
 mod outages;
 mod partitioner;
+pub mod planner;
 mod produce_batch;
 mod producer;
 mod retry;

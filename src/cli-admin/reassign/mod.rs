@@ -5,11 +5,9 @@
 //! sets and removes the replication throttle. `plan`, `run`, `status` and `cancel` are the commands.
 
 mod assignment;
-mod balance;
 mod blockers;
 mod cancel;
 mod plan;
-mod planner;
 mod run;
 mod snapshot;
 mod status;

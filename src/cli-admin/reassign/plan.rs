@@ -7,12 +7,12 @@ use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand};
 use klamm_client::admin::RegisteredBroker;
+use klamm_client::planner::{self, Broker, Change, CurrentAssignment, PlanOptions, Role};
 use klamm_client::{Cluster, ClusterMetadata, Topics};
 use klamm_types::{BrokerId, ByteSize, TopicPartition};
 
 use super::assignment::to_json;
 use super::ids;
-use super::planner::{self, Broker, Change, CurrentAssignment, PlanOptions, Role};
 use super::snapshot::Sizes;
 
 /// Further rows of the summary are only counted.

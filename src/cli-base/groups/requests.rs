@@ -8,7 +8,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::consumer_group_describe_response as consumer;
 use klamm_protocol::messages::describe_groups_response as classic;
 use klamm_protocol::messages::share_group_describe_response as share;
-use klamm_types::BrokerId;
+use klamm_types::{Boxed, BrokerId};
 
 use super::streams;
 use super::view::{GroupListing, GroupView, MemberView};
@@ -53,24 +53,29 @@ pub async fn list(cluster: &Cluster) -> (Vec<GroupListing>, Vec<ClientError>) {
 }
 
 /// `None` if the group does not exist.
-pub async fn describe(cluster: &Cluster, name: &str) -> Result<Option<GroupView>, ClientError> {
-    let group = Group::new(cluster, name);
-    match describe_consumer(&group).await {
-        Err(error) if is_other_type(&error) => {}
-        outcome => return outcome.map(Some),
-    }
-    let classic = describe_classic(&group).await;
-    if classic.as_ref().map_or_else(is_other_type, Option::is_none) {
-        match describe_share(&group).await {
+pub fn describe<'a>(
+    cluster: &'a Cluster,
+    name: &'a str,
+) -> Boxed<'a, Result<Option<GroupView>, ClientError>> {
+    Box::pin(async move {
+        let group = Group::new(cluster, name);
+        match describe_consumer(&group).await {
             Err(error) if is_other_type(&error) => {}
             outcome => return outcome.map(Some),
         }
-        match streams::describe(&group).await {
-            Err(error) if is_other_type(&error) => {}
-            outcome => return outcome.map(Some),
+        let classic = describe_classic(&group).await;
+        if classic.as_ref().map_or_else(is_other_type, Option::is_none) {
+            match describe_share(&group).await {
+                Err(error) if is_other_type(&error) => {}
+                outcome => return outcome.map(Some),
+            }
+            match streams::describe(&group).await {
+                Err(error) if is_other_type(&error) => {}
+                outcome => return outcome.map(Some),
+            }
         }
-    }
-    classic
+        classic
+    })
 }
 
 /// Whether the group is of another type, or the broker does not support this type.

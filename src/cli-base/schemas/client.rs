@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use klamm_client::admin::ConfigResource;
 use klamm_client::{ClientConfig, Cluster, HttpRequest, HttpResponse, TlsClient, Url};
 use klamm_config::REGISTRY_URL;
-use klamm_types::Clock;
+use klamm_types::{Boxed, Clock};
 use serde_json::Value;
 
 use crate::args::{Connection, Target};
@@ -170,34 +170,41 @@ impl Registry {
     }
 
     /// Returns the response body. An error response becomes a [`RegistryError`].
-    pub async fn request(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
-        let mut fields = vec![("Accept", "application/vnd.schemaregistry.v1+json, application/json")];
-        if let Some(authorization) = &self.authorization {
-            fields.push(("Authorization", authorization));
-        }
-        let body = body.map(ToString::to_string).unwrap_or_default();
-        if !body.is_empty() {
-            fields.push(("Content-Type", "application/vnd.schemaregistry.v1+json"));
-        }
-        let question = HttpRequest { method, path, fields: &fields, body: body.as_bytes() };
-        let outcome = self.url.send(&question, self.tls.as_ref(), RESPONSE_BYTES_MAX, &*self.clock).await;
-        let HttpResponse { status, body, .. } = outcome.with_context(|| {
+    pub fn request<'a>(
+        &'a self,
+        method: &'a str,
+        path: &'a str,
+        body: Option<&'a Value>,
+    ) -> Boxed<'a, anyhow::Result<Value>> {
+        Box::pin(async move {
+            let mut fields = vec![("Accept", "application/vnd.schemaregistry.v1+json, application/json")];
+            if let Some(authorization) = &self.authorization {
+                fields.push(("Authorization", authorization));
+            }
+            let body = body.map(ToString::to_string).unwrap_or_default();
+            if !body.is_empty() {
+                fields.push(("Content-Type", "application/vnd.schemaregistry.v1+json"));
+            }
+            let question = HttpRequest { method, path, fields: &fields, body: body.as_bytes() };
+            let outcome = self.url.send(&question, self.tls.as_ref(), RESPONSE_BYTES_MAX, &*self.clock).await;
+            let HttpResponse { status, body, .. } = outcome.with_context(|| {
             format!("request to schema registry {} failed; '--schemas URL' selects another registry, 'klamm registry' starts \
                  one", self.url)
         })?;
-        let response: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
-        if (200..300).contains(&status) {
-            return Ok(response);
-        }
-        let code = response.get("error_code").and_then(Value::as_u64).unwrap_or(u64::from(status));
-        let remedy = if status == 401 {
-            "; log in to the registry with '--schemas-user NAME=env:VARIABLE'"
-        } else {
-            ""
-        };
-        match response.get("message").and_then(Value::as_str) {
-            Some(message) => Err(RegistryError { code, message: format!("{message}{remedy}") }.into()),
-            None => anyhow::bail!("schema registry {} responded with error {code}{remedy}", self.url),
-        }
+            let response: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
+            if (200..300).contains(&status) {
+                return Ok(response);
+            }
+            let code = response.get("error_code").and_then(Value::as_u64).unwrap_or(u64::from(status));
+            let remedy = if status == 401 {
+                "; log in to the registry with '--schemas-user NAME=env:VARIABLE'"
+            } else {
+                ""
+            };
+            match response.get("message").and_then(Value::as_str) {
+                Some(message) => Err(RegistryError { code, message: format!("{message}{remedy}") }.into()),
+                None => anyhow::bail!("schema registry {} responded with error {code}{remedy}", self.url),
+            }
+        })
     }
 }

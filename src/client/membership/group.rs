@@ -15,7 +15,7 @@ use klamm_protocol::messages::offset_fetch_request::{
 use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
 use klamm_protocol::mirror::{is_marked, mark};
 use klamm_protocol::{ErrorCode, Request, Str};
-use klamm_types::{BrokerId, TopicName, TopicPartition, Uuid};
+use klamm_types::{Boxed, BrokerId, TopicName, TopicPartition, Uuid};
 
 use super::ConsumerGroupMetadata;
 use crate::cluster::{Channel, Cluster};
@@ -128,17 +128,19 @@ impl Group {
         self.committed_by(partitions, stable, &TopicIds::default()).await
     }
 
-    async fn committed_by(
-        &self,
-        partitions: Option<&[TopicPartition]>,
+    fn committed_by<'a>(
+        &'a self,
+        partitions: Option<&'a [TopicPartition]>,
         stable: bool,
-        ids: &TopicIds,
-    ) -> Result<CommittedOffsets, ClientError> {
-        let query = OffsetQuery { partitions, stable, ids, requests_marks: false };
-        let request = |version| query.request(version, &[self.id().into()]);
-        let response = self.call(request, version_max(ids), first_fetch_error).await?;
-        BrokerError::check(first_group_error(&response), || self.about(), None)?;
-        Ok(committed_of(&response, ids))
+        ids: &'a TopicIds,
+    ) -> Boxed<'a, Result<CommittedOffsets, ClientError>> {
+        Box::pin(async move {
+            let query = OffsetQuery { partitions, stable, ids, requests_marks: false };
+            let request = |version| query.request(version, &[self.id().into()]);
+            let response = self.call(request, version_max(ids), first_fetch_error).await?;
+            BrokerError::check(first_group_error(&response), || self.about(), None)?;
+            Ok(committed_of(&response, ids))
+        })
     }
 
     /// The ids of all these topics; empty if any topic is missing or has no id.

@@ -8,7 +8,7 @@ use klamm_client::admin::ConfigResource;
 use klamm_client::mirror::MirrorTopic;
 use klamm_record::BatchRef;
 use klamm_storage::gaps::lacks_records;
-use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid};
 
 use super::settings;
 use crate::PartitionError;
@@ -16,46 +16,48 @@ use crate::batch_search::{find, offsets_of};
 
 /// Where each partition has to be cut so that a restore can continue after the promotion. `None` if a producer has written
 /// since.
-pub async fn cuts_to_reopen(
-    cluster: &Cluster,
-    name: &TopicName,
-    present: &MirrorTopic,
-) -> Result<Option<Vec<(TopicPartition, Offset)>>, PartitionError> {
-    let mut cuts = Vec::new();
-    if present.partitions.iter().all(|partition| partition.promotions.is_empty()) {
-        return Ok(Some(cuts));
-    }
-    let is_compacted = is_compacted(cluster, name).await?;
-    for ((partition, offsets), described) in
-        offsets_of(cluster, name, present.partitions.len()).await?.into_iter().zip(&present.partitions)
-    {
-        let Some(promotion) = described.promotions.last() else {
-            // The partition was added since, by a restore or by a user.
-            if offsets.end > 0 && !present.state.is_copying() {
-                return Ok(None);
+pub fn cuts_to_reopen<'a>(
+    cluster: &'a Cluster,
+    name: &'a TopicName,
+    present: &'a MirrorTopic,
+) -> Boxed<'a, Result<Option<Vec<(TopicPartition, Offset)>>, PartitionError>> {
+    Box::pin(async move {
+        let mut cuts = Vec::new();
+        if present.partitions.iter().all(|partition| partition.promotions.is_empty()) {
+            return Ok(Some(cuts));
+        }
+        let is_compacted = is_compacted(cluster, name).await?;
+        for ((partition, offsets), described) in
+            offsets_of(cluster, name, present.partitions.len()).await?.into_iter().zip(&present.partitions)
+        {
+            let Some(promotion) = described.promotions.last() else {
+                // The partition was added since, by a restore or by a user.
+                if offsets.end > 0 && !present.state.is_copying() {
+                    return Ok(None);
+                }
+                continue;
+            };
+            let promoted_at = promotion.offset.0;
+            if offsets.end <= promoted_at {
+                continue;
             }
-            continue;
-        };
-        let promoted_at = promotion.offset.0;
-        if offsets.end <= promoted_at {
-            continue;
+            let after = promoted_at.max(offsets.start)..offsets.end;
+            let is_copied = |batch: &BatchRef<'_>| batch.header.leader_epoch < promotion.leader_epoch;
+            let first = find(cluster, &partition, present.id, after, |batch| {
+                (is_copied(batch) || !batch.header.is_control()).then(|| is_copied(batch))
+            });
+            match first.await? {
+                // An interrupted run has already continued it.
+                Some(true) => {}
+                Some(false) => return Ok(None),
+                None if offsets.start > promoted_at => return Ok(None),
+                // The cleaner may have removed the records that the promotion aborted, and the backup may commit them.
+                None if is_compacted => cuts.push((partition, Offset(offsets.start))),
+                None => cuts.push((partition, promotion.offset)),
+            }
         }
-        let after = promoted_at.max(offsets.start)..offsets.end;
-        let is_copied = |batch: &BatchRef<'_>| batch.header.leader_epoch < promotion.leader_epoch;
-        let first = find(cluster, &partition, present.id, after, |batch| {
-            (is_copied(batch) || !batch.header.is_control()).then(|| is_copied(batch))
-        });
-        match first.await? {
-            // An interrupted run has already continued it.
-            Some(true) => {}
-            Some(false) => return Ok(None),
-            None if offsets.start > promoted_at => return Ok(None),
-            // The cleaner may have removed the records that the promotion aborted, and the backup may commit them.
-            None if is_compacted => cuts.push((partition, Offset(offsets.start))),
-            None => cuts.push((partition, promotion.offset)),
-        }
-    }
-    Ok(Some(cuts))
+        Ok(Some(cuts))
+    })
 }
 
 async fn is_compacted(cluster: &Cluster, name: &TopicName) -> Result<bool, PartitionError> {

@@ -33,13 +33,13 @@ pub enum Stop {
 /// Copies until the target has what the source had at the start or, when following, until every partition has stopped or
 /// been promoted; or until `stop` resolves. Errors of single partitions, gaps and skipped items go to `observer` when they are
 /// found, and are in the report.
-pub async fn copy(
+pub fn copy<'a>(
     source: Arc<dyn Source>,
-    target: &mut dyn Target,
-    options: &Options,
-    observer: &mut dyn Observer,
-    stop: Boxed<'_, Stop>,
-) -> Result<Report, CopyError> {
+    target: &'a mut dyn Target,
+    options: &'a Options,
+    observer: &'a mut dyn Observer,
+    stop: Boxed<'a, Stop>,
+) -> Boxed<'a, Result<Report, CopyError>> {
     let clock: Arc<dyn Clock> = SystemClock::new();
 
     let (fetchers, deliveries) =
@@ -60,7 +60,7 @@ pub async fn copy(
         has_caught_up: false,
         totals: Totals::default(),
     };
-    engine.run(deliveries, stop).await
+    Box::pin(async move { engine.run(deliveries, stop).await })
 }
 
 struct Engine<'a> {

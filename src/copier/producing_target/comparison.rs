@@ -8,7 +8,7 @@ use klamm_client::{
     Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, ReadState,
 };
 use klamm_record::{BatchError, BatchHeader, Record, RecordRef};
-use klamm_types::{Offset, ProducerId, TopicPartition, Uuid};
+use klamm_types::{Boxed, Offset, ProducerId, TopicPartition, Uuid};
 
 use super::resume_group::Entry;
 use crate::directory_source::{CommittedRecords, StoredLog};
@@ -120,19 +120,21 @@ async fn from_any_base<F: Future<Output = Result<PartitionContents, CopyError>>>
 }
 
 /// Compares every record in `offsets`, and looks for those that the target lacks.
-pub async fn compare_all(
-    cluster: &Cluster,
-    partition: &TopicPartition,
+pub fn compare_all<'a>(
+    cluster: &'a Cluster,
+    partition: &'a TopicPartition,
     offsets: Range<i64>,
-    log: &StoredLog,
+    log: &'a StoredLog,
     is_compacted: bool,
-) -> Result<PartitionContents, CopyError> {
-    let compare = |base| {
-        let removed = Some(Removed { is_compacted, ..Removed::default() });
-        let comparison = Comparison { removed, start: offsets.start, ..Comparison::new(log, None, base) };
-        comparison.run(cluster, partition, offsets.clone())
-    };
-    from_any_base((offsets.start == 0).then_some(0), compare).await
+) -> Boxed<'a, Result<PartitionContents, CopyError>> {
+    Box::pin(async move {
+        let compare = |base| {
+            let removed = Some(Removed { is_compacted, ..Removed::default() });
+            let comparison = Comparison { removed, start: offsets.start, ..Comparison::new(log, None, base) };
+            comparison.run(cluster, partition, offsets.clone())
+        };
+        from_any_base((offsets.start == 0).then_some(0), compare).await
+    })
 }
 
 impl<'a> Comparison<'a> {

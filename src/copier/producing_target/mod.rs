@@ -14,7 +14,7 @@ use comparison::compare;
 pub use comparison::{PartitionContents, compare_all};
 use klamm_client::admin::{ConfigResource, NewTopic, concurrently};
 use klamm_client::{ClientError, Cluster};
-use klamm_types::{Offset, ProducerId, TopicName, TopicPartition};
+use klamm_types::{Boxed, Offset, ProducerId, TopicName, TopicPartition};
 pub use meter::Meter;
 use resume_group::{Entry, Producer, ResumeGroup};
 use tokio::sync::Semaphore;
@@ -119,33 +119,37 @@ impl ProducingTarget {
     }
 
     /// `offsets` are those of the target's partitions.
-    pub async fn inspect(
-        &self,
-        stored: &StoredTopic,
-        offsets: &[Range<i64>],
-    ) -> Result<Inspection, CopyError> {
-        let entries = ResumeGroup::new(&self.cluster, stored.name()).read().await;
-        let mut entries = entries.map_err(|error| self.explain_resume_group(error, stored.name()))?;
-        // Entries can outlast a deleted topic for a while.
-        entries.retain(|number, entry| {
-            let offsets = usize::try_from(*number).ok().and_then(|at| offsets.get(at));
-            offsets.is_some_and(|offsets| entry.sequence_base <= offsets.end)
-        });
-        let is_empty = offsets.iter().all(Range::is_empty);
-        let mut partitions = Vec::new();
-        for ((partition, log), offsets) in stored.partitions().zip(offsets) {
-            let entry = entries.get(&partition.partition);
-            partitions.push(match entry {
-                None if is_empty => {
-                    PartitionContents { base: offsets.end, end: offsets.end, ..PartitionContents::default() }
-                }
-                _ => {
-                    let _turn = self.turns.acquire().await?;
-                    compare(&self.cluster, &partition, offsets.clone(), log, entry).await?
-                }
+    pub fn inspect<'a>(
+        &'a self,
+        stored: &'a StoredTopic,
+        offsets: &'a [Range<i64>],
+    ) -> Boxed<'a, Result<Inspection, CopyError>> {
+        Box::pin(async move {
+            let entries = ResumeGroup::new(&self.cluster, stored.name()).read().await;
+            let mut entries = entries.map_err(|error| self.explain_resume_group(error, stored.name()))?;
+            // Entries can outlast a deleted topic for a while.
+            entries.retain(|number, entry| {
+                let offsets = usize::try_from(*number).ok().and_then(|at| offsets.get(at));
+                offsets.is_some_and(|offsets| entry.sequence_base <= offsets.end)
             });
-        }
-        Ok(Inspection { partitions, entries, is_empty })
+            let is_empty = offsets.iter().all(Range::is_empty);
+            let mut partitions = Vec::new();
+            for ((partition, log), offsets) in stored.partitions().zip(offsets) {
+                let entry = entries.get(&partition.partition);
+                partitions.push(match entry {
+                    None if is_empty => PartitionContents {
+                        base: offsets.end,
+                        end: offsets.end,
+                        ..PartitionContents::default()
+                    },
+                    _ => {
+                        let _turn = self.turns.acquire().await?;
+                        compare(&self.cluster, &partition, offsets.clone(), log, entry).await?
+                    }
+                });
+            }
+            Ok(Inspection { partitions, entries, is_empty })
+        })
     }
 
     fn explain_resume_group(&self, error: ClientError, topic: &TopicName) -> CopyError {
@@ -187,42 +191,43 @@ impl ProducingTarget {
     }
 
     /// Writes what the topic lacks. `desired` are all the settings that it is to have in the end.
-    pub async fn produce(
-        &self,
-        stored: &StoredTopic,
-        inspection: &Inspection,
-        desired: &Settings,
-        meter: &Arc<Meter>,
-    ) -> Result<Produced, CopyError> {
-        let cluster = &self.cluster;
-        let resource = &ConfigResource::topic(stored.name().as_str());
-        let present = settings::describe(cluster, resource).await?;
-        let mut with_defaults = present.overridden_defaults();
-        with_defaults.extend(desired.clone());
-        let desired = &with_defaults;
-        let suspended = SUSPENDED.iter().map(|(key, _)| *key).chain([MAX_MESSAGE_BYTES]);
-        let last_settings: Changes =
-            suspended.map(|key| (key.to_owned(), desired.get(key).cloned())).collect();
-        let resume_group = ResumeGroup::new(cluster, stored.name());
-        let entries = self.entries(stored, inspection, &last_settings).await?;
-        resume_group
-            .write(&entries)
-            .await
-            .map_err(|error| self.explain_resume_group(error, stored.name()))?;
+    pub fn produce<'a>(
+        &'a self,
+        stored: &'a StoredTopic,
+        inspection: &'a Inspection,
+        desired: &'a Settings,
+        meter: &'a Arc<Meter>,
+    ) -> Boxed<'a, Result<Produced, CopyError>> {
+        Box::pin(async move {
+            let cluster = &self.cluster;
+            let resource = &ConfigResource::topic(stored.name().as_str());
+            let present = settings::describe(cluster, resource).await?;
+            let mut with_defaults = present.overridden_defaults();
+            with_defaults.extend(desired.clone());
+            let desired = &with_defaults;
+            let suspended = SUSPENDED.iter().map(|(key, _)| *key).chain([MAX_MESSAGE_BYTES]);
+            let last_settings: Changes =
+                suspended.map(|key| (key.to_owned(), desired.get(key).cloned())).collect();
+            let resume_group = ResumeGroup::new(cluster, stored.name());
+            let entries = self.entries(stored, inspection, &last_settings).await?;
+            resume_group
+                .write(&entries)
+                .await
+                .map_err(|error| self.explain_resume_group(error, stored.name()))?;
 
-        let changes = present.lacking(while_restoring(desired, &present));
-        let skipped = settings::change(cluster, resource, &changes).await?;
-        if skipped.is_empty() {
-            settings::await_changes(cluster, resource, &changes).await;
-        }
-        let present = settings::describe(cluster, resource).await?;
-        let limits =
-            [present.number(MAX_MESSAGE_BYTES), present.number("segment.bytes"), meter.batch_bytes_max()];
-        let batch_bytes_max = usize::try_from(limits.into_iter().flatten().fold(BATCH_BYTES_MAX, i64::min))?;
+            let changes = present.lacking(while_restoring(desired, &present));
+            let skipped = settings::change(cluster, resource, &changes).await?;
+            if skipped.is_empty() {
+                settings::await_changes(cluster, resource, &changes).await;
+            }
+            let present = settings::describe(cluster, resource).await?;
+            let limits =
+                [present.number(MAX_MESSAGE_BYTES), present.number("segment.bytes"), meter.batch_bytes_max()];
+            let batch_bytes_max =
+                usize::try_from(limits.into_iter().flatten().fold(BATCH_BYTES_MAX, i64::min))?;
 
-        let writers =
-            stored.partitions().zip(entries.values()).enumerate().map(|(at, ((partition, log), entry))| {
-                Writer {
+            let writers = stored.partitions().zip(entries.values()).enumerate().map(
+                |(at, ((partition, log), entry))| Writer {
                     cluster: cluster.clone(),
                     requested: group_offsets(stored, &partition),
                     partition,
@@ -232,18 +237,19 @@ impl ProducingTarget {
                     end: inspection.partitions.get(at).map_or(0, |contents| contents.end),
                     batch_bytes_max,
                     meter: Arc::clone(meter),
+                },
+            );
+            let totals = concurrently(writers.collect::<Vec<_>>(), |writer| {
+                let turns = Arc::clone(&self.turns);
+                let partition = writer.partition.clone();
+                async move {
+                    let _turn = turns.acquire().await?;
+                    writer.run().await.context(|| format!("partition {}", partition.partition))
                 }
             });
-        let totals = concurrently(writers.collect::<Vec<_>>(), |writer| {
-            let turns = Arc::clone(&self.turns);
-            let partition = writer.partition.clone();
-            async move {
-                let _turn = turns.acquire().await?;
-                writer.run().await.context(|| format!("partition {}", partition.partition))
-            }
-        });
-        let totals = totals.await.into_iter().collect::<Result<Vec<Totals>, CopyError>>()?;
-        Ok(Produced { skipped, settings: last_settings, ..translated(stored, inspection, &totals) })
+            let totals = totals.await.into_iter().collect::<Result<Vec<Totals>, CopyError>>()?;
+            Ok(Produced { skipped, settings: last_settings, ..translated(stored, inspection, &totals) })
+        })
     }
 
     /// Keeps the producer of an earlier run, whose last request may still arrive.

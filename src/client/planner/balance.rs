@@ -1,7 +1,7 @@
 //! Balances a layout one move at a time. Every move strictly reduces the imbalance of its pass, so each pass
 //! terminates.
 
-use super::planner::Layout;
+use super::Layout;
 
 /// Spreads each partition over as many racks as possible.
 pub(super) fn racks(layout: &mut Layout<'_>, planned: &[usize]) {

@@ -3,16 +3,16 @@
 //! A replica stays on its broker if it can. A new or displaced replica goes to the broker with the fewest replicas of
 //! its topic, then the fewest overall, preferring a rack that has no other replica of the partition.
 
+mod balance;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_types::TopicPartition;
 use thiserror::Error;
 
-use super::balance;
-
 /// How a plan may use a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
+pub enum Role {
     /// Keeps its replicas and may receive more. A `Frozen` broker keeps them but receives none.
     Eligible,
     Frozen,
@@ -24,52 +24,52 @@ pub(super) enum Role {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Broker {
-    pub(super) id: i32,
-    pub(super) rack: Option<String>,
-    pub(super) role: Role,
+pub struct Broker {
+    pub id: i32,
+    pub rack: Option<String>,
+    pub role: Role,
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct CurrentAssignment {
-    pub(super) partition: TopicPartition,
-    pub(super) replicas: Vec<i32>,
-    pub(super) size_bytes: u64,
+pub struct CurrentAssignment {
+    pub partition: TopicPartition,
+    pub replicas: Vec<i32>,
+    pub size_bytes: u64,
     /// Unplanned partitions only contribute to the brokers' load.
-    pub(super) is_planned: bool,
+    pub is_planned: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct PlanOptions {
+pub struct PlanOptions {
     /// `None` keeps each partition's current factor.
-    pub(super) replication_factor: Option<usize>,
+    pub replication_factor: Option<usize>,
     /// Also move replicas that could stay, to balance the brokers.
-    pub(super) balances: bool,
-    pub(super) ignores_racks: bool,
+    pub balances: bool,
+    pub ignores_racks: bool,
 }
 
 /// A partition whose replicas, or their order, change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Change {
-    pub(super) partition: TopicPartition,
-    pub(super) from: Vec<i32>,
-    pub(super) to: Vec<i32>,
-    pub(super) size_bytes: u64,
+pub struct Change {
+    pub partition: TopicPartition,
+    pub from: Vec<i32>,
+    pub to: Vec<i32>,
+    pub size_bytes: u64,
 }
 
 impl Change {
     /// The brokers that receive a new replica.
-    pub(super) fn adding(&self) -> impl Iterator<Item = i32> {
+    pub fn adding(&self) -> impl Iterator<Item = i32> {
         self.to.iter().copied().filter(|id| !self.from.contains(id))
     }
 
-    pub(super) fn copied_bytes(&self) -> u64 {
+    pub fn copied_bytes(&self) -> u64 {
         self.size_bytes * self.adding().count() as u64
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub(super) enum PlanError {
+pub enum PlanError {
     #[error(
         "{partition} needs {needed} replicas, but can be placed on only {}",
         klamm_types::plural(there, "broker")
@@ -83,7 +83,7 @@ pub(super) enum PlanError {
 }
 
 /// Returns the changes in the order of `placed`.
-pub(super) fn plan(
+pub fn plan(
     placed: &[CurrentAssignment],
     brokers: &[Broker],
     options: PlanOptions,
@@ -115,9 +115,9 @@ pub(super) fn plan(
 }
 
 /// The assignment being planned, with replica counts kept up to date.
-pub(super) struct Layout<'a> {
-    pub(super) placed: &'a [CurrentAssignment],
-    pub(super) replicas: Vec<Vec<i32>>,
+struct Layout<'a> {
+    placed: &'a [CurrentAssignment],
+    replicas: Vec<Vec<i32>>,
     brokers: BTreeMap<i32, &'a Broker>,
     has_racks: bool,
     load: BTreeMap<i32, i64>,
@@ -165,27 +165,27 @@ impl<'a> Layout<'a> {
         }
     }
 
-    pub(super) fn set(&mut self, index: usize, replicas: Vec<i32>) {
+    fn set(&mut self, index: usize, replicas: Vec<i32>) {
         let before = std::mem::take(&mut self.replicas[index]);
         self.count(index, &before, -1);
         self.count(index, &replicas, 1);
         self.replicas[index] = replicas;
     }
 
-    pub(super) fn eligible_brokers(&self) -> Vec<i32> {
+    fn eligible_brokers(&self) -> Vec<i32> {
         let eligible_brokers = self.brokers.values().filter(|broker| broker.role == Role::Eligible);
         eligible_brokers.map(|broker| broker.id).collect()
     }
 
-    pub(super) fn load(&self, id: i32) -> i64 {
+    fn load(&self, id: i32) -> i64 {
         self.load.get(&id).copied().unwrap_or(0)
     }
 
-    pub(super) fn leads(&self, id: i32) -> i64 {
+    fn leads(&self, id: i32) -> i64 {
         self.leads.get(&id).copied().unwrap_or(0)
     }
 
-    pub(super) fn of_topic(&self, index: usize, id: i32) -> i64 {
+    fn of_topic(&self, index: usize, id: i32) -> i64 {
         let topic = self.placed[index].partition.topic.as_str();
         self.of_topic.get(&(topic, id)).copied().unwrap_or(0)
     }
@@ -208,17 +208,17 @@ impl<'a> Layout<'a> {
     }
 
     /// The number of distinct racks of `replicas`.
-    pub(super) fn racks_of(&self, replicas: &[i32]) -> usize {
+    fn racks_of(&self, replicas: &[i32]) -> usize {
         replicas.iter().filter_map(|&id| self.rack(id)).collect::<BTreeSet<_>>().len()
     }
 
     /// The number of racks with an eligible broker.
-    pub(super) fn racks(&self) -> usize {
+    fn racks(&self) -> usize {
         self.racks_of(&self.eligible_brokers())
     }
 
     /// The best broker for one more replica of a partition; `None` if no broker is left.
-    pub(super) fn best_broker(&self, index: usize, replicas: &[i32]) -> Option<i32> {
+    fn best_broker(&self, index: usize, replicas: &[i32]) -> Option<i32> {
         let free = self.eligible_brokers().into_iter().filter(|id| !replicas.contains(id));
         free.min_by_key(|&id| (self.in_rack_of(id, replicas), self.of_topic(index, id), self.load(id), id))
     }
