@@ -16,7 +16,7 @@ use klamm_client::Cluster;
 use klamm_client::admin::{ConfigChange, ConfigOperation, ConfigResource};
 use klamm_config::suggest;
 use klamm_config::table::KEYS;
-use klamm_types::plural;
+use klamm_types::{Order as _, plural};
 
 use crate::due_records::{Change, due_records};
 
@@ -232,7 +232,7 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
             }
         }
     }
-    configs.sort_by(|a, b| a.key.cmp(&b.key));
+    configs.order_by(|a, b| a.key.cmp(&b.key));
     let mut table = Table::new(["KEY", "VALUE", "FROM"]);
     for config in &configs {
         if args.json {

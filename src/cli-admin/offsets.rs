@@ -16,7 +16,7 @@ use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
 use klamm_client::{ClientError, Cluster, IsolationLevel};
 use klamm_directory::Directory;
 use klamm_protocol::ErrorCode;
-use klamm_types::{Clock, Offset, SystemClock, TopicPartition, UnitError};
+use klamm_types::{Clock, Offset, Order as _, SystemClock, TopicPartition, UnitError};
 use serde_json::json;
 
 /// The DeleteRecords offset that means the high watermark.
@@ -401,7 +401,7 @@ async fn execute_trims(
         .delete_records(trims.iter().map(|trim| (trim.partition.clone(), before(trim))).collect())
         .await;
     let mut trims: Vec<&PlannedTrim> = trims.iter().collect();
-    trims.sort_by_key(|trim| trim.partition.topic.as_str());
+    trims.order_by_key(|trim| trim.partition.topic.as_str());
     let mut failed = false;
     for trim in trims {
         let Some(result) = results.remove(&trim.partition) else { continue };

@@ -3,6 +3,8 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use klamm_types::Order as _;
+
 use crate::client_settings::{Properties, RegistryProperties, variable};
 use crate::exit::{bad_file, usage};
 
@@ -66,7 +68,7 @@ fn names_in(dir: &Path) -> Vec<String> {
     let files = paths.filter(|path| path.extension().is_some_and(|it| it == EXTENSION) && path.is_file());
     let mut names: Vec<String> =
         files.filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned())).collect();
-    names.sort();
+    names.order();
     names
 }
 

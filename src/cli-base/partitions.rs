@@ -7,7 +7,7 @@ use klamm_client::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
 pub use klamm_directory::suggestions::no_such_topic;
 use klamm_protocol::ErrorCode;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Order as _, TopicName, TopicPartition};
 
 use crate::output::Output;
 
@@ -102,7 +102,7 @@ pub fn expand<'a>(
         let selected = existing.into_iter().filter(selected);
         found.extend(selected.map(|partition| TopicPartition::new(selection.topic.clone(), partition)));
     }
-    found.sort();
+    found.order();
     found.dedup();
     (found, complete)
 }
@@ -136,7 +136,7 @@ pub async fn expand_in_cluster<'a>(
 pub fn format_partitions(partitions: &BTreeMap<String, Vec<i32>>) -> String {
     let topic = |(topic, partitions): (&String, &Vec<i32>)| {
         let mut sorted = partitions.clone();
-        sorted.sort_unstable();
+        sorted.order();
         let mut ranges: Vec<(i32, i32)> = Vec::new();
         for partition in sorted {
             match ranges.last_mut() {

@@ -10,7 +10,7 @@ use klamm_bucket::{BucketError, PartitionKey, TIER_FOLDER, Tier, TierManifest};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_directory::paths::shown;
-use klamm_types::{ByteSize, plural};
+use klamm_types::{ByteSize, Order as _, plural};
 use serde::Serialize;
 
 /// Show the folders of a tier in a bucket, and delete those that no cluster needs.
@@ -170,7 +170,7 @@ fn open(url: &Path) -> anyhow::Result<(Arc<Tier>, Vec<Folder>)> {
     let manifest_of = |key: &PartitionKey| manifests.get(key)?.as_deref().ok();
     let mut folders: Vec<_> =
         keys.iter().map(|key| Folder::new(key.clone(), manifest_of(key), &unknown)).collect();
-    folders.sort_by(|a, b| a.key.cmp(&b.key));
+    folders.order_by(|a, b| a.key.cmp(&b.key));
     Ok((tier, folders))
 }
 

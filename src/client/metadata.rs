@@ -7,7 +7,7 @@ use klamm_net::outgoing::Address;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseTopic};
-use klamm_types::{BrokerId, LeaderEpoch, Uuid};
+use klamm_types::{BrokerId, LeaderEpoch, Order as _, Uuid};
 
 /// The topics to request metadata for.
 #[derive(Debug, Clone, Copy)]
@@ -124,7 +124,7 @@ impl TopicMetadata {
                 offline: nodes(&partition.offline_replicas),
             })
             .collect();
-        partitions.sort_by_key(|partition| partition.partition);
+        partitions.order_by_key(|partition| partition.partition);
         Some(Self {
             name: topic.name.as_ref()?.to_string(),
             id: topic.topic_id,

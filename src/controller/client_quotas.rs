@@ -11,6 +11,7 @@ use klamm_protocol::messages::client_quota_record::{self, ClientQuotaRecord};
 use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_security::quotas::Quota;
+use klamm_types::Order as _;
 
 use super::decision::{Context, Decision, DecisionResponse, SETTINGS_BYTES_MAX, check_text};
 
@@ -59,7 +60,7 @@ fn entity(entry: &EntryData) -> QuotaEntity {
     let part =
         |it: &EntityData| (it.entity_type.to_string(), it.entity_name.as_ref().map(ToString::to_string));
     let mut entity: QuotaEntity = entry.entity.iter().map(part).collect();
-    entity.sort();
+    entity.order();
     entity
 }
 

@@ -19,6 +19,7 @@ use klamm_protocol::messages::list_partition_reassignments_response::{
     ListPartitionReassignmentsResponse, OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 use klamm_protocol::{ApiError, ErrorCode, Str};
+use klamm_types::Order as _;
 
 use super::decision::{Context, Decision, DecisionResponse};
 use super::partition_change::{Election, PartitionChange, is_elr_enabled, may_elect_uncleanly};
@@ -106,7 +107,7 @@ fn check_factor(
 fn set_target(partition: &PartitionRegistration, target: &[i32], change: &mut PartitionChange<'_>) {
     let without = |from: &[i32], others: &[i32]| {
         let mut left: Vec<i32> = from.iter().copied().filter(|it| !others.contains(it)).collect();
-        left.sort_unstable();
+        left.order();
         left
     };
     change.removing = without(&partition.replicas, target);

@@ -9,7 +9,7 @@ use klamm_record::{Batch, BatchError};
 use klamm_storage::Disk;
 use klamm_storage::disk::{Access, read_small};
 use klamm_storage::log_files::{Suffix, file_name, parse_file_name};
-use klamm_types::Offset;
+use klamm_types::{Offset, Order as _};
 
 use super::error::ControllerError;
 
@@ -42,7 +42,7 @@ pub(super) fn replay(disk: &dyn Disk, dir: &Path) -> Result<Replayed, Controller
         let files = names.iter().filter_map(|name| parse_file_name(name));
         let mut offsets: Vec<Offset> =
             files.filter_map(|(offset, suffix)| (suffix == requested).then_some(offset)).collect();
-        offsets.sort_unstable();
+        offsets.order();
         offsets
     };
     let segments = offsets_of(Suffix::Log);

@@ -9,7 +9,7 @@ use klamm_log_reader::backup::Topic;
 use klamm_record::{BATCH_HEADER_SIZE, batches};
 use klamm_storage::gaps::is_filler;
 use klamm_storage::{DamageKind, Disk, StorageError};
-use klamm_types::{Offset, TopicPartition};
+use klamm_types::{Offset, Order as _, TopicPartition};
 
 use crate::{Context as _, CopyError};
 
@@ -36,7 +36,7 @@ pub fn find(
         .iter()
         .filter(|gap| gap.partition == partition && gap.start < offsets.end.0 && offsets.start.0 < gap.end);
     lost.extend(noted.map(|gap| gap.start..gap.end));
-    lost.sort_by_key(|it| it.start);
+    lost.order_by_key(|it| it.start);
     lost.dedup();
     Ok(lost)
 }

@@ -12,7 +12,7 @@ use klamm_storage::checkpoint::{
 use klamm_storage::disk::{Access, Disk, DiskFile, DiskSpace, FileStat, read_small};
 use klamm_storage::gaps::State;
 use klamm_storage::{PartitionDir, StorageError};
-use klamm_types::{Offset, TopicPartition};
+use klamm_types::{Offset, Order as _, TopicPartition};
 use parking_lot::Mutex;
 
 /// The current state of a log directory.
@@ -170,7 +170,7 @@ impl DirectoryReader {
         let dirs = entries.iter().filter(|entry| entry.is_dir);
         let mut dirs: Vec<PartitionDir> =
             dirs.filter_map(|entry| PartitionDir::parse(&self.path.join(&entry.name))).collect();
-        dirs.sort_by(|a, b| (&a.partition, a.kind).cmp(&(&b.partition, b.kind)));
+        dirs.order_by(|a, b| (&a.partition, a.kind).cmp(&(&b.partition, b.kind)));
         Ok(dirs)
     }
 

@@ -12,7 +12,7 @@ use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_protocol::{ApiError, ErrorCode};
-use klamm_types::{LeaderEpoch, Offset, TopicName};
+use klamm_types::{LeaderEpoch, Offset, Order as _, TopicName};
 use thiserror::Error;
 
 use super::cluster::BrokerRegistration;
@@ -267,7 +267,7 @@ impl ImageBuilder {
             .iter()
             .map(|part| (part.entity_type.to_string(), part.entity_name.as_ref().map(ToString::to_string)))
             .collect();
-        entity.sort();
+        entity.order();
         let quotas = Arc::make_mut(&mut self.image.client_quotas);
         let limits = quotas.entry(entity.clone()).or_default();
         if record.remove {

@@ -12,6 +12,7 @@ use klamm_protocol::messages::join_group_response::{JoinGroupResponse, JoinGroup
 use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
 use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Order as _;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -269,7 +270,7 @@ fn elect(members: &[JoinGroupResponseMember]) -> Vec<SyncGroupRequestAssignment>
     };
     let mut eligible: Vec<_> = members.iter().map(|member| (member, identity(member))).collect();
     eligible.retain(|(_, identity)| identity.get("master_eligibility") != Some(&Value::Bool(false)));
-    eligible.sort_by(|(one, _), (other, _)| one.member_id.cmp(&other.member_id));
+    eligible.order_by(|(one, _), (other, _)| one.member_id.cmp(&other.member_id));
     let was_leader = |(_, identity): &&(_, Value)| identity.get("leader") == Some(&Value::Bool(true));
     let chosen = eligible.iter().find(was_leader).or(eligible.first());
     let assignment = match chosen {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use klamm_types::{Offset, TopicPartition};
+use klamm_types::{Offset, Order as _, TopicPartition};
 use parking_lot::Mutex;
 
 use super::checkpoint::{
@@ -161,7 +161,7 @@ impl OffsetCheckpoints {
             Some((point.partition.clone(), offset?))
         });
         let mut offsets: Offsets = offsets.collect();
-        offsets.sort_unstable();
+        offsets.order();
         self.replace(disk, &mut written, kind, offsets)
     }
 
@@ -176,7 +176,7 @@ impl OffsetCheckpoints {
             if known.is_empty() {
                 continue;
             }
-            known.sort_unstable();
+            known.order();
             let is_kept = |(at, _): &(usize, _)| known.binary_search(at).is_err();
             let kept = before.iter().enumerate().filter(is_kept).map(|(_, entry)| entry.clone()).collect();
             self.replace(disk, &mut written, kind, kept)?;
@@ -196,7 +196,7 @@ impl OffsetCheckpoints {
             let mut written = self.written.lock();
             let others = written.get(&kind).into_iter().flatten().filter(|(known, _)| known != partition);
             let mut offsets: Offsets = others.cloned().chain(entry).collect();
-            offsets.sort_unstable();
+            offsets.order();
             self.replace(disk, &mut written, kind, offsets)?;
         }
         Ok(())

@@ -6,6 +6,7 @@
 mod backoff;
 mod clock;
 mod ids;
+mod order;
 mod plural;
 pub mod random;
 mod rate;
@@ -19,6 +20,7 @@ mod uuid;
 pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use ids::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+pub use order::Order;
 pub use plural::plural;
 pub use rate::{Rate, RateWindow};
 pub use task::Boxed;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(crate) use files::TierFiles;
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::{Order as _, TopicName, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
 use crate::directory::PLAIN_REFRESH_MS;
@@ -151,7 +151,7 @@ impl TierView {
             (topic, manifests)
         });
         let mut described: Vec<_> = described.collect();
-        described.sort_by_key(|(topic, _)| (topic.name.clone(), std::cmp::Reverse(topic.rank())));
+        described.order_by_key(|(topic, _)| (topic.name.clone(), std::cmp::Reverse(topic.rank())));
         // The offsets of two metadata logs cannot be compared, as after a lost cluster was started again.
         for same in described.chunk_by_mut(|(one, _), (other, _)| one.name == other.name) {
             let (is_deleted, has_segments) = (same[0].0.deleted_ms.is_some(), same[0].0.written_ms > 0);
@@ -159,7 +159,7 @@ impl TierView {
                 .iter()
                 .take_while(|(it, _)| has_segments && it.deleted_ms.is_some() == is_deleted)
                 .count();
-            same[..peers].sort_by_key(|(it, _)| std::cmp::Reverse(it.written_ms));
+            same[..peers].order_by_key(|(it, _)| std::cmp::Reverse(it.written_ms));
         }
         for (mut topic, manifests) in described {
             topic.is_latest = self.topics.last().is_none_or(|before| before.name != topic.name);

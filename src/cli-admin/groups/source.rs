@@ -18,7 +18,7 @@ use klamm_directory::groups::StoredGroups;
 use klamm_directory::unread;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::in_flight::InFlight;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Order as _, TopicName, TopicPartition};
 
 /// A new leader's high watermark may be below a committed offset until its followers have fetched once.
 const HIGH_WATERMARK_DELAY: Duration = Duration::from_millis(500);
@@ -167,7 +167,7 @@ impl Source {
                 stored.groups.get(&group.group).map(|own| own.in_flight.clone()).unwrap_or_default()
             }
         };
-        all.sort_unstable_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+        all.order_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         Ok(all)
     }
 

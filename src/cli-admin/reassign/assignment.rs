@@ -13,7 +13,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand, no_such_topic};
 use klamm_cli_base::text_file;
 use klamm_client::ClusterMetadata;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Order as _, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 /// The target replicas of each partition, preferred leader first.
@@ -112,7 +112,7 @@ impl RequestedAssignments {
         let inline_topics = self.inline.iter().map(|assignment| assignment.partitions.topic.to_string());
         let mut topics: Vec<String> =
             self.targets.keys().map(|partition| partition.topic.to_string()).chain(inline_topics).collect();
-        topics.sort();
+        topics.order();
         topics.dedup();
         topics
     }

@@ -9,7 +9,7 @@ use klamm_cli_base::partitions::{Partitions, expand};
 use klamm_client::admin::RegisteredBroker;
 use klamm_client::planner::{self, Broker, Change, CurrentAssignment, PlanOptions, Role};
 use klamm_client::{Cluster, ClusterMetadata, Topics};
-use klamm_types::{BrokerId, ByteSize, TopicPartition};
+use klamm_types::{BrokerId, ByteSize, Order as _, TopicPartition};
 
 use super::assignment::to_json;
 use super::ids;
@@ -180,7 +180,7 @@ fn explain(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change],
     }
     let mut table = Table::new(["TOPIC", ">PARTITION", "FROM", "TO", ">COPIES", ">SIZE"]);
     let mut shown: Vec<&Change> = changes.iter().collect();
-    shown.sort_by_key(|change| change.partition.topic.is_internal());
+    shown.order_by_key(|change| change.partition.topic.is_internal());
     for change in shown.into_iter().take(ROWS_MAX) {
         table.row([
             change.partition.topic.to_string(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_client::admin::TransactionFilter;
 use klamm_client::{ClientError, Cluster};
-use klamm_types::{BrokerId, TopicPartition};
+use klamm_types::{BrokerId, Order as _, TopicPartition};
 use serde::Serialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -64,7 +64,7 @@ pub async fn list(
             })),
         }
     }
-    listed.sort();
+    listed.order();
     (listed, errors)
 }
 
@@ -92,7 +92,7 @@ pub async fn producers(
     let active = cluster.describe_producers(partitions, broker).await?;
     let mut found = Vec::new();
     for (partition, mut states) in active.by_partition {
-        states.sort_by_key(|state| state.producer_id);
+        states.order_by_key(|state| state.producer_id);
         found.extend(states.iter().map(|state| ActiveProducer {
             topic: partition.topic.to_string(),
             partition: partition.partition,

@@ -8,7 +8,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::consumer_group_describe_response as consumer;
 use klamm_protocol::messages::describe_groups_response as classic;
 use klamm_protocol::messages::share_group_describe_response as share;
-use klamm_types::{Boxed, BrokerId};
+use klamm_types::{Boxed, BrokerId, Order as _};
 
 use super::streams;
 use super::view::{GroupListing, GroupView, MemberView};
@@ -34,7 +34,7 @@ pub async fn list(cluster: &Cluster) -> (Vec<GroupListing>, Vec<ClientError>) {
             })),
         }
     }
-    listed.sort_by(|a, b| a.group.cmp(&b.group));
+    listed.order_by(|a, b| a.group.cmp(&b.group));
     // Brokers before 2.6 do not list states.
     let stateless = listed.iter_mut().filter(|group| group.state.is_empty());
     let stateless: Vec<&mut GroupListing> = stateless.collect();

@@ -10,7 +10,7 @@ use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::format_partitions;
 use klamm_copier::{Event, Notice, Observer, PartitionEvent, Report, SkippedItem, Status};
-use klamm_types::{ByteSize, TopicName, TopicPartition, plural, print_duration};
+use klamm_types::{ByteSize, Order as _, TopicName, TopicPartition, plural, print_duration};
 
 use super::{Metrics, lag_text};
 
@@ -103,7 +103,7 @@ impl<'a> Screen<'a> {
         let rate = ByteSize(self.bytes_per_second as u64);
         show(&self.total, done, left, format!("{size}, {rate}/s, lag {left} ({})", lag_text(lag_ms)));
         let mut behind: Vec<_> = by_topic.into_iter().filter(|(_, (_, left))| *left > 0).collect();
-        behind.sort_by_key(|(_, (done, left))| std::cmp::Reverse(done + left));
+        behind.order_by_key(|(_, (done, left))| std::cmp::Reverse(done + left));
         behind.truncate(TOPIC_BARS_MAX);
         for bar in self.topics.drain(behind.len().min(self.topics.len())..) {
             self.lines.remove(&bar);

@@ -21,7 +21,7 @@ use klamm_client::mirror::{MirrorTopic, Mirrors};
 use klamm_client::{ClientError, ClientOptions, Cluster, ConnectionError, Topics};
 use klamm_copier::cluster_source::{ClusterSource, hidden_topics};
 use klamm_copier::{Description, Selection, SkippedKind, Source as _};
-use klamm_types::TopicName;
+use klamm_types::{Order as _, TopicName};
 
 /// Copy another cluster's topics continuously, with identical offsets, and fail over to the copies.
 ///
@@ -145,7 +145,7 @@ async fn copies(
     found.retain(|(name, _)| {
         (selection.topics.is_empty() || selection.names(name)) && !selection.excludes(name)
     });
-    found.sort_by(|(one, _), (other, _)| one.cmp(other));
+    found.order_by(|(one, _), (other, _)| one.cmp(other));
     for name in selection.named() {
         let Some((_, topic)) = found.iter().find(|(found, _)| *found == name) else {
             bail!("the target has no mirror of topic {name}; 'klamm mirror status' lists its mirrors");

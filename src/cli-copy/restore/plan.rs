@@ -13,7 +13,7 @@ use klamm_copier::cluster_target::{ClusterTarget, Mode, TargetOptions};
 use klamm_copier::directory_source::StoredTopic;
 use klamm_copier::producing_target::{Inspection, ProducingTarget};
 use klamm_copier::{Acl, Group, SCHEMAS_TOPIC};
-use klamm_types::{Uuid, plural};
+use klamm_types::{Order as _, Uuid, plural};
 use serde::Serialize;
 
 use super::target_state::{Present, TargetSnapshot};
@@ -268,7 +268,7 @@ fn adapted(args: &Args, mut topics: Vec<StoredTopic>) -> Vec<StoredTopic> {
             |stored: &StoredTopic| args.selection.topics.iter().any(|it| it == stored.name().as_str());
         topics.retain(|stored| is_named(stored) || stored.name() != name);
         topics.iter_mut().filter(|stored| is_named(stored)).for_each(|stored| stored.rename(name));
-        topics.sort_by(|one, other| one.name().cmp(other.name()));
+        topics.order_by(|one, other| one.name().cmp(other.name()));
     }
     if args.no_groups {
         topics.iter_mut().for_each(|stored| stored.groups.clear());

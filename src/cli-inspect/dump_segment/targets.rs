@@ -11,7 +11,7 @@ use klamm_log_reader::inspect::{Content, first_intact};
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::disk::{Access, Disk, ReadFile};
 use klamm_storage::{checkpoint, producer_snapshot};
-use klamm_types::{Offset, TopicPartition};
+use klamm_types::{Offset, Order as _, TopicPartition};
 
 use crate::dump_segment::lines::Target;
 
@@ -83,7 +83,7 @@ impl Discovered {
             Ok(entries) => entries,
             Err(error) => return self.fail(format!("{}: {error}", dir.display()), output),
         };
-        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        entries.order_by(|a, b| a.name.cmp(&b.name));
         self.dirs.push(dir.to_owned());
         let partition = partition_of(dir);
         let mut files = Vec::new();
@@ -101,7 +101,7 @@ impl Discovered {
                 None => self.ignored.push(path),
             }
         }
-        files.sort_by_key(|target| target.content.sort_key());
+        files.order_by_key(|target| target.content.sort_key());
         self.targets.append(&mut files);
         for dir in dirs {
             self.dir(disk, &dir, output);

@@ -19,7 +19,7 @@ use klamm_record::{Batch, ControlKey, ControlType, DecompressionLimits};
 use klamm_storage::disk::read_small;
 use klamm_storage::tier_file::read_tier_url;
 use klamm_storage::{Disk, METADATA_TOPIC};
-use klamm_types::{Offset, Uuid};
+use klamm_types::{Offset, Order as _, Uuid};
 
 const READ_BYTES: usize = 1 << 20;
 
@@ -102,7 +102,7 @@ fn voters_of_snapshots(disk: &dyn Disk, dir: &Path) -> Option<Vec<i32>> {
             SnapshotName::Part(_) | SnapshotName::Deleted(_) => None,
         })
         .collect();
-    whole.sort();
+    whole.order();
     whole.into_iter().rev().find_map(|id| {
         let bytes = read_small(disk, &dir.join(id.file_name())).ok()??;
         let mut replay = Replay::default();

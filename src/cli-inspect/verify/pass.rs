@@ -18,6 +18,7 @@ use klamm_log_reader::verify::{
 use klamm_log_reader::{State, state_of};
 use klamm_storage::disk::read_small;
 use klamm_storage::{Disk, PartitionDir};
+use klamm_types::Order as _;
 
 use crate::verify::{metadata, workers};
 
@@ -404,7 +405,7 @@ impl Pass {
         if location.has_damaged_object() {
             checked.findings.iter_mut().for_each(blame_the_object);
         }
-        checked.findings.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
+        checked.findings.order_by(|a, b| sort_key(a).cmp(&sort_key(b)));
         Ok(checked)
     }
 

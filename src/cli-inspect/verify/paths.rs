@@ -7,6 +7,7 @@ use klamm_bucket::{Location, ReadDisk};
 use klamm_cli_base::buckets;
 use klamm_log_reader::verify::is_log_directory;
 use klamm_storage::{DirKind, PartitionDir};
+use klamm_types::Order as _;
 
 fn directory_of_environment() -> Option<PathBuf> {
     std::env::var_os("KLAMM_DIR").filter(|dir| !dir.is_empty()).map(PathBuf::from)
@@ -68,6 +69,6 @@ fn named_in(location: &Location, name: &Path) -> Vec<PathBuf> {
         .filter_map(|entry| PartitionDir::parse(&directory.join(&entry.name)))
         .filter(|dir| dir.kind == DirKind::Current && name.as_os_str() == dir.partition.topic.as_str())
         .collect();
-    dirs.sort_by_key(|dir| dir.partition.partition);
+    dirs.order_by_key(|dir| dir.partition.partition);
     dirs.into_iter().map(|dir| dir.path).collect()
 }

@@ -14,6 +14,7 @@ use klamm_protocol::messages::list_offsets_request::{
 };
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+use klamm_types::Order as _;
 use nix::poll::PollTimeout;
 
 use super::wire::{Security, Wire};
@@ -83,7 +84,7 @@ pub fn targets(
     for topic in &response.topics {
         targets.extend(leaders_of(topic, &brokers, &security)?);
     }
-    targets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    targets.order_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     if targets.is_empty() { bail!("the topics have no partitions") } else { Ok(targets) }
 }
 

@@ -13,7 +13,7 @@ use klamm_client::{
     ClientError, Cluster, ClusterMetadata, IsolationLevel, Position, TopicMetadata, Topics, Unread,
 };
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, TopicName, TopicPartition};
+use klamm_types::{BrokerId, Order as _, TopicName, TopicPartition};
 use tokio::task::JoinSet;
 
 use super::Chosen;
@@ -74,7 +74,7 @@ impl Snapshot {
                 }
             }
         }
-        self.groups.sort_by(|a, b| a.name.cmp(&b.name));
+        self.groups.order_by(|a, b| a.name.cmp(&b.name));
         unresponsive
     }
 

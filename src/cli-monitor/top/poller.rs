@@ -14,7 +14,7 @@ use klamm_client::admin::{ConfigResource, EARLIEST, LATEST, Offsets};
 use klamm_client::{ClientError, Cluster, IsolationLevel, Position, Topics, Url};
 use klamm_config::METRICS_LISTENER;
 use klamm_protocol::Str;
-use klamm_types::{BrokerId, Clock, TopicName, TopicPartition};
+use klamm_types::{BrokerId, Clock, Order as _, TopicName, TopicPartition};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -436,7 +436,7 @@ fn choose(model: &Model, coordinator: BrokerId, shown: &[String]) -> Vec<Str> {
     let (mut chosen, mut others): (Vec<_>, Vec<_>) = ours.partition(|(name, _)| shown.contains(name));
     let never_updated =
         others.iter().filter(|(_, group)| group.updated_at.is_none()).count().min(GROUPS_AT_FIRST);
-    others.sort_by_key(|(_, group)| group.updated_at);
+    others.order_by_key(|(_, group)| group.updated_at);
     others.truncate(never_updated.max(others.len() / 10).max(GROUPS_AT_LEAST));
     chosen.append(&mut others);
     chosen.into_iter().map(|(name, _)| name.as_str().into()).collect()

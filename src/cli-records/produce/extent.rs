@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klamm_client::Delivery;
+use klamm_types::Order as _;
 
 use super::report::InputNames;
 
@@ -45,7 +46,7 @@ impl Extent {
 
     /// Returns a summary such as `written up to line 7 of stdin`, and any detail lines. `unit` is `line` or `record`.
     pub(super) fn describe(&mut self, inputs: &InputNames, unit: &str) -> (String, Vec<String>) {
-        self.missing.sort_unstable_by_key(|range| range.start);
+        self.missing.order_by_key(|range| range.start);
         let complete = self.missing.first().map_or(0, |range| range.start - 1);
         let later = self.written_after_gap();
         let summary = match inputs.find(complete) {

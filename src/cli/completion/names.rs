@@ -15,7 +15,7 @@ use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientOptions, Topics};
 use klamm_config::{ConfigKey, Scope, table};
 use klamm_directory::groups::StoredGroups;
-use klamm_types::{Clock as _, SystemClock, parse_duration};
+use klamm_types::{Clock as _, Order as _, SystemClock, parse_duration};
 
 use super::line::{CURSOR, Line};
 use super::tree;
@@ -137,7 +137,7 @@ impl Question {
         let mut names = receiver.recv_timeout(self.timeout).unwrap_or_default();
         let wants_internal = kind != Kind::Topic || self.typed.len() > self.prefix.len();
         names.retain(|name| wants_internal || !name.starts_with("__"));
-        names.sort();
+        names.order();
         names.dedup();
         names.iter().map(|name| format!("{}{name}", self.prefix)).collect()
     }

@@ -12,6 +12,7 @@ use std::ffi::{OsStr, OsString};
 use clap::error::ErrorKind;
 use clap::{Arg, Args as _, Command};
 use klamm_cli_base::args::Connection;
+use klamm_types::Order as _;
 use table::Alias::{Flag, Hint, Ignored, Positional, Prefixed, Subcommand, Suffix, Trailing, ValueMap};
 use table::{FILE, look_up};
 pub(crate) use tail::with_tail_habits;
@@ -198,7 +199,7 @@ impl Translator<'_> {
 
 /// Sorts the positional arguments and appends their suffixes, `:` before `=`.
 fn join_positionals(mut positionals: Vec<(usize, &str, OsString)>) -> Vec<OsString> {
-    positionals.sort_by_key(|(position, sign, _)| (*position, *sign));
+    positionals.order_by_key(|(position, sign, _)| (*position, *sign));
     let mut words: Vec<OsString> = Vec::new();
     for (_, sign, value) in positionals {
         match words.last_mut().filter(|_| !sign.is_empty()) {

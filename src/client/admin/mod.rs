@@ -33,7 +33,7 @@ pub use configs::{ConfigChange, ConfigEntry, ConfigOperation, ConfigResource, Co
 pub use coordinated::{CoordinatedGroup, CoordinatedGroups};
 pub use groups::ListedGroup;
 use klamm_protocol::Str;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Order as _, TopicName, TopicPartition};
 pub use leaders::ByPartition;
 pub use log_dirs::{LogDir, ReplicaSize};
 pub use offsets::{EARLIEST, EpochEnd, EpochQuery, FoundOffset, LATEST, MAX_TIMESTAMP, Offsets};
@@ -75,7 +75,7 @@ where
     }
     // The tasks are never canceled.
     let mut responses: Vec<(usize, A)> = responses.into_iter().flatten().collect();
-    responses.sort_by_key(|(at, _)| *at);
+    responses.order_by_key(|(at, _)| *at);
     responses.into_iter().map(|(_, response)| response).collect()
 }
 

@@ -9,7 +9,7 @@ use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, P
 use klamm_protocol::messages::describe_quorum_response::ReplicaState;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
-use klamm_types::{Uuid, print_duration, task};
+use klamm_types::{Order as _, Uuid, print_duration, task};
 
 use super::{TIMEOUT_MS, known};
 use crate::cluster::Cluster;
@@ -163,7 +163,7 @@ impl Cluster {
             }
             quorum.nodes.extend(partition.observers.iter().map(|state| member(state, "observer")));
         }
-        quorum.nodes.sort_by_key(|node| (node.role == "observer", node.id));
+        quorum.nodes.order_by_key(|node| (node.role == "observer", node.id));
         Ok(quorum)
     }
 

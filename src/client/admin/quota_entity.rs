@@ -4,6 +4,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use klamm_types::Order as _;
+
 /// Kafka's entity types and their command-line names.
 const WORDS: &[(&str, &str)] = &[("user", "user"), ("client-id", "client"), ("ip", "ip")];
 
@@ -17,7 +19,7 @@ pub struct QuotaEntity {
 impl QuotaEntity {
     pub fn new(parts: impl IntoIterator<Item = (String, Option<String>)>) -> Self {
         let mut parts: Vec<_> = parts.into_iter().collect();
-        parts.sort();
+        parts.order();
         Self { parts }
     }
 

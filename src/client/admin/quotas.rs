@@ -6,6 +6,7 @@ use klamm_protocol::messages::alter_client_quotas_request::{
     AlterClientQuotasRequest, EntityData, EntryData, OpData,
 };
 use klamm_protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
+use klamm_types::Order as _;
 
 use super::QuotaEntity;
 use crate::cluster::Cluster;
@@ -41,7 +42,7 @@ impl Cluster {
             let quotas = entry.values.iter().map(|quota| (quota.key.to_string(), quota.value));
             found.push((QuotaEntity::new(parts), quotas.collect()));
         }
-        found.sort_by(|(one, _), (other, _)| one.cmp(other));
+        found.order_by(|(one, _), (other, _)| one.cmp(other));
         Ok(found)
     }
 

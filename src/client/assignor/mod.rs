@@ -10,6 +10,8 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use klamm_types::Order as _;
+
 /// A topic name and a partition number.
 pub(crate) type PartitionKey = (Arc<str>, i32);
 
@@ -86,7 +88,7 @@ pub(crate) struct Subscriber {
 /// Sorts members as Kafka does: static members by instance id, then the others by member id.
 fn in_order(members: &[Subscriber]) -> Vec<usize> {
     let mut order: Vec<usize> = (0..members.len()).collect();
-    order.sort_by(|&a, &b| {
+    order.order_by(|&a, &b| {
         let a = &members[a];
         let b = &members[b];
         match (&a.instance_id, &b.instance_id) {

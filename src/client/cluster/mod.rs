@@ -10,7 +10,7 @@ use std::time::Duration;
 use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions, Pending, Target};
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_protocol::{ApiKey, ErrorCode, Request};
-use klamm_types::{Boxed, BrokerId, Clock, LeaderEpoch, TopicPartition};
+use klamm_types::{Boxed, BrokerId, Clock, LeaderEpoch, Order as _, TopicPartition};
 use parking_lot::Mutex;
 
 use crate::address::Bootstrap;
@@ -539,7 +539,7 @@ impl Cluster {
                 let mut is_permanent = !candidates.is_empty();
                 // Try the broker that failed most recently last.
                 if let Some(failed) = any_connection.as_ref().map(|connection| connection.peer().to_owned()) {
-                    candidates.sort_by_key(|address| address.to_string() == failed);
+                    candidates.order_by_key(|address| address.to_string() == failed);
                 }
                 for (tried, address) in candidates.iter().enumerate() {
                     // Divide the time, so that a broker that accepts and never responds cannot use all of it.

@@ -15,7 +15,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
 use klamm_record::{BatchError, batches};
-use klamm_types::{BrokerId, TopicPartition, Uuid, duration_of_ms};
+use klamm_types::{BrokerId, Order as _, TopicPartition, Uuid, duration_of_ms};
 use tokio::task::JoinSet;
 
 use crate::cluster::{Channel, Cluster};
@@ -254,7 +254,7 @@ fn start<'a>(
         FetchPosition::new(&search.origin.0, Uuid::ZERO, search.offset, search.bytes_max)
     };
     let mut positions: Vec<FetchPosition<'_>> = searches.iter().map(position).collect();
-    positions.sort_by_key(|position| position.partition.topic.as_str());
+    positions.order_by_key(|position| position.partition.topic.as_str());
     let wait = if searches.iter().any(|search| search.is_remote) { REMOTE_WAIT } else { Duration::ZERO };
     let mut options = FetchOptions::new(wait, RESPONSE_BYTES_MAX);
     if !searches.iter().any(|search| search.is_uncommitted) {
@@ -373,7 +373,7 @@ impl Search {
     fn first_record(&mut self, data: &PartitionData, whole: bytes::Bytes) -> Result<Next, BatchError> {
         let aborted = data.aborted_transactions.iter().flatten();
         let mut aborted: Vec<(i64, i64)> = aborted.map(|one| (one.producer_id, one.first_offset)).collect();
-        aborted.sort_unstable_by_key(|&(_, first_offset)| first_offset);
+        aborted.order_by_key(|&(_, first_offset)| first_offset);
         let (partition, _) = &self.origin;
         let fetched = Fetched {
             topic: partition.topic.as_str().into(),

@@ -1,6 +1,8 @@
 //! Balances a layout one move at a time. Every move strictly reduces the imbalance of its pass, so each pass
 //! terminates.
 
+use klamm_types::Order as _;
+
 use super::Layout;
 
 /// Spreads each partition over as many racks as possible.
@@ -63,7 +65,7 @@ fn next_move(
     allows: &impl Fn(&Layout<'_>, usize, i32, i32) -> bool,
 ) -> Option<(usize, Vec<i32>)> {
     let mut eligible_brokers = layout.eligible_brokers();
-    eligible_brokers.sort_by_key(|&id| (amount(layout, id), layout.load(id), id));
+    eligible_brokers.order_by_key(|&id| (amount(layout, id), layout.load(id), id));
     for &from in eligible_brokers.iter().rev() {
         for &to in &eligible_brokers {
             if amount(layout, from) - amount(layout, to) < 2 {

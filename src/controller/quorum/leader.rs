@@ -6,7 +6,7 @@ use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
 use klamm_protocol::messages::leader_change_message::{LeaderChangeMessage, Voter as LeaderVoter};
 use klamm_protocol::{ErrorCode, Message, encode_to_bytes};
 use klamm_record::{BatchBuilder, Compression, ControlType};
-use klamm_types::Offset;
+use klamm_types::{Offset, Order as _};
 
 use super::Quorum;
 use super::change::Change;
@@ -80,7 +80,7 @@ impl LeaderState {
             voters.iter().map(|voter| voter.key).filter(|key| key.id != local.id).collect();
         let offset =
             |key: &ReplicaKey| self.progress(key).map_or(Offset::UNKNOWN, |progress| progress.offset);
-        keys.sort_by_key(|key| std::cmp::Reverse(offset(key)));
+        keys.order_by_key(|key| std::cmp::Reverse(offset(key)));
         keys
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use klamm_config::MemberTimeouts;
 use klamm_metadata::{ConfigResource, ConfigResourceType};
 use klamm_protocol::{ApiError, ErrorCode, Str};
+use klamm_types::Order as _;
 
 use crate::step::Step;
 use crate::timers::Timer;
@@ -149,7 +150,7 @@ pub(super) fn cancel_timers(step: &mut Step<'_>, group_id: &Str, member_id: &Str
 
 /// Sorts and removes duplicates.
 pub(super) fn sorted(mut names: Vec<Str>) -> Box<[Str]> {
-    names.sort_unstable();
+    names.order();
     names.dedup();
     names.into_boxed_slice()
 }

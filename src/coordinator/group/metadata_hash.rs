@@ -11,6 +11,7 @@
 
 use klamm_metadata::{Image, Topic};
 use klamm_protocol::Str;
+use klamm_types::Order as _;
 use twox_hash::XxHash3_64;
 
 /// The hash of a group without subscribed topics.
@@ -34,7 +35,7 @@ fn of_topic(topic: &Topic, image: &Image) -> i64 {
         bytes.extend(number.to_le_bytes());
         let brokers = partition.replicas.iter().filter_map(|replica| image.broker(*replica));
         let mut racks: Vec<&str> = brokers.filter_map(|broker| broker.rack.as_deref()).collect();
-        racks.sort_unstable();
+        racks.order();
         for rack in racks {
             put_length(&mut bytes, rack.encode_utf16().count());
             put_text(&mut bytes, rack);

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use klamm_protocol::Str;
-use klamm_types::{ProducerEpoch, ProducerId};
+use klamm_types::{Order as _, ProducerEpoch, ProducerId};
 
 use super::api::{Marker, MarkerId, MarkerResponse, MarkerResult, Partition};
 use super::state::{PendingMarkers, State, Step};
@@ -41,7 +41,7 @@ impl State {
     pub(super) fn resume_prepared(&mut self, step: &mut Step<'_>) {
         let prepared = self.transactions.iter().filter(|(_, transaction)| transaction.status.is_prepared());
         let mut prepared: Vec<Str> = prepared.map(|(id, _)| id.clone()).collect();
-        prepared.sort_unstable();
+        prepared.order();
         for id in prepared {
             let Some(transaction) = self.transactions.get(&id) else { continue };
             let partitions = step.existing(&transaction.partitions);
@@ -112,7 +112,7 @@ impl State {
                 finished.push(id.clone());
             }
         }
-        finished.sort_unstable();
+        finished.order();
         for id in finished {
             self.complete_commit_or_abort(step, &id);
         }

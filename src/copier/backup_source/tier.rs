@@ -9,7 +9,7 @@ use klamm_client::Cluster;
 use klamm_config::{COPY_DISABLE, REMOTE_STORAGE_ENABLE, is_true};
 use klamm_log_reader::LogReader;
 use klamm_record::BatchRef;
-use klamm_types::{Offset, TopicPartition};
+use klamm_types::{Offset, Order as _, TopicPartition};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -48,7 +48,7 @@ pub(super) async fn describe(
         topic.is_some_and(|it| it.id == Some(key.topic_id) && is_uploaded(it))
     });
     // A restore may have created the topic again under its ID.
-    keys.sort_by_key(|key| key.created_at);
+    keys.order_by_key(|key| key.created_at);
     let keys: BTreeMap<_, _> = keys.into_iter().map(|key| (key.partition.clone(), key)).collect();
     let found = for_each(keys.into_values().map(|key| read(Arc::clone(tier), key))).await?;
     let found = found.into_iter().collect::<Result<Vec<_>, _>>()?;

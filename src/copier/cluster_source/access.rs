@@ -6,6 +6,7 @@ use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, Cluster, ConnectionError};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::AclFilter;
+use klamm_types::Order as _;
 
 use crate::{Acl, CopyError, Quota, SkippedItem, SkippedKind, acl_of};
 
@@ -64,7 +65,7 @@ pub async fn read_acls(cluster: &Cluster) -> Result<Vec<Acl>, CopyError> {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Vec::new(),
         found => found.map_err(|error| error.about(""))?.into_iter().map(acl_of).collect(),
     };
-    acls.sort();
+    acls.order();
     Ok(acls)
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use klamm_client::admin::{ConfigResource, concurrently};
 use klamm_client::{BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata};
 use klamm_protocol::ErrorCode;
-use klamm_types::TopicPartition;
+use klamm_types::{Order as _, TopicPartition};
 
 use super::settings;
 use crate::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind};
@@ -113,7 +113,7 @@ async fn commit_group(cluster: &Cluster, group: &Group, existing: Existing) -> R
             _ if offsets.is_empty() => return Ok(()),
             GroupKind::Share => {
                 let mut starts: Vec<_> = offsets.iter().map(|it| (it.topic_partition(), it.offset)).collect();
-                starts.sort();
+                starts.order();
                 handle.alter_share_offsets(&starts, existing.is_mirrored()).await?
             }
             GroupKind::Consumer | GroupKind::Streams => {

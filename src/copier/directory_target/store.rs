@@ -8,7 +8,7 @@ use klamm_log_reader::backup::{self as lists, Catalog};
 use klamm_storage::backup::{CATALOG_FILE, Marker};
 use klamm_storage::disk::{read_small, replace_file};
 use klamm_storage::{Disk, LogDirectory};
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Order as _, TopicName, TopicPartition};
 
 use super::coordinator_logs::CoordinatorLogs;
 use super::groups::Groups;
@@ -132,7 +132,7 @@ impl Store {
         let mut catalog = self.catalog.clone();
         if let Some(acls) = &description.acls {
             catalog.acls.clone_from(acls);
-            catalog.acls.sort();
+            catalog.acls.order();
             catalog.acls.dedup();
         }
         if let Some(quotas) = &description.quotas {

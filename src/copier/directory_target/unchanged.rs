@@ -12,7 +12,7 @@ use klamm_metadata::{ConfigResourceType, MetadataRecord};
 use klamm_record::{BatchHeader, DecompressionLimits, Scratch, batches};
 use klamm_storage::log_files::{Suffix, parse_file_name};
 use klamm_storage::{DirKind, Disk, PartitionDir};
-use klamm_types::{Offset, TopicName, Uuid};
+use klamm_types::{Offset, Order as _, TopicName, Uuid};
 
 use super::metadata;
 use crate::CopyError;
@@ -126,7 +126,7 @@ pub(super) fn remove_traces(disk: &Arc<dyn Disk>, path: &Path) -> Result<(), Cop
     let mut names: Vec<String> = disk.list(&dir)?.into_iter().map(|entry| entry.name).collect();
     names.retain(|name| !metadata::snapshot_path().ends_with(name));
     // The first segment goes last, so that what a crash leaves is still the beginning of the log.
-    names.sort_by_key(|name| {
+    names.order_by_key(|name| {
         parse_file_name(name)
             .filter(|(_, suffix)| *suffix == Suffix::Log)
             .map(|(base, _)| std::cmp::Reverse(base))

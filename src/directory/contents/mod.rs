@@ -13,7 +13,7 @@ use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Sel
 use klamm_log_reader::backup::{Backup, Run};
 use klamm_storage::StorageError;
 use klamm_storage::backup::Stage;
-use klamm_types::{TopicName, Uuid, plural};
+use klamm_types::{Order as _, TopicName, Uuid, plural};
 
 pub use crate::findings::time_text;
 use crate::reader::Directory;
@@ -80,7 +80,7 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
         (backup, None) => plain::read(directory, backup.as_ref(), choice)?,
         (_, Some(_)) => bail!("{} is not a backup, so it has no runs; leave out '--run'", dir.display()),
     };
-    contents.topics.sort_by(|one, other| one.topic.name.cmp(&other.topic.name));
+    contents.topics.order_by(|one, other| one.topic.name.cmp(&other.topic.name));
     let is_there = |pattern: &String| {
         let only = Selection { topics: vec![pattern.clone()], exclude: Vec::new() };
         let mut names = contents.topics.iter().map(|stored| &stored.topic.name);
@@ -142,7 +142,7 @@ fn groups_by_topic(groups: impl IntoIterator<Item = Group>) -> BTreeMap<TopicNam
     let mut all: BTreeMap<TopicName, Vec<Group>> = BTreeMap::new();
     for mut group in groups {
         let mut offsets = std::mem::take(&mut group.offsets);
-        offsets.sort_by_key(GroupOffset::topic_partition);
+        offsets.order_by_key(GroupOffset::topic_partition);
         for own in offsets.chunk_by(|one, other| one.topic == other.topic) {
             all.entry(own[0].topic.clone())
                 .or_default()

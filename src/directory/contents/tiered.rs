@@ -2,7 +2,7 @@
 
 use anyhow::bail;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
-use klamm_types::{Offset, TopicName, Uuid};
+use klamm_types::{Offset, Order as _, TopicName, Uuid};
 
 use super::{Choice, Contents, Incomplete, plain};
 use crate::findings::{Finding, Severity};
@@ -85,7 +85,7 @@ pub(super) fn choose(
     let mut stored = topic_of(directory, topic, choice)?;
     let mut earlier: Vec<_> =
         directory.tiered_topics().filter(|it| it.is_former() && it.tier.name == *name).collect();
-    earlier.sort_by_key(|it| it.tier.written_ms);
+    earlier.order_by_key(|it| it.tier.written_ms);
     while choice.until_ms.is_some()
         && is_empty(&stored)
         && let Some(former) = earlier.pop()

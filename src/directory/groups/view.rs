@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use klamm_protocol::Str;
-use klamm_types::TopicPartition;
+use klamm_types::{Order as _, TopicPartition};
 use serde::{Serialize, Serializer};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -158,7 +158,7 @@ impl GroupView {
         let name =
             |member: &MemberView| format!("{} at {}", member.client, member.host.trim_start_matches('/'));
         let mut names: Vec<String> = self.members.iter().map(name).collect();
-        names.sort();
+        names.order();
         names.dedup();
         let more = names.len().saturating_sub(3);
         names.truncate(3);

@@ -10,7 +10,7 @@ use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::{Damage, DamageKind, PartitionDir};
-use klamm_types::{Offset, TopicName, TopicPartition, Uuid, plural};
+use klamm_types::{Offset, Order as _, TopicName, TopicPartition, Uuid, plural};
 
 use super::{Directory, TRANSACTION_LOG};
 use crate::findings::in_one_line;
@@ -208,7 +208,7 @@ impl Directory {
             own.extend(all.filter(|partition| self.absence_reason(partition) == AbsenceReason::Lost));
         }
         own.retain(|partition| is_selected(partition.topic.as_str()));
-        own.sort();
+        own.order();
         own.dedup();
         own
     }

@@ -36,7 +36,7 @@ use klamm_metadata::{ConfigResource, Image, PartitionRegistration};
 use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
 use klamm_storage::{Damage, DamageKind, DirKind, METADATA_TOPIC, PartitionDir, StorageError};
-use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
+use klamm_types::{BrokerId, LeaderEpoch, Offset, Order as _, TopicName, TopicPartition};
 pub use lag::unread;
 pub use metadata::read_image;
 pub(crate) use prefix::has_skipped;
@@ -324,7 +324,7 @@ impl Directory {
             ..Default::default()
         });
         let mut topics: Vec<TopicView> = topics.collect();
-        topics.sort_by(|a, b| a.topic.cmp(&b.topic));
+        topics.order_by(|a, b| a.topic.cmp(&b.topic));
         topics
     }
 

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use klamm_storage::backup::{CATALOG_FILE, Marker, parse_run_file_name, run_file_name};
 use klamm_storage::disk::read_small;
 use klamm_storage::{Disk, StorageError};
+use klamm_types::Order as _;
 pub use lists::{
     Acl, Catalog, Cut, Defect, DefectKind, Gap, Group, GroupOffset, Offsets, Omitted, OmittedKind, Quota,
     Run, StoppedPartition, SupersededLog, Topic,
@@ -61,7 +62,7 @@ impl Backup {
             .map_err(|source| BackupError::Io { path: self.path.clone(), source })?;
         let mut numbers: Vec<u64> =
             entries.iter().filter_map(|entry| parse_run_file_name(&entry.name)).collect();
-        numbers.sort_unstable();
+        numbers.order();
         Ok(numbers)
     }
 
@@ -88,7 +89,7 @@ impl Backup {
             .cuts_of(then.id)
             .filter(|(_, log, cut)| cut.partition == partition && log.last_run >= run.number);
         let mut cuts: Vec<_> = later.map(|(name, log, cut)| (log.number, cut.offset, name)).collect();
-        cuts.sort_unstable();
+        cuts.order();
         let mut pieces = Vec::new();
         let mut end = offsets.end;
         for (_, offset, name) in cuts {

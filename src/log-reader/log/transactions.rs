@@ -10,7 +10,7 @@ use klamm_storage::outcomes::{TransactionOutcome, TransactionOutcomes};
 use klamm_storage::producer_snapshot::{self, SnapshotEntry};
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
 use klamm_storage::source::SegmentFile;
-use klamm_types::{Offset, ProducerId};
+use klamm_types::{Offset, Order as _, ProducerId};
 
 use super::{LogCursor, LogReader};
 
@@ -184,7 +184,7 @@ impl OpenTransactions {
     /// Their producers and first offsets, oldest first.
     pub fn into_sorted(self) -> Vec<(ProducerId, Offset)> {
         let mut open = Vec::from_iter(self.first_offsets);
-        open.sort_unstable_by_key(|(_, first)| *first);
+        open.order_by_key(|(_, first)| *first);
         open
     }
 }

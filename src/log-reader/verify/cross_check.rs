@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::Disk;
 use klamm_storage::{DirKind, METADATA_TOPIC, PartitionDir};
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::{Order as _, TopicName, TopicPartition, Uuid};
 
 use super::finding::{Finding, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, properties_remedy, read_bounded};
@@ -45,7 +45,7 @@ impl DirectoryListing {
     pub fn read(disk: &dyn Disk, path: &Path) -> io::Result<Self> {
         let info = DirectoryInfo::read(disk, path, None)?;
         let mut entries = disk.list(path)?;
-        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        entries.order_by(|a, b| a.name.cmp(&b.name));
         let dirs: Vec<PartitionDir> = entries
             .iter()
             .filter(|entry| entry.is_dir)

@@ -16,7 +16,7 @@ use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::tier_file::TIER_FILE;
 use klamm_storage::{DirKind, METADATA_TOPIC, PartitionDir};
-use klamm_types::{LeaderEpoch, Offset, TopicPartition};
+use klamm_types::{LeaderEpoch, Offset, Order as _, TopicPartition};
 
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, Offsets};
@@ -78,7 +78,7 @@ impl Plan {
             has_partitions: false,
         };
         let mut entries = disk.list(path)?;
-        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        entries.order_by(|a, b| a.name.cmp(&b.name));
         for entry in entries {
             let path = path.join(&entry.name);
             match PartitionDir::parse(&path) {

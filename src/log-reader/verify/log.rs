@@ -12,7 +12,7 @@ use klamm_storage::disk::Disk;
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
 use klamm_storage::{DamageKind, DirKind, METADATA_TOPIC, MIRROR_FILE, producer_snapshot};
-use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
+use klamm_types::{LeaderEpoch, Offset, Order as _, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::context::Context;
@@ -294,8 +294,8 @@ impl Names {
                 names.classify_other(&entry.name, path, state, findings);
             }
         }
-        names.segments.sort_by_key(|segment| segment.base);
-        names.snapshots.sort();
+        names.segments.order_by_key(|segment| segment.base);
+        names.snapshots.order();
         Ok(names)
     }
 

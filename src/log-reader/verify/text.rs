@@ -7,7 +7,7 @@ use klamm_storage::checkpoint::{
     CheckpointError, MetaProperties, parse_epochs, parse_offsets, parse_partition_metadata,
     render_partition_metadata, shown,
 };
-use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{LeaderEpoch, Offset, Order as _, TopicName, TopicPartition, Uuid};
 
 #[derive(Debug)]
 pub(super) struct ParsedFile<T> {
@@ -93,7 +93,7 @@ pub(super) fn meta_properties(bytes: &[u8]) -> ParsedFile<MetaProperties> {
                 return Err(format!("line {}: malformed: {}", index + 1, shown(line)));
             }
         }
-        keys.sort_unstable();
+        keys.order();
         if let Some(pair) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(format!("{} is listed twice", pair[0]));
         }

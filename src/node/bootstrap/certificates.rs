@@ -22,7 +22,7 @@ use klamm_config::{
 };
 use klamm_net::tls::{Authority, TlsError};
 use klamm_storage::disk::{create_dir_with_mode, create_secret_file, replace_with_mode};
-use klamm_types::{Clock as _, SystemClock};
+use klamm_types::{Clock as _, Order as _, SystemClock};
 use nix::ifaddrs::getifaddrs;
 use thiserror::Error;
 use tracing::warn;
@@ -173,7 +173,7 @@ fn hosts(config: &BrokerConfig, addresses: impl FnOnce() -> Vec<IpAddr>) -> Vec<
         hosts.extend(addresses().iter().map(IpAddr::to_string));
     }
     hosts.retain(|host| !host.is_empty());
-    hosts.sort_unstable();
+    hosts.order();
     hosts.dedup();
     hosts
 }

@@ -22,7 +22,7 @@ use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::messages::vote_request::VoteRequest;
 use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_server::{Call, leaderless};
-use klamm_types::{duration_of_ms, random};
+use klamm_types::{Order as _, duration_of_ms, random};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
@@ -212,7 +212,7 @@ async fn query_all(prepared: &Prepared, quorum: &QuorumConfig) -> Result<State, 
             "the voters have no leader, and belong to different clusters: {ids}"
         )));
     }
-    silent.sort_unstable();
+    silent.order();
     match (ids.pop_first(), derived) {
         (Some(id), _) => Ok(joins(id)),
         (None, _) if !silent.is_empty() => Ok(State::Waiting(silent.join("; "))),

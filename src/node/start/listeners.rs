@@ -9,7 +9,7 @@ use klamm_net::listener::{Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_security::quotas::AddressRates;
 use klamm_server::{Certificates, ControllerRuntime, connection_limits};
-use klamm_types::Clock;
+use klamm_types::{Clock, Order as _};
 use tracing::warn;
 
 use crate::error::StartError;
@@ -146,7 +146,7 @@ pub(super) fn controller_endpoints(config: &BrokerConfig) -> Vec<BrokerEndpoint>
         _ => endpoint(advertised, None),
     });
     let mut endpoints: Vec<BrokerEndpoint> = own.collect();
-    endpoints.sort_by_key(|endpoint| Some(&endpoint.name) != config.controller_listener.as_ref());
+    endpoints.order_by_key(|endpoint| Some(&endpoint.name) != config.controller_listener.as_ref());
     endpoints
 }
 

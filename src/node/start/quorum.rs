@@ -5,7 +5,7 @@ use klamm_controller::MemberOptions;
 use klamm_controller::quorum::{Endpoint, QuorumSettings};
 use klamm_metadata::BrokerEndpoint;
 use klamm_net::outgoing::ConnectionOptions;
-use klamm_types::Uuid;
+use klamm_types::{Order as _, Uuid};
 
 use super::directories::Validated;
 use super::listeners::controller_endpoints;
@@ -14,7 +14,7 @@ use super::listeners::controller_endpoints;
 pub(super) fn cluster_id_of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid {
     let mut names: Vec<String> =
         voters.iter().map(|(id, address)| format!("{id}@{}:{}", address.host, address.port)).collect();
-    names.sort_unstable();
+    names.order();
     let text = names.join(",");
     let mut salt = 0_u64;
     loop {

@@ -10,7 +10,7 @@ use klamm_storage::checkpoint::{
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::{Suffix, parse_file_name};
 use klamm_storage::{DirKind, DirectoryError, Disk, METADATA_TOPIC, PartitionDir, StorageError};
-use klamm_types::{Offset, TopicPartition, Uuid};
+use klamm_types::{Offset, Order as _, TopicPartition, Uuid};
 
 /// The checkpoints that list every log of a directory.
 const CHECKPOINTS: [&str; 2] = [RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE];
@@ -50,7 +50,7 @@ impl DirectoryScan {
                 DirKind::Deleted | DirKind::Stray => {}
             }
         }
-        scan.logs.sort_by(|one, other| one.partition.cmp(&other.partition));
+        scan.logs.order_by(|one, other| one.partition.cmp(&other.partition));
         let file = path.join(META_PROPERTIES_FILE);
         let meta =
             read_small(disk, &file).map_err(unreadable(&file))?.map(|bytes| MetaProperties::parse(&bytes));

@@ -3,6 +3,8 @@
 
 use std::collections::HashSet;
 
+use klamm_types::Order as _;
+
 use super::logical::{self, DecimalType, Temporal};
 use super::{Body, Document, Field, Named, Schema, Shape, TYPE_DEPTH_MAX};
 use crate::exact::{Json, Members};
@@ -136,7 +138,7 @@ impl Printer<'_> {
     fn aliases(&self, aliases: &[String], space: &str) -> Option<Json> {
         let mut aliases: Vec<_> = aliases.iter().collect();
         if self.is_sorted {
-            aliases.sort();
+            aliases.order();
         }
         (!aliases.is_empty())
             .then(|| aliases.into_iter().map(|alias| relative(alias, space).into()).collect())
@@ -197,7 +199,7 @@ impl Printer<'_> {
             _ => false,
         };
         let mut all: Vec<_> = properties.iter().collect();
-        all.sort_by_key(|(key, value)| (!(is_logical && is_first(key, value)), key.as_str()));
+        all.order_by_key(|(key, value)| (!(is_logical && is_first(key, value)), key.as_str()));
         object.extend(all.into_iter().map(|(key, value)| (key.clone(), value.sorted())));
     }
 }

@@ -5,6 +5,7 @@
 use std::collections::{HashMap, HashSet};
 
 use jsonschema::{Draft, Registry, uri};
+use klamm_types::Order as _;
 use serde_json::Value;
 
 use super::references::BASE;
@@ -187,7 +188,7 @@ impl Graph {
         edges.iter_mut().for_each(|(from, to)| std::mem::swap(from, to));
         let from_starts = peel(&mut edges, count);
         let mut cyclic: Vec<_> = edges.iter().map(|(from, _)| *from).collect();
-        cyclic.sort_unstable();
+        cyclic.order();
         cyclic.dedup();
         (from_starts + cyclic.len() + from_ends, edges.len() - cyclic.len())
     }

@@ -6,6 +6,8 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use klamm_types::Order as _;
+
 use super::normalize::{join_extends, number, sort_reserved, split};
 use super::source::{constant_text, print};
 use super::symbols::{Id, Symbols};
@@ -60,7 +62,7 @@ pub(super) fn qualify(symbols: &Symbols, package: Id, file: &mut File) {
 pub(super) fn common_text(mut file: File, sent: Sent) -> String {
     file.syntax.get_or_insert(Syntax::Proto2);
     file.imports.append(&mut file.weak_imports);
-    file.imports.sort();
+    file.imports.order();
     file.change_messages(&mut |message| {
         sort_reserved(&mut message.reserved);
         split(&mut message.extensions);
@@ -101,7 +103,7 @@ fn spell_groups(message: &mut Message) {
         }
     }
     groups.extend(message.declared.messages.extract_if(.., |nested| spelled.contains(&nested.name)));
-    groups.sort_by(|one, other| one.name.cmp(&other.name));
+    groups.order_by(|one, other| one.name.cmp(&other.name));
     message.declared.messages.append(&mut groups);
 }
 

@@ -3,6 +3,8 @@
 
 use std::collections::{HashMap, HashSet};
 
+use klamm_types::Order as _;
+
 use super::symbols::{Id, Symbols};
 use super::tree::{
     Constant, Field, Label, NUMBER_MAX, NamedOption, Syntax, Type, camel_case, scalar, text_of, value_of,
@@ -109,7 +111,7 @@ impl Symbols {
             let extensions = self[id].extended_by.iter().rev().filter_map(|id| self.extension_member(*id));
             members
                 .extend(extensions.filter(|member| is_legal(member.number) && numbers.insert(member.number)));
-            members.sort_by_key(|member| (member.is_extension, member.number));
+            members.order_by_key(|member| (member.is_extension, member.number));
             let oneofs = message.oneofs.iter().map(|oneof| oneof.name.clone()).collect();
             let mut layout = Layout { members, oneofs, ..Layout::default() };
             let error =

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use indexmap::IndexMap;
+use klamm_types::Order as _;
 
 use super::source::{constant_text, integer};
 use super::symbols::{Id, Symbols};
@@ -17,7 +18,7 @@ pub(super) fn normalized(symbols: &Symbols, scope: Id, mut file: File) -> File {
     let scope = Scope { symbols, id: scope };
     file.syntax = file.syntax.filter(|syntax| *syntax == Syntax::Proto3);
     for imports in [&mut file.imports, &mut file.public_imports] {
-        imports.sort();
+        imports.order();
         imports.dedup();
     }
     scope.options(&mut file.options);
@@ -49,7 +50,7 @@ impl Scope<'_> {
         for one in declared.enums.iter_mut().map(Arc::make_mut) {
             sort_reserved(&mut one.reserved);
             self.options(&mut one.options);
-            one.values.sort_by(|one, other| (one.number, &one.name).cmp(&(other.number, &other.name)));
+            one.values.order_by(|one, other| (one.number, &one.name).cmp(&(other.number, &other.name)));
             one.values.iter_mut().for_each(|value| self.options(&mut value.options));
         }
         declared.extends.iter_mut().for_each(|extend| self.qualify(&mut extend.extendee));
@@ -67,19 +68,19 @@ impl Scope<'_> {
             scope.options(&mut oneof.options);
             scope.fields(&mut oneof.fields);
         }
-        message.oneofs.sort_by_key(|oneof| {
+        message.oneofs.order_by_key(|oneof| {
             oneof.fields.iter().find(|field| field.group.is_none()).map(|field| field.number)
         });
         for ranges in &mut message.extensions {
             scope.options(Arc::make_mut(&mut ranges.options));
         }
         split(&mut message.extensions);
-        message.extensions.sort_by_key(|ranges| ranges.items[0].bounds().map(|(first, _)| first));
+        message.extensions.order_by_key(|ranges| ranges.items[0].bounds().map(|(first, _)| first));
         scope.declarations(&mut message.declared);
     }
 
     fn fields(self, fields: &mut [Field]) {
-        fields.sort_by_key(|field| field.number);
+        fields.order_by_key(|field| field.number);
         for field in fields {
             self.options(&mut field.options);
             if let Some(group) = &mut field.group {
@@ -119,7 +120,7 @@ impl Scope<'_> {
         }
         options
             .extend(single.into_iter().filter_map(|(id, values)| Some(self.extension(id, merged(values)?))));
-        options.sort_by(|one, other| one.name.cmp(&other.name));
+        options.order_by(|one, other| one.name.cmp(&other.name));
         options.iter_mut().for_each(|option| self.option_value(&mut option.value));
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use indexmap::IndexMap;
+use klamm_types::Order as _;
 
 use super::normalize::merged;
 use super::tree::{Constant, File, Message, NamedOption};
@@ -101,7 +102,7 @@ fn edit_options(options: &mut Vec<NamedOption>, meta: &str, edit: impl FnOnce(&m
             NamedOption { name: meta.to_owned(), is_extension: true, value: Constant::Map(entries) },
         );
     }
-    options.sort_by_key(|option| java_bucket(&option.name));
+    options.order_by_key(|option| java_bucket(&option.name));
 }
 
 /// Confluent's registry prints the options of what it has tagged in the order of a Java `HashMap` of their names.

@@ -7,6 +7,7 @@
 //! content id, global id              the schema's id
 //! ```
 
+use klamm_types::Order as _;
 use serde_json::{Value, json};
 
 use super::{ApiError, Decision, Method, Request, State, Subject};
@@ -57,7 +58,7 @@ fn registration(creation: &Value) -> Result<Value, ApiError> {
         );
     }
     // They come from a set, in any order.
-    references.sort_by_key(|it| it["name"].to_string());
+    references.order_by_key(|it| it["name"].to_string());
     Ok(
         json!({ "schema": content["content"], "schemaType": creation["artifactType"], "references": references }),
     )

@@ -1,6 +1,7 @@
 //! The metadata of a schema: `tags` by path, `properties`, and the names of `sensitive` properties. Members that the
 //! API does not define are kept as they are.
 
+use klamm_types::Order as _;
 use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
 
@@ -23,7 +24,7 @@ pub(super) fn as_text(value: &Value) -> Value {
 pub(super) fn as_set(value: &Value) -> Value {
     let Value::Array(items) = value else { return value.clone() };
     let mut items: Vec<_> = items.iter().map(as_text).collect();
-    items.sort_by(|one, other| order(one.as_str().unwrap_or_default(), other.as_str().unwrap_or_default()));
+    items.order_by(|one, other| order(one.as_str().unwrap_or_default(), other.as_str().unwrap_or_default()));
     items.dedup();
     items.into()
 }
@@ -31,7 +32,7 @@ pub(super) fn as_set(value: &Value) -> Value {
 pub(super) fn as_map(value: &Value, part: fn(&Value) -> Value) -> Value {
     let Value::Object(members) = value else { return value.clone() };
     let mut members: Vec<_> = members.iter().map(|(name, value)| (name.clone(), part(value))).collect();
-    members.sort_by(|one, other| order(&one.0, &other.0));
+    members.order_by(|one, other| order(&one.0, &other.0));
     members.into_iter().collect()
 }
 
@@ -74,7 +75,7 @@ fn is_empty(value: &Value) -> bool {
 pub(super) fn arranged(value: &Value, defined: &[&str], part: impl Fn(&str, &Value) -> Value) -> Value {
     let Value::Object(members) = value else { return value.clone() };
     let mut others: Vec<_> = members.keys().map(String::as_str).filter(|it| !defined.contains(it)).collect();
-    others.sort_unstable();
+    others.order();
     let all = defined.iter().copied().chain(others).map(|name| (name, part(name, &value[name])));
     all.filter(|(_, value)| !is_empty(value)).collect()
 }

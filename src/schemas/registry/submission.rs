@@ -1,5 +1,6 @@
 //! A schema as a client sends it, to be registered, looked up or checked.
 
+use klamm_types::Order as _;
 use serde_json::{Map, Value};
 
 use super::settings::Settings;
@@ -108,7 +109,7 @@ impl State {
             schema.groups = schema.groups.or_else(|| document.groups(is_normalized));
         }
         if is_normalized {
-            schema.references.sort_by(|one, other| one.name.cmp(&other.name));
+            schema.references.order_by(|one, other| one.name.cmp(&other.name));
             schema.references.dedup();
         }
         Ok(Candidate { schema, parsed, is_normalized })

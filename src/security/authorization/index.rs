@@ -1,6 +1,7 @@
 //! An immutable index of all ACLs, which finds those of one resource without scanning the others.
 
 use core::net::IpAddr;
+use klamm_types::Order as _;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -55,7 +56,7 @@ impl AclIndex {
         let mut index = Self::default();
         let mut texts = Interner::default();
         let mut sorted: Vec<Acl<'a>> = acls.into_iter().collect();
-        sorted.sort_unstable();
+        sorted.order();
         sorted.dedup();
         let pattern_of = |acl: &Acl<'a>| (acl.resource_type, acl.resource_name, acl.pattern_type);
         for acls in sorted.chunk_by(|one, other| pattern_of(one) == pattern_of(other)) {

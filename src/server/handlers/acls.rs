@@ -10,6 +10,7 @@ use klamm_protocol::messages::describe_acls_response::{
 use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::authorization::acl::WireFilter;
 use klamm_security::authorization::{Acl, AclFilter};
+use klamm_types::Order as _;
 
 use super::decided::ControllerAccess;
 use crate::request::call::{Call, text};
@@ -38,7 +39,7 @@ pub(crate) fn describe<S: ControllerAccess>(service: &S, call: &Call) -> Result<
         found.entry((acl.resource_type, acl.resource_name, acl.pattern_type)).or_default().push(acl);
     }
     let resources = found.into_iter().map(|((resource_type, name, pattern_type), mut acls)| {
-        acls.sort_unstable();
+        acls.order();
         DescribeAclsResource {
             resource_type: resource_type.id(),
             resource_name: Str::from(name),

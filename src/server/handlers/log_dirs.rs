@@ -24,7 +24,7 @@ use klamm_protocol::{ApiError, DecodeError, ErrorCode, Str};
 use klamm_replication::{PartitionError, ReplicaLogDirs};
 use klamm_security::authorization::Operation;
 use klamm_storage::{LogDirectory, dir_name_for_future};
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::{Order as _, TopicName, TopicPartition, Uuid};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
@@ -58,7 +58,7 @@ pub fn describe_log_dirs(core: &Core, call: &Call) -> Result<Reply, DecodeError>
 fn describe_one(directory: &LogDirectory, is_cordoned: bool, logs: &[Described]) -> DescribeLogDirsResult {
     let Ok(space) = directory.space() else { return offline(directory.path()) };
     let topics = partitions_of(directory.path(), logs).into_iter().map(|(name, mut partitions)| {
-        partitions.sort_by_key(|partition| partition.partition_index);
+        partitions.order_by_key(|partition| partition.partition_index);
         DescribeLogDirsTopic { name: Str::from(name.as_str()), partitions, ..DescribeLogDirsTopic::default() }
     });
     DescribeLogDirsResult {

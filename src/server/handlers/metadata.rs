@@ -11,7 +11,7 @@ use klamm_protocol::messages::metadata_response::{
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
-use klamm_types::TopicName;
+use klamm_types::{Order as _, TopicName};
 
 use super::cluster::cluster_operations;
 use super::partition_state::PartitionStates;
@@ -82,7 +82,7 @@ fn to_create(
         .filter(|name| authorization.allows(Operation::Describe, (ResourceType::Topic, name)))
         .filter_map(|name| TopicName::new(name).ok())
         .collect();
-    missing.sort();
+    missing.order();
     missing.dedup();
     if missing.is_empty() || authorization.allows_on_cluster(Operation::Create) {
         return (missing, Vec::new());

@@ -23,6 +23,7 @@ use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest
 use klamm_protocol::messages::list_transactions_response::ListTransactionsResponse;
 use klamm_protocol::{DecodeError, ErrorCode, Message, Str};
 use klamm_security::authorization::{Operation, ResourceType};
+use klamm_types::Order as _;
 
 use crate::broker::Broker;
 use crate::coordinators::{Outcome, PendingOutcome, partition_of};
@@ -191,7 +192,7 @@ pub fn list_transactions(broker: &Arc<Broker>, call: Call) -> Result<Reply, Deco
             authorization
                 .allows(Operation::Describe, (ResourceType::TransactionalId, &state.transactional_id))
         });
-        all.transaction_states.sort_by(|one, other| one.transactional_id.cmp(&other.transactional_id));
+        all.transaction_states.order_by(|one, other| one.transactional_id.cmp(&other.transactional_id));
         all
     }))
 }

@@ -14,7 +14,7 @@ use klamm_protocol::Str;
 use klamm_protocol::tier::TierStatus;
 use klamm_replication::{Counts, Partition};
 use klamm_storage::disk::DiskSpace;
-use klamm_types::duration_of_ms;
+use klamm_types::{Order as _, duration_of_ms};
 
 use super::MetricsSource;
 use super::process::Process;
@@ -169,13 +169,13 @@ impl BrokerReading {
         }
         let mut replicas: Vec<Replica> =
             partitions.iter().map(|partition| Replica::read(&broker.core, &image, partition)).collect();
-        replicas.sort_unstable_by(|one, other| (&one.topic, one.index).cmp(&(&other.topic, other.index)));
+        replicas.order_by(|one, other| (&one.topic, one.index).cmp(&(&other.topic, other.index)));
         // A follower's high watermark may be stale.
         let led = replicas.iter().filter(|it| it.led.is_some());
         let ends: Ends = led.map(|it| ((it.topic.clone(), it.index), it.high_watermark)).collect();
         let mut groups: Vec<GroupSummary> =
             broker.groups.look(|shard| shard.group_summaries()).into_iter().flatten().collect();
-        groups.sort_unstable_by(|one, other| one.id.cmp(&other.id));
+        groups.order_by(|one, other| one.id.cmp(&other.id));
         let unread = unread.look(&broker.core, offsets(&groups, &ends));
         let connections = broker.connection_counts.kinds();
         let config = broker.core.config();
@@ -241,7 +241,7 @@ impl BrokerReading {
             let indexes = partitions.iter().map(|(index, _)| (topic.clone(), *index));
             missing.extend(indexes.filter(|partition| !self.ends.contains_key(partition)));
         }
-        missing.sort_unstable();
+        missing.order();
         missing.dedup();
         missing
     }

@@ -12,7 +12,7 @@ use klamm_config::CleanerConfig;
 use klamm_replication::Partition;
 use klamm_storage::cleaner::{CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress};
 use klamm_storage::{Checkpoint, Dirtiness, Log, StorageError};
-use klamm_types::{Throttle, Uuid, duration_of_ms, random};
+use klamm_types::{Order as _, Throttle, Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::{debug, error, info, warn};
@@ -150,7 +150,7 @@ impl Cleaner {
     fn grab_filthiest(&self) -> Option<Job> {
         let mut due = self.due();
         due.retain(|(_, dirtiness)| self.takes(dirtiness));
-        due.sort_by(|(_, one), (_, other)| other.ratio().total_cmp(&one.ratio()));
+        due.order_by(|(_, one), (_, other)| other.ratio().total_cmp(&one.ratio()));
         due.into_iter().find_map(|(partition, _)| self.begin(partition))
     }
 

@@ -11,7 +11,7 @@
 
 use std::path::{Path, PathBuf};
 
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, Offset, Order as _};
 use serde_json::{Value, json};
 
 use crate::disk::{Disk, read_small, replace_file};
@@ -162,7 +162,7 @@ impl Marker {
             }
             parents.extend(to.parent().map(Path::to_owned));
         }
-        parents.sort();
+        parents.order();
         parents.dedup();
         // Subdirectories come first: a file that moves into one must not lose its old name before it has the new one.
         for parent in parents.into_iter().rev() {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_record::BatchHeader;
-use klamm_types::{Offset, ProducerId};
+use klamm_types::{Offset, Order as _, ProducerId};
 
 use crate::transaction_index::AbortedTransaction;
 
@@ -47,7 +47,7 @@ impl CleanedTransactionMetadata {
     pub(super) fn new(aborted: &[AbortedTransaction], from: Offset) -> Self {
         let mut aborted: Vec<AbortedTransaction> =
             aborted.iter().filter(|transaction| transaction.last_offset >= from).copied().collect();
-        aborted.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
+        aborted.order_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
         Self { aborted, ..Self::default() }
     }
 

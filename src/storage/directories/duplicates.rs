@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_types::{Offset, Uuid};
+use klamm_types::{Offset, Order as _, Uuid};
 use tracing::{error, warn};
 
 use crate::directory::PlannedLog;
@@ -73,7 +73,7 @@ impl<'a> Segments<'a> {
             _ => None,
         };
         let mut files: Vec<_> = entries.iter().filter_map(|entry| segment(&entry.name)).collect();
-        files.sort_unstable();
+        files.order();
         Ok(Self { disk, files })
     }
 

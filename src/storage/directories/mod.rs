@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_config::Hold;
-use klamm_types::{TopicPartition, Uuid};
+use klamm_types::{Order as _, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::backup::{Marker, RELEASE_FILE};
@@ -248,7 +248,7 @@ impl LogDirectories {
             }
         }
         let key = |log: &PlannedLog| (log.is_future(), log.partition().clone());
-        planned.sort_by_key(key);
+        planned.order_by_key(key);
         let mut kept: Vec<PlannedLog> = Vec::with_capacity(planned.len());
         for log in planned {
             match kept.pop_if(|kept| key(kept) == key(&log)) {

@@ -17,7 +17,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use klamm_record::{NO_SEQUENCE, advance_sequence};
-use klamm_types::{Offset, ProducerId};
+use klamm_types::{Offset, Order as _, ProducerId};
 
 use super::{
     InterruptedTransaction, Loss, LossKind, NextKind, OPEN_END, Part, ProducerHistory, TransactionOutcome,
@@ -44,17 +44,17 @@ impl TransactionOutcomes {
     pub(super) fn decide(&mut self) {
         self.losses.retain(|loss| loss.kind != LossKind::UnfinishedWrite && !loss.offsets.is_empty());
         // No checksum covers a base offset.
-        self.losses.sort_by_key(|loss| loss.offsets.start);
+        self.losses.order_by_key(|loss| loss.offsets.start);
         for history in self.producers.values_mut() {
-            history.markers.sort();
-            history.parts.sort_by_key(|part| part.offsets.start);
-            history.aborted.sort_by_key(|entry| entry.last_offset);
+            history.markers.order();
+            history.parts.order_by_key(|part| part.offsets.start);
+            history.aborted.order_by_key(|entry| entry.last_offset);
         }
         self.interrupted.clear();
         for (producer_id, endings) in self.endings() {
             self.apply(producer_id, &endings);
         }
-        self.interrupted.sort_by_key(|transaction| transaction.offsets.start);
+        self.interrupted.order_by_key(|transaction| transaction.offsets.start);
     }
 
     /// The ending of each part of each producer.

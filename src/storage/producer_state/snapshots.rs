@@ -1,7 +1,7 @@
 //! Saves the producers' state in `.snapshot` files, and loads it from them.
 
 use klamm_record::NO_SEQUENCE;
-use klamm_types::Offset;
+use klamm_types::{Offset, Order as _};
 
 use super::{BatchMetadata, Producer, ProducerStateManager};
 use crate::disk::{Access, read_small, replace_file};
@@ -68,7 +68,7 @@ impl ProducerStateManager {
         let last_offset = |producer: &Producer| producer.last_batch().map(|batch| batch.last_offset);
         let mut offsets: Vec<Offset> =
             self.producers.values().filter_map(|producer| last_offset(producer)).collect();
-        offsets.sort_unstable();
+        offsets.order();
         let kept_from = offsets.get(offsets.len().saturating_sub(KEPT)).copied().unwrap_or_default();
         self.producers.retain(|_, producer| {
             last_offset(producer) >= Some(kept_from) || !producer.is_expired(now_ms, expiration_ms)

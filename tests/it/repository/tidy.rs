@@ -59,6 +59,28 @@ const IMPURE_WORDS: &[&str] = &[
 /// Words that a file outside `types/clock.rs` may not say: time is read through `Clock`.
 const CLOCK_WORDS: &[&str] = &["tokio::time", "SystemTime::now", "thread::sleep"];
 
+/// The paths that sort long lists or sort often, or cannot use `klamm_types::Order`.
+const OWN_SORTS: &[&str] = &[
+    "cli-base/render/",
+    "cli-inspect/verify/comparison/",
+    "cli-monitor/top/view.rs",
+    "cli-records/audit",
+    "cli-records/get/",
+    "cli-records/read/",
+    "client/consumer/",
+    "client/share/",
+    "controller/quorum/role.rs",
+    "coordinator/assignor/",
+    "coordinator/group/streams/assignor.rs",
+    "coordinator/share/partition/",
+    "protocol/build/",
+    "query/",
+    "schemas/protobuf/record/",
+    "storage/log/aborted.rs",
+    "test-support/",
+    "types/order.rs",
+];
+
 /// Files that are one table; everything else stays below [`LINES_MAX`].
 const TABLES: &[&str] = &["config/table.rs", "protocol/errors.rs", "protocol/messages/apis.rs"];
 
@@ -304,6 +326,12 @@ fn pure_modules_touch_no_clock_file_socket_or_thread() {
 #[test]
 fn time_is_read_through_the_clock() {
     forbid(CLOCK_WORDS, |source| source.path != "types/clock.rs");
+}
+
+#[test]
+fn only_hot_paths_compile_a_sort_of_their_own() {
+    let sorts = [".sort(", ".sort_by(", ".sort_by_key(", ".sort_unstable"];
+    forbid(&sorts, |source| !OWN_SORTS.iter().any(|start| source.path.starts_with(start)));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use klamm_client::admin::metadata_at;
 use klamm_client::{Address, ClientOptions, Connection, ConnectionError};
 use klamm_config::{BrokerConfig, ListenAddress};
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, Order as _};
 use tokio::task::JoinSet;
 
 use super::NodeReview;
@@ -63,7 +63,7 @@ async fn connect_to_all(role: &str, addresses: Vec<Address>, client: &ClientOpti
     }
     let errors = attempts.join_all().await;
     let mut findings: Vec<Finding> = errors.iter().flatten().map(|error| failure(role, error)).collect();
-    findings.sort_by(|one, other| one.found.cmp(&other.found));
+    findings.order_by(|one, other| one.found.cmp(&other.found));
     if findings.is_empty() && !errors.is_empty() {
         findings.push(Finding::ok(STEP, format!("the {role}s accept those of the file")));
     }

@@ -10,7 +10,7 @@ use klamm_config::{
     BrokerConfig, ConfigKey, ConfigSource, Fallback, ListenAddress, Listener, METRICS_LISTENER,
     SecurityProtocol, broker_key,
 };
-use klamm_types::{BrokerId, plural};
+use klamm_types::{BrokerId, Order as _, plural};
 
 use super::NodeReview;
 use crate::check::report::Finding;
@@ -57,7 +57,7 @@ pub(super) async fn settings(cluster: &Cluster, broker: Option<BrokerId>) -> Res
     let resources: Vec<_> =
         [ConfigResource::all_brokers()].into_iter().chain(broker.map(ConfigResource::broker)).collect();
     let mut described = cluster.describe_configs(broker, &resources).await?;
-    described.sort_by_key(|configs| configs.name.len());
+    described.order_by_key(|configs| configs.name.len());
     let mut settings = BTreeMap::new();
     for configs in described {
         configs.check("the brokers' configuration")?;

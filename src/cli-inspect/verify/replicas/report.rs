@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
-use klamm_types::{ByteSize, TopicPartition};
+use klamm_types::{ByteSize, Order as _, TopicPartition};
 use serde_json::json;
 
 use crate::verify::comparison::read::Kind;
@@ -115,7 +115,7 @@ impl Report {
     /// Prints the summary and returns the exit code.
     pub(super) fn conclude(self, output: &mut Output) -> anyhow::Result<Exit> {
         for ((broker, why), mut partitions) in self.not_compared {
-            partitions.sort();
+            partitions.order();
             let all = partitions.len();
             partitions.truncate(NAMED_MAX);
             let more = if all > NAMED_MAX { format!(" and {} more", all - NAMED_MAX) } else { String::new() };

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use klamm_cli_base::exit::{in_one_line, usage};
+use klamm_types::Order as _;
 
 use super::content::Found;
 use super::names;
@@ -173,7 +174,7 @@ fn add_files(listing: &mut Listing, root_of: &dyn Fn(&Path) -> PathBuf, named: &
         }
     }
     // A file with two names is one file, and not a rotated one if either name says so.
-    paths.sort_by_key(|(root, path)| root != path);
+    paths.order_by_key(|(root, path)| root != path);
     let mut seen = HashSet::new();
     for (root, path) in paths {
         let Some(listed) = listing.get_mut(&root) else { continue };
@@ -214,7 +215,7 @@ fn put_in_order(root: &Path, files: &mut Vec<Found>) {
         let plain = Some(names::uncompressed(file.name())).filter(|plain| *plain != file.name());
         plain.and_then(|plain| created.get(plain)).is_none_or(|plain_ns| *plain_ns > file.stamp.created_ns)
     });
-    files.sort_by_key(|file| !file.is_rotated);
+    files.order_by_key(|file| !file.is_rotated);
     let rotated = files.iter().filter(|file| file.is_rotated).count();
     let original = root.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     names::sort(&mut files[..rotated], original, |file| (file.name(), file.stamp.modified_ns));

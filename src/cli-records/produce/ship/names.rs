@@ -5,6 +5,8 @@
 //! app.1.log   app-20260101.log   app-2026-01-01T09-30-00.000.log.gz
 //! ```
 
+use klamm_types::Order as _;
+
 const COMPRESSED: [&str; 6] = [".gz", ".zst", ".xz", ".bz2", ".lz4", ".zip"];
 /// A longer number is a date or a time.
 const COUNTER_DIGITS_MAX: usize = 5;
@@ -40,7 +42,7 @@ pub(super) fn originals(name: &str) -> Vec<String> {
     }
     originals.extend(plain.strip_suffix(".old").map(self::originals).unwrap_or_default());
     originals.extend((plain != name).then(|| plain.to_owned()));
-    originals.sort_by_key(String::len);
+    originals.order_by_key(String::len);
     originals.dedup();
     originals
 }
@@ -66,7 +68,7 @@ pub(super) fn sort<T>(files: &mut [T], original: &str, describe: impl Fn(&T) -> 
     let is_counter =
         |file: &T| matches!(stamp(file)[..], [only] if only < 10_u128.pow(COUNTER_DIGITS_MAX as u32));
     if files.iter().all(is_counter) {
-        files.sort_by_key(stamp);
+        files.order_by_key(stamp);
         // logrotate counts toward the past, and Log4j toward the present.
         let is_compressed = |file: &T| uncompressed(describe(file).0) != describe(file).0;
         let alike = files.windows(2).filter(|pair| is_compressed(&pair[0]) == is_compressed(&pair[1]));
@@ -76,9 +78,9 @@ pub(super) fn sort<T>(files: &mut [T], original: &str, describe: impl Fn(&T) -> 
         }
     } else if files.iter().all(|file| !is_counter(file) && stamp(file).first().is_some_and(begins_with_year))
     {
-        files.sort_by_key(stamp);
+        files.order_by_key(stamp);
     } else {
-        files.sort_by_key(|file| describe(file).1);
+        files.order_by_key(|file| describe(file).1);
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::exit::in_one_line;
-use klamm_types::plural;
+use klamm_types::{Order as _, plural};
 
 use super::content::Changed;
 use super::listing::{self, Listed, Listing};
@@ -57,7 +57,7 @@ impl Shipper<'_, '_> {
             self.commit()?;
         }
         self.hold(&families, now_ms);
-        families.sort_by_key(|(_, matched)| matched.files.last().map(|(file, _)| file.stamp.modified_ns));
+        families.order_by_key(|(_, matched)| matched.files.last().map(|(file, _)| file.stamp.modified_ns));
         let mut is_settled = true;
         for (root, mut matched) in families {
             match self.send_family(&root, &mut matched) {
@@ -141,7 +141,7 @@ impl Shipper<'_, '_> {
                 !file.is_rotated || position.has_work() || file.stamp.idle_ms(now_ms) < HELD_MS
             })
             .collect();
-        active.sort_by_key(|(file, _)| std::cmp::Reverse(file.stamp.modified_ns));
+        active.order_by_key(|(file, _)| std::cmp::Reverse(file.stamp.modified_ns));
         for (file, _) in active.into_iter().take(HELD_FILES_MAX) {
             let open = before.remove(&file.stamp.inode).or_else(|| file.open_file().ok().map(Arc::new));
             self.held.extend(open.map(|open| (file.stamp.inode, open)));

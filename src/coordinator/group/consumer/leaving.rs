@@ -7,6 +7,7 @@ use klamm_protocol::messages::leave_group_request::LeaveGroupRequest;
 use klamm_protocol::messages::leave_group_request::MemberIdentity;
 use klamm_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
 use klamm_protocol::{ApiError, ErrorCode};
+use klamm_types::Order as _;
 
 use super::heartbeat::{check_instance, not_a_consumer_group};
 use super::member::MemberState;
@@ -89,7 +90,7 @@ impl State {
             });
             leaving.extend(lookup.ok());
         }
-        leaving.sort_unstable();
+        leaving.order();
         leaving.dedup();
         self.fence_members(step, group_id, &leaving);
         Ok(LeaveGroupResponse { members, ..LeaveGroupResponse::default() })
@@ -120,7 +121,7 @@ impl State {
             .chain(&patterns)
             .filter(|pattern| patterns.contains(pattern) && group.patterns.of(pattern) == 0);
         let mut forgotten: Vec<Str> = forgotten.cloned().collect();
-        forgotten.sort_unstable();
+        forgotten.order();
         forgotten.dedup();
         for pattern in forgotten {
             self.write(step, records::regex_tombstone(&group_id, &pattern));

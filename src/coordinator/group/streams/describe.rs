@@ -7,6 +7,7 @@ use klamm_protocol::messages::streams_group_describe_response::{
 };
 use klamm_protocol::messages::streams_group_topology_value::TopicInfo as StoredTopic;
 use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Order as _;
 
 use super::StreamsGroup;
 use super::member::{Member, TaskOffsets};
@@ -75,7 +76,7 @@ impl StreamsGroup {
             ..Default::default()
         });
         let mut described: Vec<TopicInfo> = described.collect();
-        described.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        described.order_by(|one, other| one.name.cmp(&other.name));
         described
     }
 

@@ -12,6 +12,7 @@ use klamm_protocol::messages::streams_group_metadata_value::{
     LastAssignmentConfig, StreamsGroupMetadataValue,
 };
 use klamm_protocol::{ApiError, Str};
+use klamm_types::Order as _;
 
 use super::assignor::{TaskSpec, assign};
 use super::member::{Member, Progress};
@@ -299,7 +300,7 @@ fn updated_metadata(
             ..Default::default()
         });
         after.client_tags = tags.collect();
-        after.client_tags.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        after.client_tags.order_by(|one, other| one.key.cmp(&other.key));
     }
     after
 }

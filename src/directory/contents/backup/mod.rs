@@ -12,7 +12,7 @@ use klamm_log_reader::backup::{self as lists, Backup, Catalog, Omitted, OmittedK
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
 use klamm_storage::{Damage, DamageKind, PartitionDir, StorageError};
-use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Offset, Order as _, TopicName, TopicPartition, Uuid};
 
 use super::{Choice, Contents, groups_by_topic, time_text, unselected_topics};
 use crate::reader::Directory;
@@ -197,7 +197,7 @@ impl Reader<'_> {
             return Ok(stored);
         };
         superseded_logs.retain(|(superseded, ..)| superseded.found_ms > until_ms);
-        superseded_logs.sort_by_key(|(superseded, ..)| std::cmp::Reverse(superseded.number));
+        superseded_logs.order_by_key(|(superseded, ..)| std::cmp::Reverse(superseded.number));
         let mut taken = Vec::new();
         let mut passed = Vec::new();
         for (superseded, superseded_name, listed) in superseded_logs {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use klamm_storage::disk::{Access, Disk, DiskFile, replace_file};
 use klamm_storage::kept::{copy, save_range, suffixed};
 use klamm_storage::log_files::{Suffix, file_name};
-use klamm_types::Offset;
+use klamm_types::{Offset, Order as _};
 
 use super::RepairAction;
 use super::transactions::Replacements;
@@ -85,7 +85,7 @@ pub(super) fn replace_holes(
 ) -> io::Result<Vec<RepairAction>> {
     let file = disk.open(path, Access::Write)?;
     let mut done = Vec::new();
-    holes.sort_by_key(|hole| hole.bytes.start);
+    holes.order_by_key(|hole| hole.bytes.start);
     for Hole { bytes, offsets } in &holes {
         let kept = save_range(disk, &*file, path, bytes.clone())?;
         let filler_note = if replacements.has_empty_batch(offsets) {

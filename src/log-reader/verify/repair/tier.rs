@@ -10,7 +10,7 @@ use klamm_storage::disk::{Access, Disk, DiskFile, replace_file};
 use klamm_storage::kept::save_range;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::{StorageError, producer_snapshot};
-use klamm_types::Offset;
+use klamm_types::{Offset, Order as _};
 
 use super::RepairAction;
 use super::edits::{self, Hole};
@@ -66,7 +66,7 @@ fn replace(
     mut holes: Vec<Hole>,
     tier: &LogReader,
 ) -> io::Result<Vec<RepairAction>> {
-    holes.sort_by_key(|hole| hole.bytes.start);
+    holes.order_by_key(|hole| hole.bytes.start);
     if disk.stat(path)?.is_none() {
         replace_file(disk, path, &[])?;
     }

@@ -12,7 +12,7 @@ use klamm_storage::fillers::{MarkerBatch, fill_offsets, new_marker};
 use klamm_storage::log_files::{Suffix, parse_file_name};
 use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome, TransactionOutcomes, batches_of};
 use klamm_storage::source::PartitionFiles;
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, Offset, Order as _};
 
 use super::edits::Hole;
 use super::{PartitionRepair, RepairAction};
@@ -62,7 +62,7 @@ impl Replacements {
         let mut filled: Vec<Range<Offset>> =
             holes.values().flatten().map(|hole| hole.offsets.clone()).collect();
         filled.extend_from_slice(gaps);
-        filled.sort_by_key(|offsets| offsets.start);
+        filled.order_by_key(|offsets| offsets.start);
         for offset in plan.markers.keys().filter(|offset| filled.iter().any(|it| it.contains(offset))) {
             let what = format!("offset {offset}: the transaction marker is restored from its CRC");
             repair.done.push(RepairAction::new(&*log.dir, what));
@@ -70,7 +70,7 @@ impl Replacements {
         let mut interrupted: Vec<&InterruptedTransaction> = outcomes.interrupted().iter().collect();
         interrupted.retain(|it| it.marker.is_none_or(|marker| !plan.markers.contains_key(&marker)));
         // If the offsets are too few for all, they go to the transactions that certainly had a marker there.
-        interrupted.sort_by_key(|it| (it.marker.is_none(), !it.has_ended));
+        interrupted.order_by_key(|it| (it.marker.is_none(), !it.has_ended));
         for transaction in interrupted {
             plan.end_transaction(disk, log, transaction, &filled, holes, repair)?;
         }

@@ -11,6 +11,8 @@
 //!
 //! A schema with several types counts as an `anyof`, and one with several of these parts as an `allof`.
 
+use klamm_types::Order as _;
+
 use super::{Entity, Route, Tagged, enter};
 use crate::Invalid;
 use crate::exact::Json;
@@ -72,7 +74,7 @@ fn parts(node: &Json) -> Vec<Part> {
         COMBINATIONS.iter().enumerate().map(|(at, (_, keyword))| (*keyword, Part::Combination(at)));
     let others = keywords.into_iter().chain(combinations).filter(|(keyword, _)| has(keyword));
     let mut all: Vec<_> = others.map(|(_, part)| part).chain(typed).collect();
-    all.sort_unstable();
+    all.order();
     all
 }
 
@@ -116,7 +118,7 @@ impl<'a> SortKey<'a> {
 
 fn counted<T: Ord>(all: impl Iterator<Item = T>) -> (usize, Vec<T>) {
     let mut all: Vec<_> = all.collect();
-    all.sort_unstable();
+    all.order();
     (all.len(), all)
 }
 

@@ -12,6 +12,7 @@ use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
 use klamm_protocol::messages::list_groups_response::ListGroupsResponse;
 use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
+use klamm_types::Order as _;
 
 use crate::coordinators::{Outcome, PendingOutcome};
 use crate::groups::GroupCoordinator;
@@ -108,7 +109,7 @@ pub fn list_groups(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, 
             let is_seen = |id: &str| authorization.allows(Operation::Describe, (ResourceType::Group, id));
             response.groups.retain(|group| is_seen(&group.group_id));
         }
-        response.groups.sort_by(|one, other| one.group_id.cmp(&other.group_id));
+        response.groups.order_by(|one, other| one.group_id.cmp(&other.group_id));
         response
     }))
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 use klamm_bucket::PartitionKey;
 use klamm_config::{Tiering, TopicConfig};
 use klamm_replication::Partition;
-use klamm_types::{Backoff, LeaderEpoch, Offset, Throttle, duration_of_ms, random};
+use klamm_types::{Backoff, LeaderEpoch, Offset, Order as _, Throttle, duration_of_ms, random};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -165,7 +165,7 @@ impl Schedule {
                 due.push(((!partition.awaits_tier(), plan.due_at), key, partition));
             }
         }
-        due.sort_by_key(|(urgency, ..)| *urgency);
+        due.order_by_key(|(urgency, ..)| *urgency);
         self.queue = due.into_iter().map(|(_, key, partition)| (key, partition)).collect();
         now + pause
     }
