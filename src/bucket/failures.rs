@@ -63,15 +63,17 @@ impl Failures {
         result.inspect_err(|error| self.note(error, false))
     }
 
-    /// A salvage gets `len` zeros in place of damage.
+    /// A salvage gets `len` zeros in place of damage, which sets its file's `lacks_object`.
     pub(crate) fn or_zeros(
         &self,
         read: Result<Bytes, BucketError>,
         len: usize,
+        lacks_object: &AtomicBool,
     ) -> Result<Bytes, BucketError> {
         match read {
             Err(error) if error.is_damage() && self.skips_damage() => {
                 self.note(&error, true);
+                lacks_object.store(true, Ordering::Relaxed);
                 Ok(vec![0; len].into())
             }
             read => self.noted(read),

@@ -58,7 +58,13 @@ impl BucketDirectory {
 
     pub(super) fn open_node(&self, folder: &Arc<Folder>, name: &str, node: Node) -> io::Result<OpenFile> {
         let directory = self.this.upgrade().ok_or_else(not_found)?;
-        Ok(OpenFile { directory, folder: Arc::clone(folder), name: name.to_owned(), node })
+        Ok(OpenFile {
+            directory,
+            folder: Arc::clone(folder),
+            name: name.to_owned(),
+            node,
+            lacks_object: false.into(),
+        })
     }
 
     /// The name of the subdirectory that `path` would be.

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_storage::disk::{DiskFile, Mapped, Presence, ReadFile, Region};
 
@@ -41,6 +42,7 @@ pub(super) struct OpenFile {
     pub(super) folder: Arc<Folder>,
     pub(super) name: String,
     pub(super) node: Node,
+    pub(super) lacks_object: AtomicBool,
 }
 
 impl OpenFile {
@@ -72,7 +74,8 @@ impl OpenFile {
                     .cache
                     .read(&block, |found| directory.read_ahead(folder, name, position, &block, found));
                 let bytes = bytes.map(|bytes| bytes.slice((from - block.range().start) as usize..));
-                directory.failures.or_zeros(bytes, count.min((block.range().end - from) as usize))?
+                let len = count.min((block.range().end - from) as usize);
+                directory.failures.or_zeros(bytes, len, &self.lacks_object)?
             }
         };
         let count = count.min(bytes.len());
@@ -85,6 +88,10 @@ impl ReadFile for OpenFile {
     fn len(&self) -> io::Result<u64> {
         self.directory.failures.check()?;
         Ok(self.node.lock().len())
+    }
+
+    fn lacks_object(&self) -> bool {
+        self.lacks_object.load(Ordering::Relaxed)
     }
 
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {

@@ -84,7 +84,8 @@ pub(crate) struct Store {
     pub(crate) address: Address,
     pub(crate) clock: Arc<dyn Clock>,
     objects: Arc<dyn ObjectStore>,
-    connector: Connector,
+    /// `None` in a simulation.
+    connector: Option<Connector>,
     runtime: &'static Runtime,
     /// In place of the [`Patience`] of the process.
     own_limit: Option<Duration>,
@@ -120,23 +121,21 @@ impl Store {
     pub(crate) fn open(address: Address, own_limit: Option<Duration>) -> Result<Arc<Self>, BucketError> {
         let clock: Arc<dyn Clock> = SystemClock::new();
         let (objects, connector) = settings::connect(&address, &settings::Variables::of_process(), &clock)?;
-        Self::new(address, clock, objects, connector, own_limit)
+        Self::new(address, clock, objects, Some(connector), own_limit)
     }
 
     pub(crate) fn simulated(
         address: Address,
         objects: Arc<dyn ObjectStore>,
     ) -> Result<Arc<Self>, BucketError> {
-        let clock: Arc<dyn Clock> = SystemClock::new();
-        let unused = Connector::new(&address, None, false, &clock);
-        Self::new(address, clock, objects, unused, Some(Duration::ZERO))
+        Self::new(address, SystemClock::new(), objects, None, Some(Duration::ZERO))
     }
 
     fn new(
         address: Address,
         clock: Arc<dyn Clock>,
         objects: Arc<dyn ObjectStore>,
-        connector: Connector,
+        connector: Option<Connector>,
         own_limit: Option<Duration>,
     ) -> Result<Arc<Self>, BucketError> {
         let is_closed = AtomicBool::new(false);
@@ -303,12 +302,14 @@ impl Store {
                 Err(error) => status::cause_of(&error),
             };
             let Patience { limit, warn, .. } = self.patience();
-            let limit = if self.connector.has_responded() { limit } else { limit.min(FIRST_CONTACT) };
+            let connector = self.connector.as_ref();
+            let limit =
+                if connector.is_none_or(Connector::has_responded) { limit } else { limit.min(FIRST_CONTACT) };
             let waited = self.clock.elapsed().saturating_sub(began);
             if !matches!(error, BucketError::Unavailable(_)) || waited >= limit {
                 return Err(error);
             }
-            if waited >= WARN_AFTER && self.connector.begins_outage() {
+            if waited >= WARN_AFTER && connector.is_some_and(Connector::begins_outage) {
                 warn(format!("{}: {error}; trying again", self.address));
             }
             failures += 1;

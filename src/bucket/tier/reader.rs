@@ -4,6 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -159,7 +160,7 @@ impl RemoteLog {
 
     fn file(&self, slot: usize, suffix: Suffix) -> Option<RemoteFile> {
         let len = self.manifest.segments[slot].size_of(suffix)?;
-        Some(RemoteFile { log: self.clone(), slot, suffix, len })
+        Some(RemoteFile { log: self.clone(), slot, suffix, len, lacks_object: false.into() })
     }
 
     fn find(&self, offset: Offset, suffix: Suffix) -> Option<RemoteFile> {
@@ -251,6 +252,7 @@ struct RemoteFile {
     slot: usize,
     suffix: Suffix,
     len: u64,
+    lacks_object: AtomicBool,
 }
 
 impl RemoteFile {
@@ -318,6 +320,10 @@ impl ReadFile for RemoteFile {
         Ok(self.len)
     }
 
+    fn lacks_object(&self) -> bool {
+        self.lacks_object.load(Ordering::Relaxed)
+    }
+
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let bytes = match &self.log.failures {
             _ if position >= self.len => Bytes::new(),
@@ -325,7 +331,7 @@ impl ReadFile for RemoteFile {
             Some(failures) => {
                 failures.check()?;
                 let (len, bytes) = self.bytes_at(position);
-                failures.or_zeros(bytes, len.min(buffer.len()))?
+                failures.or_zeros(bytes, len.min(buffer.len()), &self.lacks_object)?
             }
         };
         let count = buffer.len().min(bytes.len());

@@ -160,6 +160,10 @@ impl ReadFile for ReadOnlyFile {
         self.0.len()
     }
 
+    fn lacks_object(&self) -> bool {
+        self.0.lacks_object()
+    }
+
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.0.read_some_at(buffer, position)
     }

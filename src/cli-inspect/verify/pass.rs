@@ -173,17 +173,6 @@ impl Checked {
     }
 }
 
-/// The bytes of an object that is missing or changed are read as zeros, which says nothing about its batches.
-fn blame_the_object(finding: &mut Finding) {
-    let offsets = match finding.remedy {
-        Remedy::RemoveRange { first, last, .. } if first <= last => format!("offsets {first} to {last}"),
-        Remedy::Truncate => "the last records of the segment".to_owned(),
-        _ => return,
-    };
-    finding.what = format!("{offsets} cannot be read");
-    finding.remedy = Remedy::Manual("put their object back");
-}
-
 /// Sorts findings in logs first, because mismatches in indexes, snapshots and checkpoints often follow from them.
 fn sort_key(finding: &Finding) -> impl Ord + '_ {
     let is_of_log = finding.file.extension().is_some_and(|extension| extension == "log");
@@ -401,9 +390,6 @@ impl Pass {
             checked.findings.retain(|finding| finding.file == *file);
             let damage = checked.findings.iter().filter(|finding| finding.severity == Severity::Damage);
             checked.damage = damage.count() as u64;
-        }
-        if location.has_damaged_object() {
-            checked.findings.iter_mut().for_each(blame_the_object);
         }
         checked.findings.order_by(|a, b| sort_key(a).cmp(&sort_key(b)));
         Ok(checked)

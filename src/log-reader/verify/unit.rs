@@ -336,6 +336,13 @@ impl Reader<'_> {
         let damage = |what, remedy| Finding::damage(&*self.path, what, remedy).at(position).of(first);
         let count = end - position;
         let finding = match resumes {
+            // Those zeros say nothing about the batches.
+            _ if self.file.lacks_object() => {
+                let lost = resumes.filter(|base| *base > first);
+                let offsets = lost.map(|base| format!("offsets {first} to {}", base + -1));
+                let offsets = offsets.as_deref().unwrap_or("the last records of the segment");
+                damage(format!("{offsets} cannot be read"), Remedy::Manual("put their object back"))
+            }
             Some(base) => {
                 let last = base + -1;
                 damage(

@@ -178,6 +178,10 @@ pub trait ReadFile: Send + Sync + fmt::Debug {
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.read_at(buffer, position)
     }
+    /// Whether a read has given zeros in place of an object that is missing or changed, as it does for a salvage.
+    fn lacks_object(&self) -> bool {
+        false
+    }
 }
 
 /// An open file.
