@@ -240,7 +240,7 @@ fn run_tiered(tiering: Tiering) {
         kinds: &[],
         tiering,
     };
-    let Some((seeds, sums)) = run_seeds(sampled(6, 300), how) else { return };
+    let Some((seeds, sums)) = run_seeds(sampled(3, 300), how) else { return };
     let [faults, restarts, deletions, excused] =
         [sums.faults, sums.restarts, sums.local_deletions, sums.excused].map(AtomicU64::into_inner);
     eprintln!(

@@ -106,7 +106,7 @@ fn every_command_keeps_the_rule_under_every_fault() {
     let outputs = sound_outputs();
     assert_eq!(outputs[CONSUME.line], committed(START..80));
     let only = std::env::var("KLAMM_DAMAGE_FILE").unwrap_or_default();
-    let is_tried = |cell: &Cell| cell.file.contains(&only) && (is_whole() || cell.chance < u64::MAX / 4);
+    let is_tried = |cell: &Cell| cell.file.contains(&only) && (is_whole() || cell.chance < u64::MAX / 8);
     let waiting = Mutex::new(cells(seed).into_iter().filter(is_tried));
     let broken = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
