@@ -39,20 +39,22 @@ pub(super) enum Target {
 }
 
 impl Target {
-    pub(super) fn of(disk: &dyn Disk, path: &Path) -> io::Result<Self> {
-        let path = klamm_bucket::absolute(path)?;
+    pub(super) fn of(disk: &dyn Disk, location: &Location) -> io::Result<Self> {
+        let path = klamm_bucket::absolute(location.path())?;
         if disk.list(&path).is_err() {
             disk.stat(&path)?.ok_or(io::ErrorKind::NotFound)?;
             let dir = path.parent().map(Path::to_owned).unwrap_or_default();
             return Ok(Self::File { dir, file: path });
         }
-        let holds_batches = || -> io::Result<bool> {
-            Ok(disk
-                .list(&path)?
-                .iter()
-                .any(|entry| matches!(Content::of(&entry.name), Some(Content::Log(_)))))
-        };
-        let is_partition = PartitionDir::parse(&path).is_some() || holds_batches()?;
+        let entries = disk.list(&path)?;
+        let holds_batches =
+            entries.iter().any(|entry| matches!(Content::of(&entry.name), Some(Content::Log(_))));
+        let holds_partitions =
+            entries.iter().any(|entry| entry.is_dir && PartitionDir::parse(Path::new(&entry.name)).is_some());
+        // A prefix such as `us-east-1` is named like a partition.
+        let is_named_so =
+            PartitionDir::parse(&path).is_some() && !holds_partitions && location.tier().is_none();
+        let is_partition = holds_batches || is_named_so;
         Ok(if is_partition && !is_log_directory(disk, &path)? {
             Self::Partition(path)
         } else {
@@ -232,7 +234,7 @@ impl Pass {
         }
         let location = self.location(path);
         location.skip_damage();
-        match Target::of(&*self.disk, path) {
+        match Target::of(&*self.disk, &location) {
             Ok(target) => {
                 self.targets.push(target);
                 // A tier beside a backup is a directory of its own.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
+use klamm_bucket::Location;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_log_reader::verify::{
@@ -39,7 +40,8 @@ pub(super) fn run(
     let mut pass = Pass::on(Arc::clone(disk), threads);
     let mut targets: Vec<LockedTarget> = Vec::new();
     for path in paths {
-        let target = Target::of(&**disk, path).with_context(|| path.display().to_string())?;
+        let target =
+            Target::of(&**disk, &Location::local(path)).with_context(|| path.display().to_string())?;
         let locked = match &target {
             Target::File { .. } => {
                 return Err(usage("'--repair' takes log directories and partition directories, not files"));
