@@ -22,9 +22,11 @@ use crate::{
 
 const CONCURRENT_PARTITIONS: usize = 16;
 
-/// The end of each partition's tier when all its objects were last found, so that a backup that follows lists them only after
-/// an upload.
-pub(super) type CheckedEnds = Arc<Mutex<HashMap<PartitionKey, i64>>>;
+/// How long a backup that follows relies on a listing of a partition's objects. Each one costs a request or more.
+const LISTING_MS: i64 = 600_000;
+
+/// When all objects of each partition were last found, and where its tier ended then.
+pub(super) type CheckedEnds = Arc<Mutex<HashMap<PartitionKey, (i64, i64)>>>;
 
 /// Fills [`Description::tiered`], if `tier` is that of the source.
 pub(super) async fn describe(
@@ -52,8 +54,10 @@ pub(super) async fn describe(
     let keys: BTreeMap<_, _> = keys.into_iter().map(|key| (key.partition.clone(), key)).collect();
     let found = for_each(keys.into_values().map(|key| read(Arc::clone(tier), key))).await?;
     let found = found.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let checks =
-        found.iter().flatten().map(|it| check(Arc::clone(tier), it.log.clone(), Arc::clone(checked)));
+    let checks = found
+        .iter()
+        .flatten()
+        .map(|it| check(Arc::clone(tier), it.log.clone(), Arc::clone(checked), description.time_ms));
     for incomplete in for_each(checks.collect::<Vec<_>>()).await? {
         description.skipped.extend(incomplete?);
     }
@@ -150,14 +154,19 @@ async fn check(
     tier: Arc<Tier>,
     log: RemoteLog,
     checked: CheckedEnds,
+    now_ms: i64,
 ) -> Result<Option<SkippedItem>, CopyError> {
     let end = log.manifest().end_offset;
-    if checked.lock().get(log.key()) == Some(&end) {
+    if checked
+        .lock()
+        .get(log.key())
+        .is_some_and(|&(ms, known_end)| known_end == end && now_ms - ms < LISTING_MS)
+    {
         return Ok(None);
     }
     ask(&tier, move |tier| {
         let Some(offsets) = tier.first_incomplete_segment(log.key(), log.manifest())? else {
-            checked.lock().insert(log.key().clone(), end);
+            checked.lock().insert(log.key().clone(), (now_ms, end));
             return Ok(None);
         };
         let why = format!(
