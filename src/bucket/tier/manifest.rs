@@ -114,6 +114,9 @@ pub struct RemoteSegment {
     pub first_aborted_offset: Option<i64>,
     /// Of its last batch. Two logs that a disk image has parted may agree in their leader epochs.
     pub last_crc: Option<u32>,
+    /// Start and end offsets that cover its empty batches in place of lost records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub emptied: Vec<(i64, i64)>,
     /// The sizes of its files, by extension.
     pub(super) sizes: BTreeMap<String, u64>,
     /// Its [`Files`](crate::manifest::Files).

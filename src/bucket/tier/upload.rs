@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_storage::gaps::is_filler;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::ScannedBatch;
 use klamm_storage::{AbortedTransaction, IndexBuilder};
@@ -18,6 +19,7 @@ use crate::store::{InFlight, Store};
 const IN_FLIGHT_BYTES_MAX: usize = 24 << 20;
 /// A read fetches a whole block anyway, so a denser index would only be larger.
 const INDEX_INTERVAL_BYTES: u64 = 64 << 10;
+const EMPTIED_RANGES_MAX: usize = 16;
 
 pub struct SegmentUpload {
     in_flight: InFlight,
@@ -28,12 +30,22 @@ pub struct SegmentUpload {
     objects: Vec<Arc<Object>>,
     aborted: Vec<AbortedTransaction>,
     last_crc: Option<u32>,
+    emptied: Vec<(i64, i64)>,
 }
 
 fn invalid(offset: Offset, why: impl std::fmt::Display) -> BucketError {
     BucketError::Rejected(format!(
         "the local batch at offset {offset} cannot be uploaded: {why}; check the log with 'klamm verify'"
     ))
+}
+
+/// Beyond the limit, the last range grows, so that a manifest stays small.
+fn add_range(ranges: &mut Vec<(i64, i64)>, start: i64, end: i64) {
+    let is_full = ranges.len() >= EMPTIED_RANGES_MAX;
+    match ranges.last_mut() {
+        Some((_, last_end)) if *last_end == start || is_full => *last_end = end,
+        _ => ranges.push((start, end)),
+    }
 }
 
 impl SegmentUpload {
@@ -46,6 +58,7 @@ impl SegmentUpload {
             objects: Vec::new(),
             aborted: Vec::new(),
             last_crc: None,
+            emptied: Vec::new(),
         }
     }
 
@@ -79,6 +92,9 @@ impl SegmentUpload {
             indexes.add(&batch).map_err(|error| invalid(next, error))?;
             self.last_crc = batch.header.map(|header| header.crc);
             next = batch.last_offset.next();
+            if batch.header.is_some_and(|header| is_filler(&header)) {
+                add_range(&mut self.emptied, batch.base_offset.0, next.0);
+            }
             len += bytes.len();
         }
         self.aborted.extend(aborted.iter().filter(|it| (from..next).contains(&it.last_offset)));
@@ -142,6 +158,7 @@ impl SegmentUpload {
             modified_ms,
             first_aborted_offset: self.aborted.iter().map(|it| it.first_offset.0).min(),
             last_crc: self.last_crc,
+            emptied: self.emptied,
             sizes,
             list,
         })

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use klamm_log_reader::{LogCursor, LogReader};
+use klamm_log_reader::{LogCursor, LogReader, backup as lists};
 use klamm_record::Batch;
 use klamm_storage::gaps::is_filler;
 use klamm_types::{Offset, TopicPartition};
@@ -41,21 +41,34 @@ impl Store {
             if tier.is_none() && topic.partitions.iter().all(Option::is_some) {
                 self.set_tail(topic, false)?;
             }
+            let created_at = tier.and_then(|tier| tier.values().next()).map(|it| it.log.key().created_at);
+            self.change_copy(topic, |copy| copy.tier_created_at = created_at)?;
         }
         Ok(prepared)
     }
 
     fn set_tail(&mut self, topic: &Topic, is_tail: bool) -> Result<(), CopyError> {
-        let name = topic.name.as_str();
-        if self.catalog.topics.get(name).is_none_or(|copy| copy.is_tail == is_tail) {
-            return Ok(());
-        }
         if is_tail && !self.marker.has_tails {
             self.marker.has_tails = true;
             self.marker.write(&*self.directory.context().disk, self.directory.path())?;
         }
+        self.change_copy(topic, |copy| copy.is_tail = is_tail)
+    }
+
+    /// Writes the catalog only if `change` changes something.
+    fn change_copy(
+        &mut self,
+        topic: &Topic,
+        change: impl FnOnce(&mut lists::Topic),
+    ) -> Result<(), CopyError> {
+        let Some(before) = self.catalog.topics.get(topic.name.as_str()) else { return Ok(()) };
+        let mut copy = before.clone();
+        change(&mut copy);
+        if copy == *before {
+            return Ok(());
+        }
         let mut catalog = self.catalog.clone();
-        catalog.topics.entry(name.to_owned()).and_modify(|copy| copy.is_tail = is_tail);
+        catalog.topics.insert(topic.name.to_string(), copy);
         self.update(catalog)
     }
 

@@ -98,8 +98,20 @@ pub(super) fn choose(
             stored = renamed(candidate, name);
         }
     }
-    contents.notes.push(note(topic));
+    contents.notes.push(note(directory, topic));
+    contents.warnings.extend(expired_since(&stored, choice));
     Ok(Some(stored))
+}
+
+/// A warning for a restore of an earlier state: unlike a backup, a tier does not keep what the source deletes.
+pub(super) fn expired_since(stored: &StoredTopic, choice: Choice<'_>) -> Option<String> {
+    let is_earlier = choice.run.is_some() || choice.until_ms.is_some();
+    (is_earlier && stored.logs.iter().any(|log| log.offsets.start > Offset::ZERO)).then(|| {
+        format!(
+            "a tier follows its source, so topic {} lacks any records that have expired there since, or were trimmed",
+            stored.name()
+        )
+    })
 }
 
 pub(super) fn renamed(mut stored: StoredTopic, name: &TopicName) -> StoredTopic {
@@ -112,8 +124,9 @@ pub(super) fn is_empty(stored: &StoredTopic) -> bool {
     stored.logs.iter().all(|log| log.offsets.is_empty())
 }
 
-pub(super) fn note(topic: &TieredTopic) -> String {
+pub(super) fn note(directory: &Directory, topic: &TieredTopic) -> String {
     let source = match topic.copy {
+        Some(_) if !topic.is_tail() => &format!("the tier and a whole copy ({})", directory.backup_alone()),
         Some(_) => {
             "the tier and the backup, which lack the records that were neither uploaded nor copied yet"
         }

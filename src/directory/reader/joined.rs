@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_bucket::{RemoteLog, TierFolder};
+use klamm_bucket::{RemoteLog, TierFolder, TierManifest};
 use klamm_log_reader::{LogReader, Splice, Stretch};
 use klamm_storage::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
 use klamm_storage::disk::ReadFile;
@@ -33,6 +33,10 @@ pub(super) struct CopiedLog {
 pub(super) enum Lack {
     /// The backup has records there that are not known to be of the tier's log.
     LeftOut(Range<Offset>),
+    /// A repair had emptied them before their upload, and the backup has their records.
+    Emptied(Range<Offset>),
+    /// The tier has them of a topic that was deleted. The backup has the one that was restored afterwards.
+    Replaced(Range<Offset>),
     /// Neither has them. It `is_loss` if the backup has relied on the tier for them.
     Hole { offsets: Range<Offset>, open_transactions: usize, is_loss: bool },
 }
@@ -70,7 +74,11 @@ fn join(remote: &RemoteLog, copy: Option<&CopiedLog>) -> Result<Join, StorageErr
         let is_ahead = copied.end < tier.offsets.end;
         let own = Some(whole).filter(|_| !is_ahead || !copied.is_empty());
         own.into_iter().chain(is_ahead.then_some(tier)).collect()
+    } else if has_replaced(copy, &whole, manifest, &tier)? {
+        join.lacks.push(Lack::Replaced(tier.offsets));
+        vec![whole]
     } else {
+        join.lacks.extend(emptied(&whole, manifest)?);
         let head = head_of(&whole, &mut tier, &mut join.lacks)?;
         let tail = tail_of(copy, &whole, remote, &tier, &mut join.lacks)?;
         if head.is_none() && tail.is_none() {
@@ -88,6 +96,46 @@ fn join(remote: &RemoteLog, copy: Option<&CopiedLog>) -> Result<Join, StorageErr
         join.offsets = first.offsets.start..last.offsets.end;
     }
     Ok(Join { source: Arc::new(splice), ..join })
+}
+
+/// Whether the copy is of a later log than the tier's: it was made after the topic's deletion, and does not continue that.
+fn has_replaced(
+    copy: &CopiedLog,
+    whole: &Stretch,
+    manifest: &TierManifest,
+    tier: &Stretch,
+) -> Result<bool, StorageError> {
+    if copy.is_tail || manifest.deleted_ms.is_none() || copy.complete_ms <= manifest.deleted_ms {
+        return Ok(false);
+    }
+    Ok(whole.offsets.end < tier.offsets.end || differ(whole, manifest, tier)?)
+}
+
+/// The offsets of which the tier has empty batches, and the copy has records.
+fn emptied(copy: &Stretch, manifest: &TierManifest) -> Result<Vec<Lack>, StorageError> {
+    let mut lacks = Vec::new();
+    for &(start, end) in manifest.segments.iter().flat_map(|segment| &segment.emptied) {
+        let start = Offset(start.max(manifest.start_offset)).max(copy.offsets.start);
+        let offsets = start..Offset(end).min(copy.offsets.end);
+        let mut next = offsets.start;
+        while next < offsets.end {
+            let Some(header) = copy.log.batch_at(next)?.and_then(|batch| batch.header) else { break };
+            if header.base_offset < offsets.end && header.record_count > 0 && !header.is_control() {
+                lacks.push(Lack::Emptied(offsets));
+                break;
+            }
+            next = header.next_offset();
+        }
+    }
+    Ok(lacks)
+}
+
+/// Whether the two are known to have different records at an offset.
+fn differ(copy: &Stretch, manifest: &TierManifest, tier: &Stretch) -> Result<bool, StorageError> {
+    let both = copy.offsets.start.max(tier.offsets.start)..copy.offsets.end.min(tier.offsets.end);
+    Ok(!both.is_empty()
+        && (first_difference(manifest, &copy.log)?.is_some()
+            || differ_at(&copy.log, &tier.log, both.end + -1)?))
 }
 
 /// What `copy` has before the tier. That then begins with a whole batch.
@@ -122,17 +170,15 @@ fn head_of(
 /// What the copy has after the tier.
 fn tail_of(
     copy: &CopiedLog,
-    Stretch { log, offsets }: &Stretch,
+    whole: &Stretch,
     remote: &RemoteLog,
     tier: &Stretch,
     lacks: &mut Vec<Lack>,
 ) -> Result<Option<Stretch>, StorageError> {
     let (manifest, seam) = (remote.manifest(), tier.offsets.end);
-    let both = offsets.start.max(tier.offsets.start)..offsets.end.min(seam);
-    if !both.is_empty()
-        && (first_difference(manifest, log)?.is_some() || differ_at(log, &tier.log, both.end + -1)?)
-    {
-        lacks.push(Lack::LeftOut(both.start..offsets.end));
+    let Stretch { log, offsets } = whole;
+    if differ(whole, manifest, tier)? {
+        lacks.push(Lack::LeftOut(offsets.start.max(tier.offsets.start)..offsets.end));
         return Ok(None);
     }
     let tail = offsets.start.max(seam)..offsets.end;

@@ -347,6 +347,26 @@ impl Directory {
                     self.backup_alone()
                 ),
             ),
+            Lack::Emptied(offsets) => Finding::new(
+                Severity::Warning,
+                format!(
+                    "the tier has empty batches for offsets {} to {}, as after a repair, and the backup's records there are left \
+                     out; {}",
+                    offsets.start,
+                    offsets.end + -1,
+                    self.backup_alone()
+                ),
+            ),
+            Lack::Replaced(offsets) => Finding::new(
+                Severity::Warning,
+                format!(
+                    "the tier's offsets {} to {} are from before the topic was deleted and restored, and are left out; {} is the \
+                     tier alone",
+                    offsets.start,
+                    offsets.end + -1,
+                    self.path().join(TIER_FOLDER).display()
+                ),
+            ),
             Lack::Hole { offsets, open_transactions, is_loss } => {
                 let mut text = format!(
                     "offsets {} to {} are neither in the backup nor in the tier",
@@ -364,7 +384,7 @@ impl Directory {
         }
     }
 
-    fn backup_alone(&self) -> String {
+    pub(crate) fn backup_alone(&self) -> String {
         format!("{} is the backup alone", self.path().join(BACKUP_FOLDER).display())
     }
 

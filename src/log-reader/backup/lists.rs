@@ -74,6 +74,9 @@ pub struct Topic {
     /// Whether its older records were left to the tier beside the backup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_tail: bool,
+    /// The number in the names of those folders. A topic that is restored has its ID again, but other folders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tier_created_at: Option<i64>,
     /// Whether the last run could not read the settings, so that `settings` keep every record.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_settings: bool,

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_types::{Clock as _, SystemClock};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
@@ -308,4 +309,84 @@ fn a_reader_is_told_that_the_tier_has_removed_the_older_records_of_a_deleted_top
     let read = scene.offline("consume t -e -d s3://b/p");
     assert!(read.err.contains("were left to the tier, which has removed them"), "{read:?}");
     assert_eq!(read.succeeded(), lines(start..205));
+}
+
+/// Run 1 has 0 to 204. Then the topic is deleted, and restored as it was after 99 with these flags.
+fn set_back(flags: &str) -> Scene {
+    let scene = tiered();
+    produce(&scene, 0..100);
+    let time_ms = scene.run("consume t -o 99 -c 1 -f %T").succeeded();
+    eventually_blocking("the clock has moved on", || SystemClock::new().now_ms() > time_ms.parse().unwrap());
+    produce(&scene, 100..205);
+    back_up(&scene);
+    scene.run("topics delete t --execute").succeeded();
+    eventually_blocking("it is marked", || manifest_of(&scene.bucket, "t-0").unwrap()["deleted_ms"].is_i64());
+    scene.run(&format!("restore s3://b/p t --until {time_ms} {flags} --execute")).succeeded();
+    assert_eq!(scene.run("consume t -e").succeeded(), lines(0..100));
+    scene
+}
+
+#[test]
+fn a_run_is_restored_only_with_the_folders_that_it_has_relied_on() {
+    let scene = set_back("--config remote.storage.enable=true");
+    produce(&scene, 500..700);
+    scene.run("restore s3://b/p t --run 1 --as before --execute").succeeded();
+    assert_eq!(scene.run("consume before -e").succeeded(), lines(0..205));
+    scene.run("backup s3://b/p t").succeeded();
+    assert_eq!(first_run(&scene), lines(0..205));
+    scene.bucket.store.lock().objects.retain(|key, _| !key.starts_with("p/tiered/t-0") || key.contains('+'));
+    let refused = scene.run("restore s3://b/p t --run 1 --as after --execute");
+    assert!(
+        refused.code != Some(0) && refused.err.contains("left to a tier, which is not here"),
+        "{refused:?}"
+    );
+}
+
+#[test]
+fn a_copy_from_after_a_deletion_counts_in_place_of_the_tier() {
+    for later in [0..0, 500..520, 500..700] {
+        let scene = set_back("");
+        scene.user().produce("t", later.clone());
+        back_up(&scene);
+        let read = scene.offline("consume t -e -d s3://b/p");
+        assert!(read.err.contains("from before the topic was deleted and restored"), "{read:?}");
+        assert_eq!(read.succeeded(), lines(0..100) + &lines(later.clone()));
+        assert_eq!(restored(&scene, "consume t -e"), lines(0..100) + &lines(later));
+    }
+}
+
+#[test]
+fn a_restore_of_an_earlier_time_says_that_trimmed_records_are_missing() {
+    let scene = tiered();
+    produce(&scene, 0..205);
+    scene.run("offsets trim t:0=100 --execute").succeeded();
+    eventually_blocking("the tier is trimmed", || {
+        manifest_of(&scene.bucket, "t-0").unwrap()["start_offset"] == 100
+    });
+    for _ in ["the tier alone", "with a backup"] {
+        let plan =
+            scene.run(&format!("restore s3://b/p t --until {} --as earlier", SystemClock::new().now_ms()));
+        assert!(plan.code == Some(0) && plan.err.contains("or were trimmed"), "{plan:?}");
+        back_up(&scene);
+    }
+}
+
+#[test]
+fn a_prefix_that_is_named_like_a_partition_is_verified() {
+    let scene = Scene::filled("");
+    let mut store = scene.bucket.store.lock();
+    let objects: Vec<_> = store.objects.iter().map(|(key, bytes)| (key.clone(), bytes.clone())).collect();
+    objects.into_iter().for_each(|(key, bytes)| store.put(&key.replacen("p/", "us-east-1/", 1), bytes));
+    drop(store);
+    assert_eq!(scene.offline("verify s3://b/us-east-1 --json").json().pop().unwrap()["records"], 200);
+    assert_eq!(scene.offline("consume t -e -d s3://b/us-east-1").succeeded(), lines(0..200));
+    for lost in [".log", "manifest.json"] {
+        scene
+            .bucket
+            .store
+            .lock()
+            .objects
+            .retain(|key, _| !(key.starts_with("us-east-1/") && key.ends_with(lost)));
+        scene.offline("verify s3://b/us-east-1").failed(3);
+    }
 }

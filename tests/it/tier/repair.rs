@@ -107,6 +107,8 @@ fn a_batch_that_a_repair_has_dropped_from_the_tier_stays_in_the_backup() {
     scene.run("configs set topic:t internal.segment.bytes=4096 local.retention.ms=1").succeeded();
     scene.user().produce("t", 300..400);
     scene.user().await_all_remote();
+    let read = scene.offline("consume t -e -d s3://b/p");
+    assert!(read.err.contains("the backup's records there are left out; s3://b/p/copied"), "{read:?}");
     let backup = scene.run("backup s3://b/p");
     assert!(backup.code == Some(0) && backup.err.contains("kept in old.1.t-0"), "{backup:?}");
     assert!(scene.offline("consume old.1.t -e -d s3://b/p").succeeded().contains(&lines(250..251)));

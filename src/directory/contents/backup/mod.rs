@@ -159,13 +159,16 @@ fn lacking_state(
     superseded: &lists::SupersededLog,
     cut: &lists::Cut,
     until_ms: i64,
+    is_tail: bool,
 ) -> Option<String> {
     (cut.is_recopy && cut.complete_ms < Some(until_ms)).then(|| {
-        format!(
-            "the source had compacted or deleted the records of {name}-{} from that time before they were copied, so the backup only \
-             has the partition as of run {}; '--run {1}' restores that run",
-            cut.partition, superseded.last_run
-        )
+        let (partition, run) = (format!("{name}-{}", cut.partition), superseded.last_run);
+        let why = if is_tail {
+            format!("the tier does not continue what had been copied of {partition}")
+        } else {
+            format!("the source had compacted or deleted the records of {partition} from that time before they were copied")
+        };
+        format!("{why}, so the backup only has the partition as of run {run}; '--run {run}' restores that run")
     })
 }
 
@@ -221,7 +224,8 @@ impl Reader<'_> {
                         "{name}-{} was cut after that time, so its records from offset {} on are those of {superseded_name}",
                         cut.partition, cut.offset
                     ));
-                    defects.extend(lacking_state(name, superseded, cut, until_ms));
+                    let is_tail = self.catalog.topics.get(name.as_str()).is_some_and(|it| it.is_tail);
+                    defects.extend(lacking_state(name, superseded, cut, until_ms, is_tail));
                 }
             }
             if taken.len() == before {

@@ -12,7 +12,10 @@ use crate::reader::{TieredTopic, has_skipped};
 impl Reader<'_> {
     /// The tier's topic that `listed` is restored together with. A run that has copied the whole topic needs none.
     pub(super) fn tier_of(&self, listed: &lists::Topic) -> Option<&TieredTopic> {
-        let topic = self.prefix.tiered_topics().find(|it| it.tier.id == listed.id && it.has_own_id())?;
+        let of_run = listed.tier_created_at.filter(|_| self.choice.run.is_some());
+        let is_meant =
+            |it: &TieredTopic| of_run.map_or(it.has_own_id(), |number| it.tier.created_at == number);
+        let topic = self.prefix.tiered_topics().find(|it| it.tier.id == listed.id && is_meant(it))?;
         (self.choice.run.is_none() || listed.is_tail || self.was_left_to_tier(topic)).then_some(topic)
     }
 
@@ -32,7 +35,7 @@ impl Reader<'_> {
         if !is_limited {
             return tiered::logs_of(self.prefix, topic, listed.id, self.choice, |_| None);
         }
-        let moved = (0..listed.partitions).map(|number| self.moved_since_run(name, listed, number));
+        let moved = (0..listed.partitions).map(|number| self.moved_since_run(topic, name, listed, number));
         let moved = moved.collect::<anyhow::Result<Vec<_>>>()?;
         let end_of = |number: i32| match usize::try_from(number).ok().and_then(|at| moved.get(at)?.as_ref()) {
             Some(moved) => Some(moved.offsets.start),
@@ -45,15 +48,23 @@ impl Reader<'_> {
         Ok(logs.into_iter().zip(&moved).map(continued).collect())
     }
 
-    /// What the chosen run had copied of a partition, if a later one has cut that. Other records may have its offsets now.
+    /// What the chosen run had copied of a partition, if a later one has cut that or `topic` is not joined with it. Other
+    /// records may have its offsets now.
     fn moved_since_run(
         &self,
+        topic: &TieredTopic,
         name: &TopicName,
         listed: &lists::Topic,
         number: i32,
     ) -> anyhow::Result<Option<StoredLog>> {
         let mut cuts = self.backup.catalog.cuts_of(listed.id);
-        if !cuts.any(|(_, log, cut)| cut.partition == number && log.last_run >= self.run.number) {
+        let is_needed = if topic.has_own_id() {
+            cuts.any(|(_, log, cut)| cut.partition == number && log.last_run >= self.run.number)
+        } else {
+            let end = self.run.offsets_of(name.as_str(), number).map(|it| Offset(it.end));
+            self.prefix.tiered_log(topic, number)?.end < end
+        };
+        if !is_needed {
             return Ok(None);
         }
         Ok(Some(self.log_of_run(name, listed.id, number)?).filter(|log| !log.offsets.is_empty()))
@@ -92,14 +103,9 @@ impl Reader<'_> {
             }
             return false;
         };
-        contents.notes.push(tiered::note(topic));
+        contents.notes.push(tiered::note(self.prefix, topic));
         contents.warnings.extend(self.unlimited(topic));
-        if self.choice.run.is_some() && stored.logs.iter().any(|log| log.offsets.start > Offset::ZERO) {
-            contents.warnings.push(format!(
-                "a run does not keep what it has left to the tier, so topic {} lacks any records that have expired there since",
-                stored.name()
-            ));
-        }
+        contents.warnings.extend(tiered::expired_since(stored, self.choice));
         true
     }
 
@@ -164,7 +170,7 @@ impl Reader<'_> {
             contents.warnings.extend((!topic.is_former()).then(absent));
             return Ok(None);
         }
-        contents.notes.push(tiered::note(topic));
+        contents.notes.push(tiered::note(self.prefix, topic));
         contents.warnings.extend(self.unlimited(topic));
         Ok(Some(tiered::renamed(tiered::topic_of(self.prefix, topic, self.choice)?, name)))
     }
