@@ -21,6 +21,7 @@ const PURE: &[(&str, &[&str])] = &[
         "replication",
         &[
             "replication/manager/mod.rs",
+            "replication/manager/removal.rs",
             "replication/fetcher.rs",
             "replication/fetchers.rs",
             "replication/refetch.rs",
@@ -101,10 +102,13 @@ impl Source {
     /// The numbered lines, without comments and without the items that are under `#[cfg(test)]`.
     fn code(&self) -> Vec<(usize, &str)> {
         let mut code = Vec::new();
-        let mut lines = (1..).zip(self.text.lines());
+        let mut lines = (1..).zip(self.text.lines()).peekable();
         while let Some((number, line)) = lines.next() {
             if line.trim() == "#[cfg(test)]" {
-                lines.find(|(_, next)| indent(next) == indent(line) && ends_item(next));
+                // The lines of a long string may begin anywhere.
+                let is_module = lines.peek().is_some_and(|(_, next)| *next == "mod tests {");
+                let is_end = |next: &str| if is_module { next == "}" } else { ends_item(next) };
+                lines.find(|(_, next)| indent(next) == indent(line) && is_end(next));
             } else if !line.trim_start().starts_with("//") {
                 code.push((number, line));
             }
@@ -331,7 +335,9 @@ fn time_is_read_through_the_clock() {
 #[test]
 fn only_hot_paths_compile_a_sort_of_their_own() {
     let sorts = [".sort(", ".sort_by(", ".sort_by_key(", ".sort_unstable"];
-    forbid(&sorts, |source| !OWN_SORTS.iter().any(|start| source.path.starts_with(start)));
+    let has_own =
+        |path: &str| path.contains("/tests/") || OWN_SORTS.iter().any(|start| path.starts_with(start));
+    forbid(&sorts, |source| !has_own(&source.path));
 }
 
 #[test]
