@@ -109,7 +109,7 @@ impl DueRecords {
     pub(crate) fn warn(&self, is_preview: bool, output: &mut Output) {
         let outcome = match (is_preview, self.is_on_directory) {
             (true, _) => "The change would delete them",
-            (false, true) => "They are deleted now",
+            (false, true) => "They are deleted now, or later if their segment is active or has newer records",
             (false, false) => {
                 "Brokers delete them at their next check, unless the setting is changed back before that"
             }
