@@ -14,13 +14,15 @@ use super::settings;
 use crate::PartitionError;
 use crate::batch_search::{find, offsets_of};
 
+type Cuts = Vec<(TopicPartition, Offset)>;
+
 /// Where each partition has to be cut so that a restore can continue after the promotion. `None` if a producer has written
 /// since.
 pub fn cuts_to_reopen<'a>(
     cluster: &'a Cluster,
     name: &'a TopicName,
     present: &'a MirrorTopic,
-) -> Boxed<'a, Result<Option<Vec<(TopicPartition, Offset)>>, PartitionError>> {
+) -> Boxed<'a, Result<Option<Cuts>, PartitionError>> {
     Box::pin(async move {
         let mut cuts = Vec::new();
         if present.partitions.iter().all(|partition| partition.promotions.is_empty()) {
