@@ -12,7 +12,7 @@ use klamm_net::tls::TlsClient;
 use klamm_security::jaas::Entry;
 use klamm_security::jwks::Jwks;
 use klamm_security::{AuthenticationError, Secret, jwt};
-use klamm_types::Clock;
+use klamm_types::{Clock, Backoff};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::{info, warn};
@@ -34,8 +34,8 @@ pub(crate) struct KeyEndpoint {
     known: ArcSwapOption<Jwks>,
     /// A token has named an unknown key.
     is_missing: Notify,
-    /// The current backoff, if the last fetch failed.
-    retry: Mutex<Option<Duration>>,
+    /// How many fetches in a row have failed.
+    failures: Mutex<u32>,
 }
 
 impl KeyEndpoint {
@@ -61,7 +61,7 @@ impl KeyEndpoint {
             refresh,
             known: ArcSwapOption::empty(),
             is_missing: Notify::new(),
-            retry: Mutex::default(),
+            failures: Mutex::default(),
         }))
     }
 
@@ -92,17 +92,16 @@ impl KeyEndpoint {
             }
             Err(error) => Err(error.to_string()),
         };
-        let mut retry = self.retry.lock();
+        let mut failures = self.failures.lock();
         match outcome {
             Ok(keys) => {
-                if retry.take().is_some() || self.known.load().is_none() {
+                if std::mem::take(&mut *failures) > 0 || self.known.load().is_none() {
                     info!(url = %self.url, "fetched the JWKS");
                 }
                 self.known.store(Some(Arc::new(keys)));
             }
             Err(why) => {
-                let JwksRefresh { retry_min, retry_max, .. } = self.refresh;
-                if retry.is_none() {
+                if *failures == 0 {
                     let keys = if self.known.load().is_some() {
                         "keeping the previous keys"
                     } else {
@@ -110,7 +109,7 @@ impl KeyEndpoint {
                     };
                     warn!(url = %self.url, "cannot fetch the JWKS, retrying ({keys}): {why}");
                 }
-                *retry = Some(retry.map_or(retry_min, |pause| pause * 2).min(retry_max));
+                *failures = failures.saturating_add(1);
             }
         }
     }
@@ -119,8 +118,11 @@ impl KeyEndpoint {
     pub(super) async fn keep(self: Arc<Self>, clock: Arc<dyn Clock>) {
         loop {
             let fetched = clock.elapsed();
-            let retry = *self.retry.lock();
-            let pause = retry.unwrap_or_else(|| self.refresh.every.max(REFRESH_MIN));
+            let JwksRefresh { every, retry_min, retry_max, .. } = self.refresh;
+            let pause = match *self.failures.lock() {
+                0 => every.max(REFRESH_MIN),
+                failures => Backoff::up_to(retry_min, retry_max).after(failures),
+            };
             let missing = async {
                 self.is_missing.notified().await;
                 clock.wait_until(fetched + UNKNOWN_KEY_PAUSE).await;
