@@ -6,6 +6,7 @@
 //! - [`fetch`]: the raw batches of partitions.
 //! - [`Producer`]: ordered, idempotent and transactional writes, with a delivery report for every record.
 //! - [`Consumer`]: ordered reads of assigned partitions, up to exact end offsets.
+//! - [`Mark`]: evidence of the log that a stored position belongs to.
 //! - [`Position`]: consumer lag, in offsets and in time.
 //! - [`Membership`]: consumer group membership, with the classic or the consumer (KIP-848) protocol.
 //! - [`ShareConsumer`]: share group consumption, with records locked until they are acknowledged.
@@ -30,6 +31,7 @@ mod fake;
 pub mod fetch;
 pub mod files;
 mod lag;
+mod mark;
 mod membership;
 mod metadata;
 pub mod mirror;
@@ -41,6 +43,7 @@ mod produce_batch;
 mod producer;
 mod retry;
 mod share;
+pub mod shipping;
 pub mod transaction_versions;
 
 pub use address::Bootstrap;
@@ -64,6 +67,7 @@ pub use klamm_net::outgoing::{
 };
 pub use klamm_net::tls::{BlockingTlsStream, TlsClient};
 pub use lag::{Position, Unread};
+pub use mark::{Comparison, Mark};
 pub use membership::{
     Committed, CommittedOffsets, ConsumerGroupMetadata, Group, Membership, MembershipError, MembershipEvent,
     Subscription, read_assignment, read_subscribed_topics,

@@ -226,6 +226,7 @@ impl Held {
                 topic: Arc::clone(&fetched.topic),
                 batches: Bytes::new(),
                 aborted: Vec::new(),
+                follows_failure: false,
                 ..*fetched
             },
             header,
@@ -382,6 +383,7 @@ mod tests {
             last_stable: 0,
             high_watermark: 0,
             aborted: Vec::new(),
+            follows_failure: false,
         };
         held.add(&fetched, &mut ReadState::default(), |_| Ok::<_, (i64, BatchError)>(true)).unwrap();
     }

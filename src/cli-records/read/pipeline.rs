@@ -282,6 +282,7 @@ mod tests {
                     last_stable: offset,
                     high_watermark: offset,
                     aborted: Vec::new(),
+                    follows_failure: false,
                 }
             };
             fetches.into_iter().map(fetched).collect()

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_record::{BatchError, BatchHeader, DecompressionLimits, RecordRef, Scratch, batches};
+use klamm_types::{InvalidTopicName, TopicName, TopicPartition};
 use memchr::memmem::Finder;
 
 /// Complete batches of one partition, with verified CRCs.
@@ -25,6 +26,8 @@ pub struct Fetched {
     pub high_watermark: i64,
     /// Aborted transactions as (producer id, first offset), sorted by offset. Empty with `read_uncommitted`.
     pub aborted: Vec<(i64, i64)>,
+    /// Whether a fetch has failed since the data before this, so that the log may have been replaced.
+    pub follows_failure: bool,
 }
 
 /// Reusable state for decoding batches, one per thread.
@@ -38,6 +41,10 @@ pub struct ReadState {
 }
 
 impl Fetched {
+    pub fn topic_partition(&self) -> Result<TopicPartition, InvalidTopicName> {
+        Ok(TopicPartition::new(TopicName::new(&self.topic)?, self.partition))
+    }
+
     /// The offset after this data, and the leader epoch of the last batch.
     pub fn next_position(&self) -> (i64, i32) {
         let sound = batches(&self.batches).map_while(Result::ok);
@@ -142,6 +149,7 @@ mod tests {
             last_stable: 100,
             high_watermark: 100,
             aborted: aborted.to_vec(),
+            follows_failure: false,
         }
     }
 

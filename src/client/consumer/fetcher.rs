@@ -353,6 +353,7 @@ fn take_batches(
         last_stable: data.last_stable_offset,
         high_watermark: data.high_watermark,
         aborted,
+        follows_failure: std::mem::take(&mut state.has_failed),
     };
     (Some(fetched), valid.damage)
 }

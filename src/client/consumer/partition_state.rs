@@ -31,6 +31,8 @@ pub(super) struct PartitionState {
     /// Consecutive failures.
     pub(super) failures: u32,
     pub(super) last_failure: Option<ClientError>,
+    /// Whether there was a failure since the last data.
+    pub(super) has_failed: bool,
     /// Since when the broker cannot read the position from its tier.
     pub(super) tier_failed_at: Option<Duration>,
     /// Whether the partition has ever appeared in metadata.
@@ -75,6 +77,7 @@ impl PartitionState {
             assignment,
             failures: 0,
             last_failure: None,
+            has_failed: false,
             tier_failed_at: None,
             missing_since: None,
             is_delayed: false,
@@ -116,6 +119,7 @@ impl PartitionState {
 
     /// A response without an error ends the failures, except an empty one from a broker that is asking its tier again.
     pub(super) fn note_response(&mut self, has_records: bool) {
+        self.has_failed |= self.failures > 0;
         if has_records || self.tier_failed_at.is_none() {
             (self.failures, self.is_delayed, self.tier_failed_at) = (0, false, None);
         }

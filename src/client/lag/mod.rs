@@ -385,6 +385,7 @@ impl Search {
             last_stable: data.last_stable_offset,
             high_watermark: data.high_watermark,
             aborted,
+            follows_failure: false,
         };
         Ok(match fetched.first_timestamp().map_err(|(_, error)| error)? {
             Some(written_ms) => Next::Found(Unread::since(written_ms)),

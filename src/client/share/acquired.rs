@@ -52,6 +52,7 @@ impl Acquired {
             high_watermark: -1,
             // The leader does not acquire aborted records for a `read_committed` group.
             aborted: Vec::new(),
+            follows_failure: false,
         };
         Some(Self { fetched, spans })
     }

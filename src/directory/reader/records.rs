@@ -328,6 +328,7 @@ impl PartitionReader {
             last_stable: -1,
             high_watermark: end,
             aborted,
+            follows_failure: false,
         }))
     }
 

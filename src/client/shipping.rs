@@ -1,0 +1,214 @@
+//! The topic with the positions of `klamm produce --resume`, as far as shippers and copies share it.
+//!
+//! Keys and values are JSON objects. A key's `topic` is the topic that is shipped to. A value's `evidence` ties it to the
+//! lines that it covers, so that the right version of a position can be chosen for a log that has lost its end.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use klamm_config::ConfigSource;
+use klamm_protocol::ErrorCode;
+use klamm_record::BatchError;
+use klamm_types::shipping::POSITIONS_TOPIC;
+use serde::{Deserialize, Serialize};
+
+use crate::admin::{ConfigResource, NewTopic};
+use crate::{ClientError, Cluster, ConsumeError, Consumer, ConsumerEvent, Fetched, Mark, ReadState};
+
+/// Small segments keep the topic short, and so the start of a run. Only the first setting is required.
+const SETTINGS: [(&str, &str); 5] = [
+    ("cleanup.policy", "compact"),
+    ("segment.bytes", "1048576"),
+    ("flush.messages", "1"),
+    ("min.compaction.lag.ms", "0"),
+    ("delete.retention.ms", "86400000"),
+];
+/// That of Kafka's internal topics.
+const REPLICAS: i16 = 3;
+
+/// The last lines that a position covers.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evidence {
+    /// The marks say nothing about another topic of that name.
+    pub topic_id: Option<String>,
+    /// By partition.
+    pub marks: BTreeMap<i32, Mark>,
+}
+
+impl Evidence {
+    pub fn is_empty(&self) -> bool {
+        self.marks.is_empty()
+    }
+
+    pub fn add(&mut self, later: &Self) {
+        if self.topic_id != later.topic_id {
+            self.clone_from(later);
+        }
+        self.marks.extend(&later.marks);
+    }
+}
+
+/// The value of each key; `None` if it is deleted.
+pub type Values<'a> = BTreeMap<&'a [u8], Option<&'a [u8]>>;
+
+/// The records that have been read, for each topic that is shipped to. Compaction may have left only the last of a key.
+#[derive(Debug, Default)]
+pub struct History(BTreeMap<String, Vec<Version>>);
+
+#[derive(Debug)]
+struct Version {
+    key: Vec<u8>,
+    value: Option<Vec<u8>>,
+}
+
+impl History {
+    /// Adds all that `consumer` returns, for the topics that are wanted.
+    pub async fn read(
+        &mut self,
+        mut consumer: Consumer,
+        is_wanted: &(dyn Fn(&str) -> bool + Sync),
+    ) -> Result<(), ConsumeError> {
+        while let Some(event) = consumer.next().await {
+            match event {
+                ConsumerEvent::Data(fetched) => self.add(&fetched, is_wanted)?,
+                ConsumerEvent::Failed(_, error) => return Err(error),
+                ConsumerEvent::Damage(_, text) | ConsumerEvent::Failure(_, text) => {
+                    return Err(ConsumeError::Unreadable(text));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, fetched: &Fetched, is_wanted: &dyn Fn(&str) -> bool) -> Result<(), ConsumeError> {
+        let read = fetched.read(&mut ReadState::default(), |_, record| {
+            self.push(record.key.unwrap_or_default(), record.value, is_wanted);
+            Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
+        });
+        read.map(drop).map_err(|(offset, source)| ConsumeError::Damaged { offset, source })
+    }
+
+    pub fn push(&mut self, key: &[u8], value: Option<&[u8]>, is_wanted: &dyn Fn(&str) -> bool) {
+        #[derive(Deserialize)]
+        struct Key {
+            topic: String,
+        }
+        if let Some(Key { topic }) = serde_json::from_slice::<Key>(key).ok().filter(|it| is_wanted(&it.topic))
+        {
+            self.0
+                .entry(topic)
+                .or_default()
+                .push(Version { key: key.to_vec(), value: value.map(<[u8]>::to_vec) });
+        }
+    }
+
+    pub fn topics(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
+    /// The keys and values for `topic`, in order.
+    pub fn versions(&self, topic: &str) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+        self.0.get(topic).into_iter().flatten().map(|it| (it.key.as_slice(), it.value.as_deref()))
+    }
+
+    pub fn latest(&self, topic: &str) -> Values<'_> {
+        let mut values = Values::new();
+        values.extend(self.versions(topic));
+        values
+    }
+
+    /// For each key, the last value whose evidence `holds`.
+    pub fn latest_that(&self, topic: &str, holds: &dyn Fn(&[u8], &Evidence) -> bool) -> Values<'_> {
+        let mut values = Values::new();
+        let mut has_passed_any = false;
+        for (key, value) in self.versions(topic) {
+            // A position is deleted when another takes its place, and that one may not hold.
+            let counts = value.map_or(!has_passed_any, |value| holds(key, &evidence_of(value)));
+            has_passed_any |= !counts;
+            let latest = values.entry(key).or_default();
+            *latest = if counts { value } else { *latest };
+        }
+        values
+    }
+
+    /// Forgets the versions of `topic` that a later one has replaced.
+    pub fn compact(&mut self, topic: &str) {
+        let latest = self.latest(topic).into_iter();
+        let latest =
+            latest.map(|(key, value)| Version { key: key.to_vec(), value: value.map(<[u8]>::to_vec) });
+        self.0.insert(topic.to_owned(), latest.collect());
+    }
+}
+
+/// Empty for a value of version 0.2.0.
+pub fn evidence_of(value: &[u8]) -> Evidence {
+    #[derive(Deserialize)]
+    struct Value {
+        evidence: Evidence,
+    }
+    serde_json::from_slice::<Value>(value).map(|value| value.evidence).unwrap_or_default()
+}
+
+/// Creates the topic, with as many replicas as the cluster's internal topics have.
+pub async fn create_topic(cluster: &Cluster) -> Result<(), ClientError> {
+    let brokers = i16::try_from(cluster.latest().brokers.len().max(1)).unwrap_or(i16::MAX);
+    let configs = cluster.broker_configs().await;
+    let mut configured = configs.values_from(ConfigSource::StaticBrokerConfig);
+    let of_offsets = configured.find(|(key, _)| *key == "offsets.topic.replication.factor");
+    let replicas = of_offsets.and_then(|(_, value)| value.parse().ok()).unwrap_or(REPLICAS).min(brokers);
+    let by_default = configs.value("default.replication.factor").and_then(|value| value.parse::<i16>().ok());
+    let new_topic = |settings: &[(&str, &str)], replication_factor| NewTopic {
+        name: POSITIONS_TOPIC.to_owned(),
+        partitions: Some(1),
+        replication_factor,
+        configs: settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+        ..NewTopic::default()
+    };
+    let replicas = Some(replicas).filter(|replicas| by_default.is_none_or(|default| default < *replicas));
+    match cluster.create_topic(new_topic(&SETTINGS, replicas), false).await {
+        // Managed clusters restrict most settings.
+        Err(error) if error.code().is_some_and(is_restriction) => {
+            cluster.create_topic(new_topic(&SETTINGS[..1], None), false).await?;
+        }
+        created => created?,
+    }
+    cluster.await_configs(&ConfigResource::topic(POSITIONS_TOPIC), |it| !it.is_missing()).await;
+    Ok(())
+}
+
+fn is_restriction(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::PolicyViolation | ErrorCode::InvalidConfig | ErrorCode::InvalidReplicationFactor
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_that_does_not_hold_gives_way_to_its_earlier_version() {
+        let value = |offset: i64| {
+            let mark = Mark { offset, leader_epoch: None, timestamp_ms: 0, checksum: 0 };
+            let evidence = Evidence { topic_id: None, marks: [(0, mark)].into() };
+            Some(serde_json::to_vec(&serde_json::json!({ "evidence": evidence })).unwrap())
+        };
+        let records = [
+            ("gone", value(1)),
+            ("gone", None),
+            ("a", value(3)),
+            ("moved", value(4)),
+            ("a", value(8)),
+            ("new", value(8)),
+            ("moved", None),
+        ];
+        let versions = records.map(|(key, value)| Version { key: key.into(), value });
+        let history = History([("t".to_owned(), versions.into())].into());
+        let chosen = history.latest_that("t", &|_, evidence| evidence.marks[&0].offset < 5);
+        let offsets: Vec<_> =
+            chosen.values().map(|value| value.map(|it| evidence_of(it).marks[&0].offset)).collect();
+        assert_eq!(offsets, [Some(3), None, Some(4), None]);
+    }
+}
