@@ -97,7 +97,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         count: None,
         is_uncommitted: args.uncommitted,
         is_for_people: false,
-        reads_json: by.is_some(),
+        reads_json: by.is_some() || !args.filters.grep.is_empty(),
     };
     let zone = TimeZone::system();
     let is_grouped = by.is_some() || args.per.is_some();

@@ -44,8 +44,8 @@ pub struct Decoder {
     runtime: Handle,
     options: DecodingArgs,
     has_conditions: bool,
-    /// Whether a group commits the offsets of the records that are skipped.
-    pub is_in_group: bool,
+    /// Whether a group or a cursor passes the records that are skipped for good.
+    pub stores_positions: bool,
     /// By topic, because an id is unique only within a context, and the topic's subject selects the context.
     known: HashMap<String, TopicSchemas>,
 }
@@ -157,7 +157,7 @@ fn is_equal(one: &Json, other: &Json) -> bool {
 impl Decoder {
     /// Registry requests run on `runtime`. `has_conditions` says whether records will be tested with `--where`.
     pub fn new(registry: Registry, runtime: Handle, options: DecodingArgs, has_conditions: bool) -> Self {
-        Self { registry, runtime, options, has_conditions, is_in_group: false, known: HashMap::new() }
+        Self { registry, runtime, options, has_conditions, stores_positions: false, known: HashMap::new() }
     }
 
     /// Fails if a schema cannot be fetched or the data does not match it.
@@ -200,7 +200,8 @@ impl Decoder {
             Ok(Some(schema)) => schema,
             Ok(None) => return Ok(None),
             Err(error)
-                if is_unknown_id(&error) && (!self.is_in_group || self.is_right_registry(topic, side)) =>
+                if is_unknown_id(&error)
+                    && (!self.stores_positions || self.is_right_registry(topic, side)) =>
             {
                 return Err(error.context(format!("schema {id}")));
             }

@@ -61,7 +61,11 @@ fn consume(options: ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> 
     } else {
         let mut spans = reader.spans(partitions, &options.range)?;
         if let Some(cursor) = &mut reader.sink.cursor {
-            cursor.resume(&mut spans, &mut reader.notices, reader.output)?;
+            let resumed = cursor.resume(&reader.source, &mut spans, &mut reader.notices, reader.output);
+            reader.skipped.extend(reader.runtime.block_on(resumed)?);
+            if spans.is_empty() && !reader.skipped.is_empty() {
+                return Ok(());
+            }
             for span in &spans {
                 if let Source::Directory { directory, .. } = &reader.source
                     && directory.is_out_of_reach(&span.partition, klamm_types::Offset(span.start))?
@@ -74,7 +78,7 @@ fn consume(options: ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> 
             assignments.push(assignment_of(span, options.ends, reader.output)?);
         }
     }
-    let may_grow = options.requested.pattern.is_some() || matches!(reader.source, Source::Cluster { .. });
+    let may_grow = !matches!(&reader.source, Source::Directory { directory, .. } if directory.is_salvage());
     let discovery = (may_grow && !options.ends)
         .then(|| Discovery::start(&reader.source, options.requested, CHECK_INTERVAL));
     let report_interval = match reader.sink.cursor {

@@ -16,6 +16,7 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Filter;
 use klamm_cli_base::schemas::RegistryArgs;
+use klamm_storage::disk::was_stdout_closed;
 use klamm_types::parse_duration;
 
 use crate::audit::{AuditArgs, Auditor};
@@ -184,11 +185,16 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         let auditor = Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)?;
         sink.tally = auditor.as_ref().map(Auditor::tally);
+        if group.is_some() || args.cursor.is_some() {
+            anyhow::ensure!(
+                !was_stdout_closed(),
+                "standard output is closed, so the position would pass records that nobody gets; to do that on purpose, \
+                 redirect it to /dev/null"
+            );
+            sink.decoder.iter_mut().for_each(Decoder::store_positions);
+        }
         let outcome = match group {
-            Some(group) => {
-                sink.decoder.iter_mut().for_each(Decoder::join_group);
-                group::run(args, group, config, sink, output)
-            }
+            Some(group) => group::run(args, group, config, sink, output),
             None => assigned::run(args, input.directory()?, config, sink, output),
         };
         // Write the audit counts even if consuming failed.

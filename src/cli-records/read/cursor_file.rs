@@ -9,19 +9,22 @@ use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
+use bytes::Bytes;
 use klamm_cli_base::exit::bad_file;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
-use klamm_client::Assignment;
+use klamm_client::{Assignment, Fetched, Mark};
 use klamm_types::{TopicPartition, Uuid, plural};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::held::{PartitionId, id_of};
 use super::notices::Notices;
-use super::source::Span;
+use super::source::marks::{CAUSES, Mismatch};
+use super::source::{Source, Span};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
@@ -31,7 +34,13 @@ struct Entry {
     partition: i32,
     /// The next offset to read.
     offset: i64,
+    /// Shows whether the log is still the one that was read. It does not count once `offset` has been set before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_record: Option<Mark>,
 }
+
+/// The batches of so many partitions may be kept in memory for their marks.
+const UNMARKED_MAX: usize = 16;
 
 type Entries = BTreeMap<PartitionId, Entry>;
 
@@ -42,6 +51,8 @@ pub(crate) struct CursorFile {
     /// With those of topics that this run does not read.
     entries: Entries,
     saved: Entries,
+    /// The batches that each position has last moved through. A mark is taken from them only when it is saved.
+    unmarked: BTreeMap<PartitionId, Bytes>,
     /// The partitions whose next records this run cannot reach. Their positions stay.
     held: BTreeSet<PartitionId>,
     /// Whether a run has looked for its partitions. If it found none, the file has an empty line.
@@ -79,6 +90,7 @@ impl CursorFile {
             file,
             saved: entries.clone(),
             entries,
+            unmarked: BTreeMap::new(),
             held: BTreeSet::new(),
             has_run,
             pending: VecDeque::new(),
@@ -88,31 +100,97 @@ impl CursorFile {
         Ok(cursor)
     }
 
-    /// Moves the start of each span to its position, and reports what has happened to the log since then.
-    pub(crate) fn resume(
+    /// Moves the start of each span to its position, and reports what has happened to the log since then. Removes the spans
+    /// whose positions are not in their logs, and returns their partitions.
+    pub(crate) async fn resume(
         &mut self,
-        spans: &mut [Span],
+        source: &Source,
+        spans: &mut Vec<Span>,
         notices: &mut Notices,
         output: &mut Output,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Vec<TopicPartition>> {
         let is_first_run = !std::mem::replace(&mut self.has_run, true);
         if is_first_run && spans.is_empty() {
             self.save(Entries::new())?;
         }
-        for span in spans {
-            let Span { partition, earliest, latest, .. } = &*span;
-            let Some(entry) = self.entries.get(&id_of(partition)) else {
-                // All records of a partition that was added since the last run are new.
-                span.start = if is_first_run { span.start } else { *earliest };
+        let mismatches = self.mismatches(source, spans).await?;
+        for (partition, mismatch) in &mismatches {
+            if matches!(mismatch, Mismatch::Ends { .. }) && source.is_one_replica_of(partition) {
+                output.warn(format_args!(
+                    "{partition}: this replica is behind the cursor, so nothing is read from it"
+                ));
                 continue;
-            };
-            let ids = entry.topic_id.clone().zip(id_text(span.topic_id));
-            span.start = if ids.is_some_and(|(known, found)| known != found) {
+            }
+            output.error(format_args!(
+                "{partition}: {mismatch}, {CAUSES}. Nothing is read from it, because the cursor would pass records; \
+                 remove its line from {} to read it from the beginning, or set a lower offset there",
+                self.path.display()
+            ));
+            notices.note_loss();
+        }
+        spans.retain(|span| !mismatches.contains_key(&span.partition));
+        spans.iter_mut().for_each(|span| self.move_start(span, is_first_run, notices, output));
+        let is_unmarked = |span: &&Span| self.mark_of(span).is_none() && span.start > span.local_start;
+        let unmarked =
+            spans.iter().filter(is_unmarked).map(|span| (span.partition.clone(), span.start)).collect();
+        let mut marks = source.marks_before(&unmarked).await?;
+        for span in spans {
+            self.begin(&span.assignment(span.start, None));
+            if let Some((entry, mark)) =
+                self.entries.get_mut(&id_of(&span.partition)).zip(marks.remove(&span.partition))
+            {
+                entry.last_record = Some(mark);
+            }
+        }
+        Ok(mismatches.into_keys().collect())
+    }
+
+    /// `None` also if the topic has been recreated.
+    fn entry_of(&self, span: &Span) -> Option<&Entry> {
+        let entry = self.entries.get(&id_of(&span.partition))?;
+        let ids = entry.topic_id.clone().zip(id_text(span.topic_id));
+        ids.is_none_or(|(known, found)| known == found).then_some(entry)
+    }
+
+    fn mark_of(&self, span: &Span) -> Option<Mark> {
+        self.entry_of(span).and_then(|entry| entry.last_record.filter(|mark| mark.offset < entry.offset))
+    }
+
+    async fn mismatches(
+        &self,
+        source: &Source,
+        spans: &[Span],
+    ) -> anyhow::Result<BTreeMap<TopicPartition, Mismatch>> {
+        let mark = |span: &Span| self.mark_of(span).filter(|it| it.offset >= span.earliest);
+        let marks = spans.iter().filter_map(|span| Some((span.partition.clone(), mark(span)?))).collect();
+        let mut mismatches = source.mismatches(&marks).await?;
+        // A position can be behind an open transaction, where the span ends.
+        let offset =
+            |span: &Span| self.entry_of(span).map(|entry| entry.offset).filter(|it| *it > span.latest);
+        let beyond: BTreeMap<_, _> =
+            spans.iter().filter_map(|span| Some((span.partition.clone(), offset(span)?))).collect();
+        for (partition, end) in source.log_ends(&Vec::from_iter(beyond.keys().cloned())).await? {
+            if let Some(position) = Some(beyond[&partition]).filter(|position| *position > end) {
+                mismatches.insert(partition, Mismatch::Ends { offset: position - 1, end });
+            }
+        }
+        Ok(mismatches)
+    }
+
+    fn move_start(&self, span: &mut Span, is_first_run: bool, notices: &mut Notices, output: &mut Output) {
+        let Span { partition, earliest, .. } = &*span;
+        let is_known = self.entries.contains_key(&id_of(partition));
+        span.start = match self.entry_of(span) {
+            // All records of a partition that was added since the last run are new.
+            None if !is_known && is_first_run => return,
+            None if !is_known => *earliest,
+            None => {
                 output.warn(format_args!(
                     "{partition}: the topic was deleted and recreated since the last run; reading it from the beginning"
                 ));
                 *earliest
-            } else if entry.offset < *earliest {
+            }
+            Some(entry) if entry.offset < *earliest => {
                 output.error(format_args!(
                     "{partition}: {} expired or were trimmed unread, from {} to {}; reading continues at {earliest}",
                     plural((earliest - entry.offset).unsigned_abs(), "offset"),
@@ -121,28 +199,29 @@ impl CursorFile {
                 ));
                 notices.note_loss();
                 *earliest
-            } else if entry.offset > *latest {
-                bail!(
-                    "{partition}: the cursor is at offset {}, but the log ends at {latest}: it has lost records, or is \
-                     an older copy; to read it anyway, remove its line from {}",
-                    entry.offset,
-                    self.path.display()
-                );
-            } else {
-                entry.offset
-            };
-        }
-        Ok(())
+            }
+            Some(entry) => entry.offset,
+        };
+        span.latest = span.latest.max(span.start);
     }
 
     /// Notes where a partition is read from.
     pub(super) fn begin(&mut self, Assignment { partition, topic_id, start, .. }: &Assignment) {
-        let TopicPartition { topic, partition: number } = partition;
+        self.take_marks();
         let topic_id = id_text(*topic_id);
-        let entry = Entry { topic: topic.to_string(), topic_id, partition: *number, offset: *start };
-        if !(self.held.contains(&id_of(partition)) && self.entries.contains_key(&id_of(partition))) {
-            self.entries.insert(id_of(partition), entry);
+        let earlier = self.entries.get(&id_of(partition));
+        if self.held.contains(&id_of(partition)) && earlier.is_some() {
+            return;
         }
+        let last_record = earlier.filter(|it| it.topic_id == topic_id).and_then(|it| it.last_record);
+        let entry = Entry {
+            topic: partition.topic.to_string(),
+            topic_id,
+            partition: partition.partition,
+            offset: *start,
+            last_record: last_record.filter(|mark| mark.offset < *start),
+        };
+        self.entries.insert(id_of(partition), entry);
     }
 
     /// Keeps the position from which `partition` is read.
@@ -150,17 +229,44 @@ impl CursorFile {
         self.held.insert(id_of(partition));
     }
 
-    /// Notes that the records before `offset` have been given to stdout.
-    pub(super) fn advance(&mut self, partition_id: &PartitionId, offset: i64) {
-        if let Some(entry) = self.entries.get_mut(partition_id).filter(|_| !self.held.contains(partition_id))
+    /// Notes that the records of `fetched` before `offset` have been given to stdout.
+    pub(super) fn advance(&mut self, fetched: &Fetched, offset: i64) {
+        let partition_id = (Arc::clone(&fetched.topic), fetched.partition);
+        if let Some(entry) =
+            self.entries.get_mut(&partition_id).filter(|_| !self.held.contains(&partition_id))
         {
             entry.offset = offset;
+            self.unmarked.insert(partition_id, fetched.batches.clone());
+        }
+        if self.unmarked.len() > UNMARKED_MAX {
+            self.take_marks();
+        }
+    }
+
+    /// Notes that reading goes on at another offset, which has been reported.
+    pub(super) fn jump(&mut self, partition: &TopicPartition, offset: i64) {
+        let partition_id = id_of(partition);
+        if let Some(entry) =
+            self.entries.get_mut(&partition_id).filter(|_| !self.held.contains(&partition_id))
+        {
+            entry.offset = offset;
+            entry.last_record = None;
+            self.unmarked.remove(&partition_id);
+        }
+    }
+
+    fn take_marks(&mut self) {
+        for (partition_id, batches) in std::mem::take(&mut self.unmarked) {
+            if let Some(entry) = self.entries.get_mut(&partition_id) {
+                entry.last_record = Mark::last_in(&batches, entry.offset).or(entry.last_record);
+            }
         }
     }
 
     /// Flushes stdout, and saves the latest positions whose records its reader has taken. Returns whether those are the
     /// current ones.
     pub(super) fn save_taken(&mut self, output: &mut Output) -> anyhow::Result<bool> {
+        self.take_marks();
         let flushed = output.flush_all().and_then(|()| output.sync());
         if flushed.is_ok() && *self.pending.back().map_or(&self.saved, |(_, last)| last) != self.entries {
             self.pending.push_back((output.accepted_bytes(), self.entries.clone()));

@@ -16,8 +16,9 @@ impl Decoder {
         Self { schemas: Some(schemas), decodes_internal: false }
     }
 
-    pub(crate) fn join_group(&mut self) {
-        self.schemas.iter_mut().for_each(|schemas| schemas.is_in_group = true);
+    /// Says that a group or a cursor stores the position, also after a record that is skipped.
+    pub(crate) fn store_positions(&mut self) {
+        self.schemas.iter_mut().for_each(|schemas| schemas.stores_positions = true);
     }
 
     /// Makes `decoder` decode internal topics too. One of `topics` must be such a topic, or a pattern.

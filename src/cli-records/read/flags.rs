@@ -80,7 +80,7 @@ pub(crate) struct FilterFlags {
     /// Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is
     /// matched by default. If repeated, all patterns must match
     #[arg(long, value_name = "PATTERN", help_heading = SELECTION_HEADING)]
-    grep: Vec<String>,
+    pub(crate) grep: Vec<String>,
 
     /// Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the
     /// value, which must be JSON or decoded by --schemas; $key, $topic, $partition, $offset, $timestamp and $headers are

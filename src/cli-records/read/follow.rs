@@ -7,15 +7,19 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_cli_base::exit::Exit;
 use klamm_client::{Assignment, Consumer, ConsumerEvent, Fetched};
 use tokio::sync::mpsc;
 
+use super::continuity::{self, Continuity};
 use super::cursors::Cursors;
 use super::discovery::{Discovery, Listing};
-use super::held::{Held, Order, id_of};
+use super::gaps;
+use super::held::{Held, Order};
 use super::merge::HELD_BYTES;
 use super::pipeline::Pipeline;
 use super::reader::{Next, Reader};
+use super::source::marks::CAUSES;
 use super::source::{Source, from_beginning};
 
 pub(crate) struct Options {
@@ -36,6 +40,8 @@ struct Follower<'a, 'r> {
     reader: &'a mut Reader<'r>,
     options: Options,
     cursors: Cursors,
+    /// `None` if all partitions are read up to an end.
+    continuity: Option<Continuity>,
     /// At most one of these two has records at any time.
     pipeline: Pipeline,
     held: Held,
@@ -52,7 +58,10 @@ pub(crate) fn print(
     assignments: Vec<Assignment>,
     options: Options,
 ) -> anyhow::Result<()> {
+    let follows =
+        options.discovery.is_some() || assignments.iter().any(|assignment| assignment.end.is_none());
     let mut follower = Follower {
+        continuity: follows.then(|| reader.runtime.block_on(Continuity::new(&reader.source, &assignments))),
         cursors: Cursors::new(assignments, &reader.skipped),
         pipeline: Pipeline::default(),
         held: Held::new(Order::Merged, usize::MAX),
@@ -119,7 +128,10 @@ impl Follower<'_, '_> {
 
     fn handle(&mut self, event: ConsumerEvent) -> anyhow::Result<()> {
         match &event {
-            ConsumerEvent::Data(fetched) => self.take(fetched)?,
+            ConsumerEvent::Data(fetched) => {
+                self.check_continuity(fetched)?;
+                self.take_around_gaps(fetched)?;
+            }
             // A message follows the records that arrived before it, and offsets may begin again after it.
             _ => self.print_all()?,
         }
@@ -133,7 +145,7 @@ impl Follower<'_, '_> {
         self.reader.report(&event);
         match (&event, &mut self.reader.sink.cursor) {
             (ConsumerEvent::PositionReset { partition, to, .. }, Some(cursor)) => {
-                cursor.advance(&id_of(partition), *to);
+                cursor.jump(partition, *to);
                 self.reader.notices.note_loss();
             }
             (ConsumerEvent::TopicRecreated { partition, topic_id }, Some(cursor)) => {
@@ -141,8 +153,50 @@ impl Follower<'_, '_> {
             }
             _ => {}
         }
+        self.continuity.iter_mut().for_each(|continuity| continuity.note_event(&event));
         self.cursors.advance(event);
         Ok(())
+    }
+
+    /// Ends the command if `fetched` is from another log than the records before it.
+    fn check_continuity(&mut self, fetched: &Fetched) -> anyhow::Result<()> {
+        let Some(continuity) = &mut self.continuity else { return Ok(()) };
+        let Reader { runtime, source, clock, .. } = &*self.reader;
+        let partition = fetched.topic_partition()?;
+        let doubt = continuity.doubt(
+            &partition,
+            fetched,
+            matches!(source, Source::Directory { .. }),
+            clock.elapsed(),
+        );
+        let Some(mismatch) =
+            doubt.and_then(|mark| runtime.block_on(continuity::check(source, &partition, mark)))
+        else {
+            continuity.note_data(partition, fetched, clock.elapsed());
+            return Ok(());
+        };
+        self.print_all()?;
+        self.reader.output.error(format_args!(
+            "{partition}: {mismatch}, {CAUSES}, so new records before offset {} were not printed; read it again from an \
+             earlier offset, as with 'klamm consume {}:{} -o OFFSET'",
+            fetched.from, partition.topic, partition.partition
+        ));
+        Err(Exit::Damage.into())
+    }
+
+    /// A gap is reported in its place, and only if `-c` gets that far.
+    fn take_around_gaps(&mut self, fetched: &Fetched) -> anyhow::Result<()> {
+        let mut rest = fetched.clone();
+        while let Some(gap) = gaps::first_in(&rest) {
+            self.take(&Fetched { end: gap.start, ..rest.clone() })?;
+            self.print_all()?;
+            if self.reader.is_done() {
+                return Ok(());
+            }
+            self.reader.report_gap(fetched, &gap);
+            rest.from = gap.end;
+        }
+        self.take(&rest)
     }
 
     fn take(&mut self, fetched: &Fetched) -> anyhow::Result<()> {

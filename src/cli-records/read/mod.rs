@@ -16,12 +16,14 @@
 //! and uses only the sink.
 
 pub(crate) mod backward;
+mod continuity;
 pub(crate) mod cursor_file;
 mod cursors;
 pub(crate) mod decoding;
 pub(crate) mod discovery;
 pub(crate) mod flags;
 pub(crate) mod follow;
+mod gaps;
 pub(crate) mod held;
 pub(crate) mod interrupt;
 pub(crate) mod merge;

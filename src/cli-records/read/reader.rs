@@ -1,6 +1,6 @@
 //! Reading partitions without a group: waits for events, signals and a closed stdout, and gives records to the sink.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEven
 use klamm_directory::Directory;
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition};
 
+use super::gaps;
 use super::held::{Added, Held};
 use super::interrupt::Interrupt;
 use super::notices::Notices;
@@ -34,8 +35,10 @@ pub(crate) struct Reader<'a> {
     pub(crate) idle: Option<Duration>,
     /// When records were last printed.
     idle_since: Duration,
-    /// Partitions that were offline at startup and are not read.
-    pub(super) skipped: Vec<TopicPartition>,
+    /// Partitions that are not read, because they were offline at startup or a cursor does not fit them.
+    pub(crate) skipped: Vec<TopicPartition>,
+    /// By their ends. `tail` reads some records more than once.
+    reported_gaps: BTreeSet<(TopicPartition, i64)>,
 }
 
 pub(crate) enum Next {
@@ -83,6 +86,7 @@ impl Reader<'_> {
             idle_since: clock.elapsed(),
             clock,
             skipped: Vec::new(),
+            reported_gaps: BTreeSet::new(),
         };
         let outcome = work(&mut reader);
         let flushed = reader.output.flush_all();
@@ -222,9 +226,36 @@ impl Reader<'_> {
 
     pub(crate) fn report(&mut self, event: &ConsumerEvent) {
         self.notices.report(event, self.output);
-        if matches!(event, ConsumerEvent::Data(_)) {
+        if let ConsumerEvent::Data(fetched) = event {
             self.reset_idle();
+            let mut rest = fetched.clone();
+            while let Some(gap) = gaps::first_in(&rest) {
+                rest.from = gap.end;
+                self.report_gap(fetched, &gap);
+            }
         }
+    }
+
+    /// Only a cursor promises to account for every offset. For other readers, a repair has ended the reports of its losses.
+    pub(super) fn report_gap(&mut self, fetched: &Fetched, gap: &std::ops::Range<i64>) {
+        let Ok(partition) = fetched.topic_partition() else { return };
+        if !self.reported_gaps.insert((partition.clone(), gap.end))
+            || !self.runtime.block_on(gaps::is_loss(
+                &self.source,
+                &partition,
+                gap,
+                self.sink.cursor.is_some(),
+            ))
+        {
+            return;
+        }
+        let text = format!(
+            "the records at offsets {} to {} are lost: a backup did not get them, or a repair has dropped them",
+            gap.start,
+            gap.end - 1
+        );
+        let kind = if self.sink.cursor.is_some() { ConsumerEvent::Damage } else { ConsumerEvent::Warning };
+        self.notices.report(&kind(partition, text), self.output);
     }
 
     pub(super) fn reset_idle(&mut self) {

@@ -165,10 +165,26 @@ impl Sink {
     }
 
     /// Notes that the records of `fetched` before `offset` have been given to stdout.
-    pub(super) fn advance(&mut self, fetched: &Fetched, offset: i64) {
-        if let Some(cursor) = &mut self.cursor {
-            cursor.advance(&(Arc::clone(&fetched.topic), fetched.partition), offset);
+    pub(super) fn advance(&mut self, fetched: &Fetched, mut offset: i64) {
+        if self.cursor.is_some() && self.is_done() {
+            offset = self.next_record(fetched, offset);
         }
+        if let Some(cursor) = &mut self.cursor {
+            cursor.advance(fetched, offset);
+        }
+    }
+
+    /// The offset of the next record from `offset` on. A cursor that stayed before a marker would take its deletion for a loss.
+    fn next_record(&self, fetched: &Fetched, offset: i64) -> i64 {
+        let rest = Fetched { from: offset, ..fetched.clone() };
+        let mut reading = ReadState::default();
+        reading.shows_control = self.reading.shows_control;
+        let mut next = rest.next_position().0;
+        let read = rest.read(&mut reading, |_, record| {
+            next = record.offset.0;
+            Ok::<_, PrintError>(ControlFlow::Break(()))
+        });
+        if read.is_ok() { next } else { offset }
     }
 
     /// Prints the selected records of `fetched`.

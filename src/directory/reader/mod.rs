@@ -163,6 +163,11 @@ impl Directory {
         self.findings.add(finding);
     }
 
+    /// Whether only some files or logs are read, which need not be in a log directory.
+    pub fn is_salvage(&self) -> bool {
+        self.salvage.is_some()
+    }
+
     pub fn location(&self) -> &Location {
         &self.location
     }

@@ -31,7 +31,7 @@ use std::ops::Deref;
 use std::os::unix::fs::{FileExt, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
 pub use failures::{FailureWatch, is_failure_list};
@@ -586,6 +586,24 @@ pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()
         Some(dir) => disk.sync_dir(dir),
         None => Ok(()),
     }
+}
+
+static WAS_STDOUT_CLOSED: AtomicBool = AtomicBool::new(false);
+
+// SAFETY: the C library calls the functions in this section before `main`, and this one needs nothing of Rust's runtime.
+#[unsafe(link_section = ".init_array")]
+#[used]
+static AT_START: extern "C" fn() = note_stdout;
+
+extern "C" fn note_stdout() {
+    // SAFETY: F_GETFD takes no pointer, and only fails for a descriptor that is not open.
+    let flags = unsafe { libc::fcntl(libc::STDOUT_FILENO, libc::F_GETFD) };
+    WAS_STDOUT_CLOSED.store(flags == -1, Ordering::Relaxed);
+}
+
+/// Whether the process was started without a standard output. By `main`, Rust has opened /dev/null in its place.
+pub fn was_stdout_closed() -> bool {
+    WAS_STDOUT_CLOSED.load(Ordering::Relaxed)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! One interface for reading records from a cluster or from a log directory.
 
 mod directory;
+pub(crate) mod marks;
 pub(super) mod watch;
 
 use std::collections::BTreeMap;
@@ -42,7 +43,7 @@ pub(crate) enum Source {
 pub(crate) struct Span {
     pub(crate) partition: TopicPartition,
     /// Zero if unknown.
-    pub(super) topic_id: Uuid,
+    pub(crate) topic_id: Uuid,
     pub(crate) earliest: i64,
     /// The offsets before this one are in remote storage, which a reader of a directory cannot reach.
     pub(crate) local_start: i64,
@@ -104,6 +105,16 @@ impl Source {
     pub(crate) fn directory(directory: Directory, isolation: IsolationLevel, clock: Arc<dyn Clock>) -> Self {
         let is_committed_only = isolation == IsolationLevel::ReadCommitted;
         Self::Directory { directory: Arc::new(directory), is_committed_only, skips_corrupt: false, clock }
+    }
+
+    pub(crate) fn with_isolation(mut self, isolation: IsolationLevel) -> Self {
+        match &mut self {
+            Self::Cluster { options, .. } => options.isolation = isolation,
+            Self::Directory { is_committed_only, .. } => {
+                *is_committed_only = isolation == IsolationLevel::ReadCommitted
+            }
+        }
+        self
     }
 
     /// Makes consumers report a corrupt batch and continue after it.

@@ -95,3 +95,14 @@ fn only_the_first_run_starts_where_the_flags_say() {
         assert_eq!(consume(&["--since", "2100-01-01"]).succeeded(), "2\n");
     });
 }
+
+#[test]
+fn a_marker_after_the_last_counted_record_is_no_loss() {
+    with_cursor(|target, _, consume| {
+        target.produce(&["t", "--transactional-id", "x"], "a\nb\nc\n");
+        target.produce(&["t"], "d\n");
+        assert_eq!(consume(&["-c", "3"]).succeeded(), "a\nb\nc\n");
+        target.run(&["offsets", "trim", "t:0=4", "--execute"]).succeeded();
+        assert_eq!(consume(&[]).succeeded(), "d\n");
+    });
+}

@@ -1,0 +1,166 @@
+//! Checks that a stored position belongs to the log that a topic has now. Cursors, following readers and the shipper do so.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_client::admin::LATEST;
+use klamm_client::{
+    Assignment, Comparison, ConsumeError, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, Mark,
+    OffsetReset,
+};
+use klamm_directory::{Directory, PartitionReader};
+use klamm_types::{TopicPartition, Uuid};
+
+use super::Source;
+use crate::member::offsets::{self, Offsets};
+
+/// A broker returns at least one whole batch, and a larger limit would only add others.
+const FETCH_BYTES: i32 = 64 << 10;
+
+/// The usual causes of a [`Mismatch`].
+pub(crate) const CAUSES: &str = "as after a restore, a failover or an unclean election";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mismatch {
+    /// The log ends at `end`, and so lacks `offset`.
+    Ends { offset: i64, end: i64 },
+    /// The log has another record at this offset.
+    Differs { offset: i64 },
+}
+
+impl fmt::Display for Mismatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ends { offset, end } => {
+                write!(f, "the log ends at {end}, and no longer has offset {offset}")
+            }
+            Self::Differs { offset } => {
+                write!(f, "the log has another record at offset {offset} than before")
+            }
+        }
+    }
+}
+
+impl Source {
+    /// The marks that do not belong to the log of their partition.
+    pub(crate) async fn mismatches(
+        &self,
+        marks: &BTreeMap<TopicPartition, Mark>,
+    ) -> anyhow::Result<BTreeMap<TopicPartition, Mismatch>> {
+        let partitions: Vec<TopicPartition> = marks.keys().cloned().collect();
+        let mut mismatches = BTreeMap::new();
+        let mut present = Offsets::new();
+        for (partition, end) in self.log_ends(&partitions).await? {
+            match marks[&partition].offset {
+                offset if offset < end => drop(present.insert(partition, offset)),
+                offset => drop(mismatches.insert(partition, Mismatch::Ends { offset, end })),
+            }
+        }
+        for (partition, bytes) in self.batches_at(present).await? {
+            let mark = marks[&partition];
+            if mark.compare(&bytes) == Comparison::Different {
+                mismatches.insert(partition, Mismatch::Differs { offset: mark.offset });
+            }
+        }
+        Ok(mismatches)
+    }
+
+    /// The marks for positions that no read has led to. One is missing if the record before it is gone.
+    pub(crate) async fn marks_before(
+        &self,
+        positions: &Offsets,
+    ) -> anyhow::Result<BTreeMap<TopicPartition, Mark>> {
+        let last = positions.iter().map(|(partition, position)| (partition.clone(), position - 1));
+        let batches = self.batches_at(last.collect()).await?.into_iter();
+        let mark = |(partition, bytes): (TopicPartition, Bytes)| {
+            Mark::last_in(&bytes, positions[&partition]).map(|mark| (partition, mark))
+        };
+        Ok(batches.filter_map(mark).collect())
+    }
+
+    /// Whether this is a directory whose log of the partition may be behind that of another replica.
+    pub(crate) fn is_one_replica_of(&self, partition: &TopicPartition) -> bool {
+        let Self::Directory { directory, .. } = self else { return false };
+        let topic = directory.image().and_then(|image| image.topic(partition.topic.as_str()));
+        topic
+            .and_then(|topic| topic.partitions.get(&partition.partition))
+            .is_some_and(|it| it.replicas.len() > 1)
+    }
+
+    /// The offsets after the last records, also after those that a consumer does not see yet.
+    pub(crate) async fn log_ends(&self, partitions: &[TopicPartition]) -> anyhow::Result<Offsets> {
+        match self {
+            _ if partitions.is_empty() => Ok(Offsets::new()),
+            Self::Cluster { cluster, .. } => {
+                offsets::at(cluster, partitions, LATEST, IsolationLevel::ReadUncommitted).await
+            }
+            Self::Directory { directory, .. } => {
+                let mut ends = Offsets::new();
+                for partition in partitions {
+                    if let Some(log) = directory.log(partition)? {
+                        ends.insert(partition.clone(), log.log_end_offset()?.0);
+                    }
+                }
+                Ok(ends)
+            }
+        }
+    }
+
+    /// The batches from each offset on, which is below its log's end. A partition is left out if they are gone, damaged, in
+    /// a tier that is away, or not for this client to read.
+    async fn batches_at(&self, offsets: Offsets) -> anyhow::Result<BTreeMap<TopicPartition, Bytes>> {
+        let assignment = |(partition, start): (TopicPartition, i64)| Assignment {
+            partition,
+            topic_id: Uuid::ZERO,
+            start,
+            start_epoch: None,
+            end: Some(start + 1),
+        };
+        let assignments: Vec<Assignment> =
+            offsets.into_iter().filter(|(_, it)| *it >= 0).map(assignment).collect();
+        let (cluster, options) = match self {
+            _ if assignments.is_empty() => return Ok(BTreeMap::new()),
+            Self::Cluster { cluster, options } => (cluster, options),
+            Self::Directory { directory, .. } => {
+                return Ok(assignments.into_iter().filter_map(|it| read_directory(directory, it)).collect());
+            }
+        };
+        let options = ConsumerOptions {
+            isolation: IsolationLevel::ReadUncommitted,
+            offset_reset: OffsetReset::None,
+            partition_bytes_max: FETCH_BYTES,
+            retries_forever: false,
+            skips_corrupt: false,
+            ..options.clone()
+        };
+        let mut awaited: Vec<TopicPartition> = assignments.iter().map(|it| it.partition.clone()).collect();
+        let mut consumer = Consumer::start(cluster, &options, assignments);
+        let mut found = BTreeMap::new();
+        while !awaited.is_empty()
+            && let Some(event) = consumer.next().await
+        {
+            match event {
+                ConsumerEvent::Data(fetched) => {
+                    found.insert(fetched.topic_partition()?, fetched.batches);
+                }
+                ConsumerEvent::Failed(_, ConsumeError::Client(error)) => return Err(error.into()),
+                ConsumerEvent::Ended(partition)
+                | ConsumerEvent::Failed(partition, _)
+                | ConsumerEvent::Delayed(partition, _) => awaited.retain(|it| *it != partition),
+                _ => {}
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Damage is not reported here, because a directory reports it only once, to the read that it concerns.
+fn read_directory(directory: &Arc<Directory>, assignment: Assignment) -> Option<(TopicPartition, Bytes)> {
+    let partition = assignment.partition.clone();
+    match PartitionReader::open(directory, assignment, 1).ok()?.read(false) {
+        Ok(Some(ConsumerEvent::Data(fetched))) => Some((partition, fetched.batches)),
+        _ => None,
+    }
+}
