@@ -3458,7 +3458,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__produce)
-            opts="-D -K -f -Z -c -k -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --json-array --record-start --decompress --null --count --resume --follow --start-over --key --key-field --timestamp --timestamp-field --header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --acks --rate --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-D -K -f -Z -c -k -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --json-array --record-start --decompress --null --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --acks --rate --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3501,6 +3501,14 @@ _klamm() {
                     return 0
                     ;;
                 -c)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --shipper)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --flush)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4060,7 +4068,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__restore)
-            opts="-r -c -b -d -F -X -h --exclude --until --run --as --replication-factor --config --produce --partial --no-groups --acls --no-acls --execute --throttle --json --bootstrap --dir --timeout --command-config --help"
+            opts="-r -c -b -d -F -X -h --exclude --until --earlier-offsets --run --as --replication-factor --config --produce --partial --no-groups --acls --no-acls --execute --throttle --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

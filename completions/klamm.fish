@@ -86,6 +86,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s f -l format -d '
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l separator -d 'With --csv, the character between cells. Without it, a comma, a semicolon or a tab is recognized' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l record-start -d 'Begin a record only at lines that match. Other lines, such as those of a stack trace, belong to the record before them. The last record ends after five seconds without input' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s c -l count -d 'Stop after N records' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l shipper -d 'Keep the positions under this name, not the host\'s. Give it in containers, whose host names change' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l flush -d 'Also send a last line that has no line ending. That is once its file has not changed for a minute, or for IDLE; --flush=0 sends it at once' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s k -l key -d 'The key for records that have none' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l key-field -d 'Take the key from this field of the JSON value. That is any jq expression, such as .user. A record without the field is an error, unless it has a key of its own or -k is given' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp -d 'The timestamp for records that have none. It is ISO 8601, epoch seconds or milliseconds, 09:30 (UTC) or -15m' -r
@@ -106,7 +108,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s a -l acks -d 'Th
 1\t''
 all\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l rate -d 'Limit records or bytes of input: 100, 10/m, 1MB. Without a period, it is per second' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l transactional-id -d 'Send the whole input in one transaction. read_committed consumers see all of the records or none. With --resume and --follow, this replaces the id that is made from the topic, the host and the files' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l transactional-id -d 'Send the whole input in one transaction. read_committed consumers see all of the records or none. With --resume and --follow, this replaces the id that is made from the topic, the shipper\'s name and the files' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l commit-every -d 'Commit every N records, or at an interval. A new transaction then begins. --resume and --follow commit at least every second by default' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
@@ -117,7 +119,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s d -l dir -d 'Use
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json -d 'Read records as \'consume --json\' prints them. That is one JSON object per line, as from \'kcat -J\'. --report then prints JSON too'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json -d 'Read records as \'consume --json\' prints them. That is one JSON object per line, as from \'kcat -J\'. --report then prints JSON too. With --dry-run, it only makes the output JSON'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l csv -d 'Send each row of CSV as a JSON object. The header names the fields. A cell becomes a number only if that keeps its text, unless --schema says otherwise'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decimal-comma -d 'With --csv, read 2,5 as a number'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json-array -d 'Send each element of a JSON array'
@@ -126,6 +128,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s Z -l null -d 'Tr
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l resume -d 'Send what the files have gained since the last run. Each line arrives once, also through rotation and kills. A FILE may be a pattern in quotes'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l follow -d 'Like --resume, and keep sending. New files that match a pattern are sent too'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l start-over -d 'Forget the positions in these files. They are then sent from their beginnings, as in a first run'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l dry-run -d 'Show what would be sent of each file, and send nothing'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l keep-partition -d 'Send each record to the partition given in the input (--json, or %p in -f)'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l union-branches -d 'With a schema, every Avro union names its branch, as \'klamm consume --union-branches\' prints it'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l report -d 'Print the offset of every acknowledged record. Its topic and partition precede it'
@@ -390,6 +393,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand restore" -s d -l dir -d 'Use
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l earlier-offsets -d 'With --until, give groups their offsets from the last run before that time, so that they skip no record'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l produce -d 'Produce the records even into klamm, which does not keep offsets and needs no CLUSTER_ACTION'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l partial -d 'Restore what there is of a backup that was not finished, has a defect, or has lost records in a repair or objects in its bucket'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-groups -d 'Do not set the offsets of groups'

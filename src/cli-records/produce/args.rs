@@ -4,15 +4,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ArgGroup;
+use clap::builder::NonEmptyStringValueParser;
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::usage;
 use klamm_cli_base::format::JSON;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_client::Partitioner;
 use klamm_types::parse_duration;
 
-use super::csv::parse_separator;
-use super::rate::Rate;
-use super::transaction::CommitInterval;
+use super::parser::parse_separator;
+use super::sender::{CommitInterval, Rate};
 use crate::audit::AuditArgs;
 
 const INPUT: &str = "Input";
@@ -20,7 +21,7 @@ const FILES: &str = "Log files";
 const RECORDS: &str = "Records";
 const DELIVERY: &str = "Delivery";
 
-const LINE_FORMATS: [&str; 5] = ["delimiter", "key_delimiter", "format", "json", "record_start"];
+const LINE_FORMATS: [&str; 4] = ["delimiter", "key_delimiter", "format", "record_start"];
 
 /// Send records from standard input or files to a topic.
 #[derive(Debug, clap::Args)]
@@ -32,7 +33,7 @@ Timestamps in the input (--json, %T) are milliseconds and are sent unchanged. Th
 (-X max.request.size); with --json or -f it is the topic's max.message.bytes. If the disk is full, the command stops \
 immediately and reports the last line written.
 
-Exit codes: 0 success, 1 failure or a record was not sent, 3 lines of a shipped file are lost, 130 interrupted.
+Exit codes: 0 success, 1 failure or a record was not sent, 3 shipped lines were lost, 130 interrupted.
 
 Examples:
   klamm produce numbers < numbers.txt
@@ -48,6 +49,7 @@ Examples:
   klamm produce orders orders.txt --audit audit
   klamm produce orders monday.txt --transactional-id import       # commit the whole file or nothing
   klamm produce logs --resume app.log --record-start '^[0-9]{4}-'
+  klamm produce logs --resume app.log --dry-run                   # where is my line?
   klamm produce orders orders.jsonl --schema orders-value
   echo 42 | klamm produce reminders --delay 10m                   # for 'klamm work'
   journalctl -f | klamm produce logs -d /var/lib/klamm")]
@@ -59,22 +61,22 @@ pub struct Args {
     pub(super) files: Vec<PathBuf>,
 
     /// The record delimiter. If it is empty, each file is one record. Escapes: \n \t \r \0 \xNN
-    #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format",
-          "json"], help_heading = INPUT)]
+    #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with = "format",
+          help_heading = INPUT)]
     pub(super) delimiter: String,
 
     /// The delimiter between key and value
-    #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json", "key"],
+    #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "key"],
           help_heading = INPUT)]
     pub(super) key_delimiter: Option<String>,
 
     /// Parse records using a format string. It has %k for the key, %v the value, %K %V their lengths, %T the timestamp,
     /// %H %h{…} the headers; 'json' is the same as --json
-    #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json", help_heading = INPUT)]
+    #[arg(short = 'f', long, value_name = "FORMAT", help_heading = INPUT)]
     pub(super) format: Option<String>,
 
     /// Read records as 'consume --json' prints them. That is one JSON object per line, as from 'kcat -J'. --report then
-    /// prints JSON too
+    /// prints JSON too. With --dry-run, it only makes the output JSON
     #[arg(long, help_heading = INPUT)]
     pub(super) json: bool,
 
@@ -98,7 +100,7 @@ pub struct Args {
 
     /// Begin a record only at lines that match. Other lines, such as those of a stack trace, belong to the record before
     /// them. The last record ends after five seconds without input
-    #[arg(long, value_name = "REGEX", allow_hyphen_values = true, conflicts_with_all = ["format", "json"],
+    #[arg(long, value_name = "REGEX", allow_hyphen_values = true, conflicts_with = "format",
           help_heading = INPUT)]
     pub(super) record_start: Option<String>,
 
@@ -128,6 +130,21 @@ pub struct Args {
     /// Forget the positions in these files. They are then sent from their beginnings, as in a first run
     #[arg(long, requires = "shipping", help_heading = FILES)]
     pub(super) start_over: bool,
+
+    /// Show what would be sent of each file, and send nothing
+    #[arg(long, requires = "shipping", help_heading = FILES)]
+    pub(super) dry_run: bool,
+
+    /// Keep the positions under this name, not the host's. Give it in containers, whose host names change
+    #[arg(long, value_name = "NAME", requires = "shipping", value_parser = NonEmptyStringValueParser::new(),
+          hide_short_help = true, help_heading = FILES)]
+    pub(super) shipper: Option<String>,
+
+    /// Also send a last line that has no line ending. That is once its file has not changed for a minute, or for IDLE;
+    /// --flush=0 sends it at once
+    #[arg(long, value_name = "IDLE", requires = "shipping", num_args = 0..=1, require_equals = true,
+          default_missing_value = "1m", value_parser = parse_duration, hide_short_help = true, help_heading = FILES)]
+    pub(super) flush: Option<Duration>,
 
     /// The key for records that have none
     #[arg(short, long, value_name = "KEY", help_heading = RECORDS)]
@@ -204,7 +221,7 @@ pub struct Args {
     pub(super) rate: Option<Rate>,
 
     /// Send the whole input in one transaction. read_committed consumers see all of the records or none. With --resume
-    /// and --follow, this replaces the id that is made from the topic, the host and the files
+    /// and --follow, this replaces the id that is made from the topic, the shipper's name and the files
     #[arg(long, group = "transactional", value_name = "ID", conflicts_with = "audit", help_heading = DELIVERY)]
     pub(super) transactional_id: Option<String>,
 
@@ -237,7 +254,23 @@ pub struct Args {
 
 impl Args {
     pub(super) fn reads_json(&self) -> bool {
-        self.json || self.format.as_deref() == Some(JSON)
+        (self.json && !self.dry_run) || self.format.as_deref() == Some(JSON)
+    }
+
+    /// clap cannot check this, because `--json` is no input format in a dry run.
+    pub(super) fn check_formats(&self) -> anyhow::Result<()> {
+        let others = [
+            (self.delimiter != "\\n", "--delimiter"),
+            (self.key_delimiter.is_some(), "--key-delimiter"),
+            (self.format.is_some(), "--format"),
+            (self.record_start.is_some(), "--record-start"),
+            (self.csv, "--csv"),
+            (self.json_array, "--json-array"),
+        ];
+        match others.into_iter().find(|(is_given, _)| *is_given && self.json && !self.dry_run) {
+            Some((_, flag)) => Err(usage(format!("the argument '--json' cannot be used with '{flag}'"))),
+            None => Ok(()),
+        }
     }
 }
 

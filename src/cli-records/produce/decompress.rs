@@ -64,7 +64,7 @@ fn decode(mut input: impl Read, output: &mut PipeWriter) -> io::Result<()> {
     };
     decoded.map_err(|error| match error.kind() {
         _ if error.raw_os_error().is_some() => error,
-        io::ErrorKind::UnexpectedEof => io::Error::other(format!("the {} data is truncated", format.name)),
+        kind @ io::ErrorKind::UnexpectedEof => io::Error::new(kind, format!("the {} data is truncated", format.name)),
         _ if error.to_string().contains("too much memory") => io::Error::other(
             "the zstd data needs a window of more than 128MiB; use 'zstdcat --long=31 FILE | klamm produce …'",
         ),

@@ -26,8 +26,14 @@ fn has_wide_line_ends(head: &[u8]) -> bool {
     !head.contains(&b'\n') || head.chunks(2).any(|unit| unit == newline)
 }
 
+/// A warning for input that does not seem to be lines which end in `terminator`.
+pub(super) fn not_lines(name: &str, head: &[u8], terminator: Option<&[u8]>) -> Option<String> {
+    let ends_in_newline = terminator.is_some_and(|end| end.ends_with(b"\n"));
+    not_text(name, head).or_else(|| returns_only(name, head).filter(|_| ends_in_newline))
+}
+
 /// A warning for input that is clearly not text.
-pub(super) fn not_text(name: &str, head: &[u8]) -> Option<String> {
+fn not_text(name: &str, head: &[u8]) -> Option<String> {
     let is_control = |byte: &&u8| byte.is_ascii_control() && !b"\t\n\r\x1b".contains(byte);
     let is_garbled =
         std::str::from_utf8(head).is_err() && head.iter().filter(is_control).count() > head.len() / 20;
@@ -40,7 +46,7 @@ pub(super) fn not_text(name: &str, head: &[u8]) -> Option<String> {
 }
 
 /// A warning for text whose lines end in `\r` only, as in spreadsheet exports for the classic Mac OS.
-pub(super) fn returns_only(name: &str, head: &[u8]) -> Option<String> {
+fn returns_only(name: &str, head: &[u8]) -> Option<String> {
     let has_lines = head.trim_ascii().contains(&b'\r') && !head.contains(&b'\n');
     has_lines.then(|| {
         format!(

@@ -11,11 +11,19 @@ use klamm_cli_base::runtime::Runtime;
 use klamm_types::Clock;
 use tokio::sync::Notify;
 
-use super::transaction::TransactionOptions;
 use super::waker::Waker;
 
 /// How long the wait for acknowledgements after a signal goes unexplained.
 const SILENT_WAIT: Duration = Duration::from_secs(1);
+
+/// The signals after which what has been read is committed, and not aborted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CommittingSignals {
+    None,
+    /// SIGTERM and SIGHUP.
+    Termination,
+    All,
+}
 
 /// Counts signals: the first ends the input, the second ends the wait for acknowledgements.
 #[derive(Default)]
@@ -29,13 +37,12 @@ pub(super) struct Interrupt {
 }
 
 impl Interrupt {
-    /// Handles SIGINT, SIGTERM and SIGHUP alike, except that with `--commit-every` the latter two commit the last part.
-    /// A shipper commits after all three.
+    /// Handles SIGINT, SIGTERM and SIGHUP.
     pub(super) fn listen(
         runtime: &Runtime,
         waker: &Arc<Waker>,
         clock: &Arc<dyn Clock>,
-        commits: Option<TransactionOptions>,
+        committing: CommittingSignals,
     ) -> io::Result<Arc<Self>> {
         // Installed before anything is read.
         let mut signals = Signals::all()?;
@@ -43,8 +50,6 @@ impl Interrupt {
         let listening = Arc::clone(&interrupt);
         let waker = Arc::clone(waker);
         let clock = Arc::clone(clock);
-        let has_parts = commits.is_some_and(|commits| commits.every.is_some());
-        let ships = commits.is_some_and(|commits| commits.ships);
         runtime.spawn(async move {
             let mut first_at = None;
             loop {
@@ -56,9 +61,9 @@ impl Interrupt {
                 }
                 first_at.get_or_insert(now);
                 listening.is_termination.store(is_termination, Ordering::Relaxed);
-                if !(ships || is_termination && has_parts)
-                    || listening.ends_input.swap(true, Ordering::Relaxed)
-                {
+                let commits = committing == CommittingSignals::All
+                    || (is_termination && committing == CommittingSignals::Termination);
+                if !commits || listening.ends_input.swap(true, Ordering::Relaxed) {
                     listening.count.fetch_add(1, Ordering::Relaxed);
                 }
                 listening.notify.notify_one();

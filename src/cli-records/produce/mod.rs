@@ -2,28 +2,22 @@
 //!
 //! Nothing is dropped silently: empty lines are records, each failure is reported with its line number, and the exit
 //! code is 0 only if every record was acknowledged (with `-d`, synced to disk).
+//!
+//! A [`parser`] turns bytes into records, and a [`sender`] sends them. There are two loops over them: [`feed`] reads each
+//! input once, and [`ship`] keeps a position in each file.
 
 mod args;
-mod csv;
 mod decompress;
-mod delay;
 mod encoding;
-mod extent;
+mod error;
 mod feed;
-mod fields;
 mod interrupt;
-mod json_array;
-mod lines;
-mod oversize;
-mod rate;
-mod record;
-mod report;
+mod parser;
+mod sender;
+mod session;
 mod ship;
 mod signatures;
 mod source;
-mod take;
-mod topics;
-mod transaction;
 mod waker;
 
 use std::time::Duration;
@@ -31,9 +25,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use args::AcksArg;
 pub use args::Args;
-use delay::Due;
-use feed::{Feed, Structure};
-use fields::Fields;
+use feed::Feed;
+use interrupt::CommittingSignals;
 use klamm_cli_base::args::Target;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::escape::unescape;
@@ -43,16 +36,18 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Encoder, EncodingOptions};
 use klamm_cli_base::times::parse_utc;
-use klamm_client::{Acks, ClientConfig};
+use klamm_client::{Acks, ClientConfig, ProducerOptions};
 use klamm_record::Codec;
 use klamm_storage::disk::RunningWriter;
 use klamm_types::{Clock, SystemClock, TopicName};
-use record::Fixed;
+use parser::{CsvOptions, Structure, Syntax};
 use regex::bytes::Regex;
+use sender::{
+    CommitInterval, Due, Encoders, Fields, Fixed, SendOptions, Sender, SizeLimit, TransactionOptions,
+};
+use session::Session;
 use ship::Shipping;
-use transaction::{CommitInterval, TransactionOptions};
 
-use self::csv::CsvOptions;
 use crate::audit::Auditor;
 use crate::audit_tally::Side;
 
@@ -64,40 +59,40 @@ const ZSTD_BATCH_BYTES: usize = 512 << 10;
 
 /// Failed records are reported on stderr and set exit code 1; they do not make this return an error.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let mut feed = feed(args)?;
-    let config = config(args, feed.shipping.as_ref(), output)?;
-    let ships = feed.shipping.is_some();
-    feed.commits = config.producer.transactional_id.is_some().then(|| TransactionOptions {
-        every: args.commit_every.or(ships.then_some(CommitInterval::Time(ship::COMMIT_INTERVAL))),
-        ships,
-        timeout: config.producer.transaction_timeout(),
-        delivery_timeout: config.producer.delivery_timeout,
-        begin_timeout: config.producer.leader_timeout,
-    });
+    let syntax = syntax(args)?;
+    let mut options = send_options(args, &syntax)?;
+    let shipping = shipping(args, &syntax)?;
+    let config = config(args, shipping.as_ref(), output)?;
+    options.transaction = transaction(args, &config.producer, shipping.is_some());
+    let limit = SizeLimit::new(&syntax, args.schema.is_some() || args.key_schema.is_some(), &config.producer);
+    if let Some(shipping) = shipping.as_ref().filter(|_| args.dry_run) {
+        return ship::dry_run(args, shipping, &syntax, limit, config, output);
+    }
     let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
     let tally = auditor.as_ref().map(Auditor::tally);
     let runtime = Runtime::new(2)?;
-    if args.schema.is_some() || args.key_schema.is_some() {
-        let named = runtime.block_on(args.registry.resolved_or_advertised(&args.connection, output))?;
-        let registry = named.registry(&config)?;
-        let encoder = |subject: &Option<String>, message, side| {
-            let topic_subject = args.topic.as_ref().filter(|it| *it != "-").map(|it| format!("{it}-{side}"));
-            let options = EncodingOptions { message, union_branches: args.union_branches, topic_subject };
-            let encoder =
-                subject.as_ref().map(|subject| runtime.block_on(Encoder::new(&registry, subject, options)));
-            encoder.transpose()
-        };
-        feed.encoders = (
-            encoder(&args.key_schema, None, "key")?,
-            encoder(&args.schema, args.message.as_deref(), "value")?,
-        );
-    }
+    options.encoders = encoders(args, &config, &runtime, output)?;
     let (cluster, embedded) = runtime.block_on(args.connection.connect(config.client))?;
     let _announced = match (args.connection.target()?, &config.producer.transactional_id) {
-        (Target::Dir(dir), Some(id)) if ships => RunningWriter::announce(&dir, id),
+        (Target::Dir(dir), Some(id)) if shipping.is_some() => RunningWriter::announce(&dir, id),
         _ => None,
     };
-    let exit = feed.run(&runtime, cluster, config.producer, tally, output);
+    let send = || {
+        let _inside = runtime.enter();
+        // Detect missing files before creating a topic. Opening a named pipe waits, so signals must still end the process.
+        let sources = if shipping.is_some() { Vec::new() } else { feed::open_sources(&args.files)? };
+        let signals = options
+            .transaction
+            .as_ref()
+            .map_or(CommittingSignals::None, TransactionOptions::committing_signals);
+        let session = Session::start(&runtime, cluster, signals)?;
+        let sender = Sender::start(&session, &options, config.producer, limit, tally, output)?;
+        match &shipping {
+            Some(shipping) => ship::run(&session, shipping, &syntax, &options, sender),
+            None => Feed::new(&session, &syntax, &options, sender, args.decompress).run(sources),
+        }
+    };
+    let exit = send();
     // Sync the log directory before reporting the outcome, even after a failure.
     if let Some(embedded) = embedded {
         runtime.block_on(embedded.stop()).context("the written records may not be synced to disk")?;
@@ -109,6 +104,42 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     // Nothing is in flight, and connections close with the process.
     runtime.shutdown_timeout(Duration::ZERO);
     Ok(exit)
+}
+
+fn encoders(
+    args: &Args,
+    config: &ClientConfig,
+    runtime: &Runtime,
+    output: &mut Output,
+) -> anyhow::Result<Encoders> {
+    if args.schema.is_none() && args.key_schema.is_none() {
+        return Ok(Encoders::default());
+    }
+    let named = runtime.block_on(args.registry.resolved_or_advertised(&args.connection, output))?;
+    let registry = named.registry(config)?;
+    let encoder = |subject: &Option<String>, message, side| {
+        let topic_subject = topic(args).map(|it| format!("{it}-{side}"));
+        let options = EncodingOptions { message, union_branches: args.union_branches, topic_subject };
+        subject
+            .as_ref()
+            .map(|subject| runtime.block_on(Encoder::new(&registry, subject, options)))
+            .transpose()
+    };
+    Ok(Encoders {
+        key: encoder(&args.key_schema, None, "key")?,
+        value: encoder(&args.schema, args.message.as_deref(), "value")?,
+    })
+}
+
+fn transaction(args: &Args, producer: &ProducerOptions, ships: bool) -> Option<TransactionOptions> {
+    Some(TransactionOptions {
+        id: producer.transactional_id.clone()?,
+        every: args.commit_every.or(ships.then_some(CommitInterval::Time(ship::COMMIT_INTERVAL))),
+        is_repeatable: ships,
+        timeout: producer.transaction_timeout(),
+        delivery_timeout: producer.delivery_timeout,
+        begin_timeout: producer.leader_timeout,
+    })
 }
 
 fn config(args: &Args, shipping: Option<&Shipping>, output: &mut Output) -> anyhow::Result<ClientConfig> {
@@ -169,8 +200,37 @@ fn config(args: &Args, shipping: Option<&Shipping>, output: &mut Output) -> anyh
     Ok(config)
 }
 
-fn feed(args: &Args) -> anyhow::Result<Feed> {
-    let topic = args.topic.as_deref().filter(|&topic| topic != "-");
+fn topic(args: &Args) -> Option<&str> {
+    args.topic.as_deref().filter(|&topic| topic != "-")
+}
+
+fn syntax(args: &Args) -> anyhow::Result<Syntax> {
+    args.check_formats()?;
+    let csv = CsvOptions { separator: args.separator, has_decimal_commas: args.decimal_comma };
+    let with_json = [&args.key_field, &args.timestamp_field, &args.schema, &args.key_schema];
+    Ok(Syntax {
+        splitter: splitter(args)?,
+        structure: args
+            .csv
+            .then_some(Structure::Csv(csv))
+            .or(args.json_array.then_some(Structure::JsonArray)),
+        needs_json: with_json.iter().any(|flag| flag.is_some()),
+    })
+}
+
+fn shipping(args: &Args, syntax: &Syntax) -> anyhow::Result<Option<Shipping>> {
+    if !args.resume && !args.follow {
+        return Ok(None);
+    }
+    if syntax.splitter.terminator().is_none() {
+        return Err(usage("'--resume' and '--follow' need records that end in a delimiter"));
+    }
+    Shipping::new(topic(args), args, syntax).map(Some)
+}
+
+/// Without the schemas and the transaction, which depend on the client's configuration.
+fn send_options(args: &Args, syntax: &Syntax) -> anyhow::Result<SendOptions> {
+    let topic = topic(args);
     if let Some(topic) = topic {
         TopicName::new(topic).map_err(|error| usage(error.to_string()))?;
     }
@@ -179,27 +239,12 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
         return Err(usage("no topic given: name one, or take each record's topic from --json or %t in -f"));
     }
     let names_partitions =
-        args.reads_json() || args.format.as_ref().is_some_and(|format| format.contains("%p"));
+        args.json || args.reads_json() || args.format.as_ref().is_some_and(|format| format.contains("%p"));
     if args.keep_partition && !names_partitions {
         return Err(usage("'--keep-partition': records have a partition only with --json, or %p in -f"));
     }
-    let splitter = splitter(args)?;
-    let ships = args.resume || args.follow;
-    if ships && splitter.terminator().is_none() {
-        return Err(usage("'--resume' and '--follow' need records that end in a delimiter"));
-    }
-    let csv = CsvOptions { separator: args.separator, has_decimal_commas: args.decimal_comma };
-    Ok(Feed {
-        splitter,
-        structure: args
-            .csv
-            .then_some(Structure::Csv(csv))
-            .or(args.json_array.then_some(Structure::JsonArray)),
-        files: args.files.clone(),
-        shipping: ships
-            .then(|| Shipping::new(topic, &args.files, args.follow, args.start_over))
-            .transpose()?,
-        has_commit_interval: args.commit_every.is_some(),
+    let strips_returns = if args.format.is_some() { "'\\r\\n' in -f" } else { "-D '\\r\\n'" };
+    Ok(SendOptions {
         topic: topic.map(str::to_owned),
         fixed: fixed(args, topic.is_some())?,
         fields: Fields::new(
@@ -209,15 +254,16 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
             args.null,
         )?,
         rate: args.rate,
-        decompresses: args.decompress,
         is_report: args.report,
         is_json: args.reads_json(),
         is_tee: args.tee,
         is_raw: args.raw,
         target: args.connection.target_flag(),
         count_max: args.count.unwrap_or(u64::MAX),
-        commits: None,
-        encoders: (None, None),
+        unit: syntax.unit(),
+        strips_returns: syntax.splitter.reads_lines().then_some(strips_returns),
+        transaction: None,
+        encoders: Encoders::default(),
     })
 }
 
@@ -308,21 +354,21 @@ mod tests {
         args: Args,
     }
 
-    fn feed_of(line: &[&str]) -> anyhow::Result<Feed> {
-        let args = std::iter::once("produce").chain(line.iter().copied());
-        feed(&Command::try_parse_from(args)?.args)
+    fn options_of(line: &[&str]) -> anyhow::Result<SendOptions> {
+        let args = Command::try_parse_from(std::iter::once("produce").chain(line.iter().copied()))?.args;
+        send_options(&args, &syntax(&args)?)
     }
 
     #[test]
     fn a_topic_must_come_from_somewhere() {
-        assert!(feed_of(&["t"]).is_ok());
-        assert!(feed_of(&["--json"]).is_ok_and(|feed| feed.topic.is_none()));
-        assert!(feed_of(&["-f", "json"]).is_ok_and(|feed| feed.is_json));
-        assert!(feed_of(&["t", "-a", "-1"]).is_ok());
-        assert!(feed_of(&["-", "--json", "file"]).is_ok_and(|feed| feed.files.len() == 1));
-        assert!(feed_of(&["-f", "%t %v\\n"]).is_ok());
+        assert!(options_of(&["t"]).is_ok());
+        assert!(options_of(&["--json"]).is_ok_and(|it| it.topic.is_none()));
+        assert!(options_of(&["-f", "json"]).is_ok_and(|it| it.is_json));
+        assert!(options_of(&["t", "-a", "-1"]).is_ok());
+        assert!(options_of(&["-", "--json", "file"]).is_ok_and(|it| it.topic.is_none()));
+        assert!(options_of(&["-f", "%t %v\\n"]).is_ok());
         for wrong in [&[][..], &["-"], &["a/b"], &["-f", "%v\\n"]] {
-            assert!(feed_of(wrong).is_err(), "{wrong:?}");
+            assert!(options_of(wrong).is_err(), "{wrong:?}");
         }
     }
 
@@ -345,7 +391,7 @@ mod tests {
             &["t", "--rate", "0"],
             &["t", "-p", "1", "--partitioner", "random"],
         ] {
-            assert!(feed_of(wrong).is_err(), "{wrong:?}");
+            assert!(options_of(wrong).is_err(), "{wrong:?}");
         }
     }
 

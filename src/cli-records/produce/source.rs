@@ -33,6 +33,8 @@ pub(super) struct Source {
     /// Writes to `file`, until that has ended.
     decompression: Option<Decompression>,
     utf16: Option<Utf16Decoder>,
+    /// How much more may be read.
+    remaining: u64,
     buffer: Vec<u8>,
     start: usize,
     end: usize,
@@ -63,6 +65,7 @@ impl Source {
             is_decompressed: false,
             decompression: None,
             utf16: None,
+            remaining: u64::MAX,
             buffer: vec![0; BLOCK_BYTES],
             start: 0,
             end: 0,
@@ -121,6 +124,11 @@ impl Source {
         memchr::memmem::find(&bytes[searched.saturating_sub(terminator.len())..], terminator).is_some()
     }
 
+    /// Makes the input end after `length` more bytes.
+    pub(super) fn limit(&mut self, length: u64) {
+        self.remaining = length;
+    }
+
     /// Leaves the rest unread.
     pub(super) fn abandon(&mut self) {
         self.start = self.end;
@@ -173,7 +181,7 @@ impl Source {
             self.buffer.resize(larger, 0);
         }
         let count = loop {
-            match self.file.read(&mut self.buffer[self.end..]) {
+            match (&self.file).take(self.remaining).read(&mut self.buffer[self.end..]) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 // An inherited terminal or socket can be in non-blocking mode.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(true),
@@ -184,6 +192,7 @@ impl Source {
         if let Some(decompression) = self.decompression.take_if(|_| count == 0) {
             decompression.finish()?;
         }
+        self.remaining -= count as u64;
         self.end += count;
         self.is_at_end = count == 0;
         self.decode_from(self.end - count)?;

@@ -1,4 +1,6 @@
 //! A file that was found, and its content.
+//!
+//! The content is what the file had when it was listed: decompressed, and without the zeros at the end of preallocated text.
 
 use std::cell::OnceCell;
 use std::fs::File;
@@ -7,23 +9,35 @@ use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use indicatif::ProgressBar;
+use klamm_cli_base::exit::in_one_line;
+use klamm_client::shipping::Evidence;
+use klamm_types::random;
 use thiserror::Error;
 
 use super::position::{Fingerprint, Position, Stamp, Tail, WINDOW_BYTES};
 use crate::produce::signatures::Compressed;
 use crate::produce::source::Source;
 
-/// A file was renamed, removed or truncated while it was looked at. The next look will be right.
-#[derive(Debug, Error)]
-#[error("the file keeps changing while it is read")]
-pub(super) struct Changed;
+const SCAN_BYTES_MAX: usize = 1 << 20;
+/// The empty block with which zlib ends what it has flushed.
+const GZIP_FLUSH: &[u8] = b"\0\0\xff\xff";
 
-/// The rest of a compressed file cannot be decoded.
+/// Why one file cannot be read on. Only [`Self::Malformed`] names the file.
 #[derive(Debug, Error)]
-#[error("{0}")]
-pub(super) struct Undecodable(pub(super) io::Error);
+pub(super) enum FileError {
+    /// It was renamed, removed or truncated while it was looked at. The next look will be right.
+    #[error("the file keeps changing while it is read")]
+    Changed,
+    /// The rest of a compressed file cannot be decoded.
+    #[error("{0}")]
+    Undecodable(io::Error),
+    /// The rest is not what the flags say.
+    #[error("{0}")]
+    Malformed(String),
+    #[error(transparent)]
+    Unreadable(#[from] io::Error),
+}
 
 #[derive(Debug, Clone)]
 pub(super) struct Found {
@@ -35,7 +49,17 @@ pub(super) struct Found {
     pub(super) is_named: bool,
     /// For a file that has been deleted or moved out of its directory.
     pub(super) held: Option<Arc<File>>,
-    head: OnceCell<Vec<u8>>,
+    is_text: bool,
+    start: OnceCell<Start>,
+}
+
+/// What the first look into a file has found.
+#[derive(Debug, Clone)]
+struct Start {
+    /// Empty if it cannot be decoded.
+    head: Vec<u8>,
+    /// That of the content; `None` if the file is compressed.
+    length: Option<u64>,
 }
 
 /// The content of a file, from some offset on.
@@ -43,42 +67,46 @@ pub(super) struct Content {
     pub(super) source: Source,
     pub(super) file: File,
     pub(super) tail: Tail,
+    /// Set at the end of compressed data that has no proper end.
+    pub(super) truncation: Option<io::Error>,
 }
 
 impl Found {
-    pub(super) fn new(path: PathBuf, stamp: Stamp, is_rotated: bool) -> Self {
-        Self { path, stamp, is_rotated, is_named: false, held: None, head: OnceCell::new() }
+    pub(super) fn new(path: PathBuf, stamp: Stamp, is_rotated: bool, is_text: bool) -> Self {
+        Self { path, stamp, is_rotated, is_named: false, held: None, is_text, start: OnceCell::new() }
     }
 
     pub(super) fn name(&self) -> &str {
         self.path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
     }
 
-    pub(super) fn open_file(&self) -> anyhow::Result<File> {
-        let opened = self.held.as_ref().map_or_else(|| File::open(&self.path), |held| held.try_clone());
-        let file = match opened {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Changed.into()),
-            opened => opened.with_context(|| self.path.display().to_string())?,
+    pub(super) fn open_file(&self) -> Result<File, FileError> {
+        let file = match self.held.as_ref().map_or_else(|| File::open(&self.path), |held| held.try_clone()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(FileError::Changed),
+            opened => opened?,
         };
-        anyhow::ensure!(Stamp::of(&file.metadata()?).is_same_file(self.stamp), Changed);
-        Ok(file)
+        if Stamp::of(&file.metadata()?).is_same_file(self.stamp) { Ok(file) } else { Err(FileError::Changed) }
     }
 
     /// The content from `offset` on, or from its end if it is shorter.
-    pub(super) fn open(&self, offset: u64) -> anyhow::Result<Content> {
+    pub(super) fn open(&self, offset: u64) -> Result<Content, FileError> {
+        self.open_with(self.first_look()?.length, offset)
+    }
+
+    fn open_with(&self, length: Option<u64>, offset: u64) -> Result<Content, FileError> {
         let mut file = self.open_file()?;
-        let is_compressed = Compressed::of(&read_window(&file, 0)?).is_some();
-        let start = if is_compressed {
-            0
-        } else {
-            offset.min(file.metadata()?.len()).saturating_sub(WINDOW_BYTES as u64)
-        };
+        // A position can be behind zeros that were content when it was stored.
+        let length = length.map(|length| length.max(offset.min(self.stamp.size)));
+        let start = length.map_or(0, |length| offset.min(length).saturating_sub(WINDOW_BYTES as u64));
         file.seek(SeekFrom::Start(start))?;
-        let mut source = Source::of_file(self.path.display().to_string(), file.try_clone()?)?;
-        if is_compressed {
-            source.decompress(ProgressBar::hidden())?;
+        let source = Source::of_file(self.path.display().to_string(), file.try_clone()?);
+        let mut source = source.map_err(unreadable)?;
+        match length {
+            Some(length) => source.limit(length - start),
+            None => source.decompress(ProgressBar::hidden()).map_err(unreadable)?,
         }
-        let mut content = Content { source, file, tail: Tail { window: Vec::new(), end: start } };
+        let tail = Tail { window: Vec::new(), end: start };
+        let mut content = Content { source, file, tail, truncation: None };
         while content.tail.end < offset && !content.source.is_exhausted() {
             content.fill(0)?;
             let wanted = usize::try_from(offset - content.tail.end).unwrap_or(usize::MAX);
@@ -87,91 +115,133 @@ impl Found {
         Ok(content)
     }
 
-    /// The first bytes of the content, as they were at the first call. Empty if they cannot be decoded.
-    pub(super) fn head(&self) -> anyhow::Result<&[u8]> {
-        if self.head.get().is_none() {
-            let head = self.read_head()?;
-            self.head.get_or_init(|| head);
+    fn first_look(&self) -> Result<&Start, FileError> {
+        if let Some(start) = self.start.get() {
+            return Ok(start);
         }
-        Ok(self.head.get().map_or(&[], Vec::as_slice))
+        let file = self.open_file()?;
+        let mut head = read_window(&file, 0)?;
+        let start = if Compressed::of(&head).is_some() {
+            let tail = decodable(self.open_with(None, WINDOW_BYTES as u64))?;
+            Start { head: tail.unwrap_or_default().window, length: None }
+        } else {
+            let length = if self.is_text { end_of_text(&file, self.stamp.size)? } else { self.stamp.size };
+            head.truncate(usize::try_from(length).unwrap_or(usize::MAX));
+            Start { head, length: Some(length) }
+        };
+        Ok(self.start.get_or_init(|| start))
     }
 
-    fn read_head(&self) -> anyhow::Result<Vec<u8>> {
-        let raw = read_window(&self.open_file()?, 0)?;
-        if Compressed::of(&raw).is_none() {
-            return Ok(raw);
-        }
-        Ok(self.tail_at(WINDOW_BYTES as u64)?.unwrap_or_default().window)
+    /// The first bytes of the content, as they were at the first call. Empty if they cannot be decoded.
+    pub(super) fn head(&self) -> Result<&[u8], FileError> {
+        Ok(&self.first_look()?.head)
+    }
+
+    pub(super) fn is_compressed(&self) -> Result<bool, FileError> {
+        Ok(self.first_look()?.length.is_none())
+    }
+
+    /// Whether it is gzip data whose writer has flushed it, and has not closed it.
+    pub(super) fn is_flushed(&self) -> Result<bool, FileError> {
+        let offset = self.stamp.size.saturating_sub(GZIP_FLUSH.len() as u64);
+        Ok(read_window(&self.open_file()?, offset)?.starts_with(GZIP_FLUSH))
     }
 
     /// What precedes `offset`, or the end if that comes first. `None` if it cannot be decoded.
-    pub(super) fn tail_at(&self, offset: u64) -> anyhow::Result<Option<Tail>> {
-        match self.open(offset) {
-            Ok(content) => Ok(Some(content.tail)),
-            Err(error) if error.is::<Undecodable>() => Ok(None),
-            Err(error) => Err(error),
-        }
+    pub(super) fn tail_at(&self, offset: u64) -> Result<Option<Tail>, FileError> {
+        decodable(self.open(offset))
+    }
+
+    /// The end of the content. A compressed file has to be decoded for that.
+    pub(super) fn last_tail(&self) -> Result<Tail, FileError> {
+        Ok(self.tail_at(self.first_look()?.length.unwrap_or(u64::MAX))?.unwrap_or_default())
     }
 
     /// Whether the content is the one that `position` is in.
-    pub(super) fn has(&self, position: &Position) -> anyhow::Result<bool> {
-        Ok(position.fingerprint.has_head(self.head()?)
+    pub(super) fn has(&self, position: &Position) -> Result<bool, FileError> {
+        Ok(position.has_head(self.head()?)
             && self.tail_at(position.sent_bytes)?.is_some_and(|tail| position.follows(&tail)))
     }
 
     /// Like [`Self::has`], with the content as it is now.
-    pub(super) fn still_has(&self, position: &Position) -> anyhow::Result<bool> {
-        Self { head: OnceCell::new(), ..self.clone() }.has(position)
+    pub(super) fn still_has(&self, position: &Position) -> Result<bool, FileError> {
+        Self { start: OnceCell::new(), ..self.clone() }.has(position)
+    }
+
+    /// Whether the file need not be opened to know that it is unchanged. Writes through a memory map change no stamp.
+    pub(super) fn is_unchanged(&self, position: &Position) -> bool {
+        let is_written = !self.is_rotated || position.is_live || self.name() != position.name;
+        self.stamp == position.stamp && !(self.is_text && is_written && position.sent_bytes < self.stamp.size)
     }
 
     /// The position at the start of the content.
-    pub(super) fn start(&self) -> anyhow::Result<Position> {
-        let head = self.head()?;
-        let position = Position {
+    pub(super) fn start(&self) -> Result<Position, FileError> {
+        let Start { head, length } = self.first_look()?;
+        Ok(Position {
+            id: random::seed(),
             name: self.name().to_owned(),
             stamp: self.stamp,
             sent_bytes: 0,
             sent_lines: 0,
-            known_bytes: head.len() as u64,
-            is_read: false,
+            known_bytes: length.unwrap_or(head.len() as u64),
+            is_read: *length == Some(0),
             fingerprint: Fingerprint::of(head, &[]),
             skipped_bytes: None,
             missing_since_ms: None,
-        };
-        self.with_size(position)
+            was_current: !self.is_rotated,
+            is_live: false,
+            is_only_header: false,
+            csv: None,
+            evidence: Evidence::default(),
+        })
     }
 
     /// The position at the end of the content, for a file that is not to be sent.
-    pub(super) fn end(&self) -> anyhow::Result<Position> {
-        let Tail { window, end } = self.tail_at(u64::MAX)?.unwrap_or_default();
+    pub(super) fn end(&self) -> Result<Position, FileError> {
+        let Tail { window, end } = self.last_tail()?;
         let fingerprint = Fingerprint::of(self.head()?, &window);
         Ok(Position { sent_bytes: end, known_bytes: end, is_read: true, fingerprint, ..self.start()? })
     }
 
     /// `position`, which this file has, with what is new about the file.
-    pub(super) fn adopt(&self, position: &Position) -> anyhow::Result<Position> {
-        let adopted = Position { name: self.name().to_owned(), missing_since_ms: None, ..position.clone() };
-        if position.stamp == self.stamp {
+    pub(super) fn adopt(&self, position: &Position) -> Result<Position, FileError> {
+        let is_in_place = self.stamp.is_same_file(position.stamp) && self.name() == position.name;
+        let mut adopted = Position {
+            name: self.name().to_owned(),
+            stamp: self.stamp,
+            missing_since_ms: None,
+            was_current: position.was_current || !self.is_rotated,
+            is_live: position.is_live && self.name() == position.name,
+            ..position.clone()
+        };
+        if self.is_unchanged(position) {
             return Ok(adopted);
         }
-        self.with_size(Position { stamp: self.stamp, is_read: false, ..adopted })
-    }
-
-    fn with_size(&self, position: Position) -> anyhow::Result<Position> {
-        let is_compressed = Compressed::of(&read_window(&self.open_file()?, 0)?).is_some();
-        let size = if is_compressed { 0 } else { self.stamp.size };
-        Ok(Position { known_bytes: position.known_bytes.max(size), ..position })
+        let length = self.first_look()?.length;
+        // What the file is too short to have is lost, but not zeros at its end.
+        if let Some(length) = length.filter(|_| self.stamp.size >= position.known_bytes) {
+            adopted.known_bytes = length.max(position.sent_bytes);
+        }
+        let has_grown = adopted.known_bytes > position.known_bytes || self.stamp.size > position.stamp.size;
+        adopted.is_live |= is_in_place && has_grown && (length.is_none() || !adopted.was_current);
+        adopted.is_read &= self.stamp == position.stamp && !has_grown;
+        adopted.is_only_header &= !has_grown;
+        Ok(adopted)
     }
 }
 
 impl Content {
     /// Reads more. Returns false if the buffer is full at `limit`.
-    pub(super) fn fill(&mut self, limit: usize) -> anyhow::Result<bool> {
+    pub(super) fn fill(&mut self, limit: usize) -> Result<bool, FileError> {
         match self.source.fill(limit) {
-            Err(error) if self.source.is_decompressed && error.raw_os_error().is_none() => {
-                Err(Undecodable(error).into())
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                self.truncation = Some(error);
+                self.fill(limit)
             }
-            filled => filled.with_context(|| self.source.name.clone()),
+            Err(error) if self.source.is_decompressed && error.raw_os_error().is_none() => {
+                Err(FileError::Undecodable(error))
+            }
+            filled => Ok(filled?),
         }
     }
 
@@ -181,14 +251,26 @@ impl Content {
     }
 
     /// Fails if the file was truncated since its start was read, so that the buffer may have bytes of a newer one.
-    pub(super) fn check_unchanged(&self, head: &[u8]) -> anyhow::Result<()> {
+    pub(super) fn check_unchanged(&self, head: &[u8]) -> Result<(), FileError> {
         let Tail { window, end } = &self.tail;
         let is_same = self.source.is_decompressed
             || (read_window(&self.file, 0)?.starts_with(head)
                 && read_window(&self.file, end - window.len() as u64)?.starts_with(window));
-        anyhow::ensure!(is_same, Changed);
-        Ok(())
+        if is_same { Ok(()) } else { Err(FileError::Changed) }
     }
+}
+
+fn decodable(content: Result<Content, FileError>) -> Result<Option<Tail>, FileError> {
+    match content {
+        Ok(content) => Ok(Some(content.tail)),
+        Err(FileError::Undecodable(_)) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is given to map_err")]
+fn unreadable(error: anyhow::Error) -> FileError {
+    io::Error::other(in_one_line(&error)).into()
 }
 
 fn read_window(file: &File, offset: u64) -> io::Result<Vec<u8>> {
@@ -196,4 +278,34 @@ fn read_window(file: &File, offset: u64) -> io::Result<Vec<u8>> {
     let count = file.read_at(&mut window, offset)?;
     window.truncate(count);
     Ok(window)
+}
+
+/// The offset after the last byte below `size` that is not zero.
+fn end_of_text(file: &File, size: u64) -> Result<u64, FileError> {
+    let mut block = vec![0; WINDOW_BYTES];
+    let mut end = size;
+    while end > 0 {
+        let start = end.saturating_sub(block.len() as u64);
+        let wanted = &mut block[..usize::try_from(end - start).unwrap_or_default()];
+        if file.read_at(wanted, start)? < wanted.len() {
+            return Err(FileError::Changed);
+        }
+        if let Some(last) = wanted.iter().rposition(|byte| *byte != 0) {
+            return Ok(start + last as u64 + 1);
+        }
+        end = if end == size { end_of_data(file).unwrap_or(start).min(start) } else { start };
+        block.resize((block.len() * 4).min(SCAN_BYTES_MAX), 0);
+    }
+    Ok(0)
+}
+
+/// Where the hole at the end of a sparse file begins, so that it need not be read.
+fn end_of_data(file: &File) -> io::Result<u64> {
+    let mut end = 0;
+    loop {
+        match rustix::fs::seek(file, rustix::fs::SeekFrom::Data(end)) {
+            Err(rustix::io::Errno::NXIO) => return Ok(end),
+            data => end = rustix::fs::seek(file, rustix::fs::SeekFrom::Hole(data?))?,
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Finds the files that the arguments name, each with its rotated files.
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fs;
 use std::io;
@@ -27,15 +28,29 @@ pub(super) struct Pattern {
 #[derive(Debug, Default)]
 pub(super) struct Listed {
     pub(super) patterns: BTreeSet<String>,
+    /// The paths that have led to it through links.
+    pub(super) links: BTreeSet<PathBuf>,
     pub(super) files: Vec<Found>,
+    /// The files that cannot be looked at, each with the error.
+    pub(super) unreadable: Vec<(PathBuf, String)>,
+    /// The files that have no lines of their own, each with the reason.
+    pub(super) passed_over: Vec<(PathBuf, String)>,
+    /// The inodes of those that are not among `files` under another name.
+    pub(super) passed_inodes: Vec<u64>,
     /// The stored families whose positions belong here. That is its own, and any that turned out to be a rotated file.
     pub(super) stored: Vec<PathBuf>,
-    /// Why `files` may be incomplete.
+    /// Why its directory cannot be listed.
     pub(super) error: Option<String>,
 }
 
 /// By the path of the file that is being written.
 pub(super) type Listing = BTreeMap<PathBuf, Listed>;
+
+impl Listed {
+    pub(super) fn inodes(&self) -> impl Iterator<Item = u64> {
+        self.files.iter().map(|file| file.stamp.inode).chain(self.passed_inodes.iter().copied())
+    }
+}
 
 impl Pattern {
     pub(super) fn new(path: &Path) -> anyhow::Result<Self> {
@@ -59,10 +74,10 @@ impl Pattern {
         self.text.contains(['*', '?', '[']) && !Path::new(&self.text).exists()
     }
 
-    /// The real paths that it names now. A name counts even while no file has it, and so does one that cannot be looked up.
-    fn expand(&self, links: &mut Links) -> anyhow::Result<Vec<PathBuf>> {
+    /// The paths that it names now. A name counts even while no file has it, and so does one that cannot be looked up.
+    fn expand(&self) -> anyhow::Result<Vec<PathBuf>> {
         if !self.is_glob() {
-            return Ok(vec![links.real_path(Path::new(&self.absolute))]);
+            return Ok(vec![PathBuf::from(&self.absolute)]);
         }
         let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
         let last = self.text.rsplit('/').next().unwrap_or_default();
@@ -84,7 +99,7 @@ impl Pattern {
             if let Some(name) = name
                 && !matches!(metadata(&path), Ok(None))
             {
-                paths.push(links.real_path(&path.with_file_name(name)));
+                paths.push(std::path::absolute(path.with_file_name(name))?);
             }
         }
         Ok(paths)
@@ -127,13 +142,21 @@ impl Links {
     }
 }
 
-/// `stored` has the families of this host. Those that a pattern has named before stay its own.
-pub(super) fn list(patterns: &[Pattern], stored: &BTreeMap<PathBuf, Family>) -> anyhow::Result<Listing> {
+/// `stored` has the families of this host. Those that a pattern has named before stay its own. In files of text, zeros
+/// at the end are no content.
+pub(super) fn list(
+    patterns: &[Pattern],
+    stored: &BTreeMap<PathBuf, Family>,
+    is_text: bool,
+) -> anyhow::Result<Listing> {
     let mut owners = BTreeMap::<PathBuf, Vec<&str>>::new();
     let mut links = Links::default();
+    let mut linked = Vec::new();
     for pattern in patterns {
-        for path in pattern.expand(&mut links)? {
-            owners.entry(path).or_default().push(&pattern.absolute);
+        for path in pattern.expand()? {
+            let real = links.real_path(&path);
+            owners.entry(real.clone()).or_default().push(&pattern.absolute);
+            linked.extend((real != path).then_some((real, path)));
         }
     }
     let named: HashSet<PathBuf> = owners.keys().cloned().collect();
@@ -155,12 +178,23 @@ pub(super) fn list(patterns: &[Pattern], stored: &BTreeMap<PathBuf, Family>) -> 
     for (path, place) in &places {
         listing.get_mut(&root_of(place)).into_iter().for_each(|listed| listed.stored.push((*path).clone()));
     }
-    add_files(&mut listing, &root_of, &named);
-    listing.iter_mut().for_each(|(root, listed)| put_in_order(root, &mut listed.files));
+    for (real, link) in linked {
+        listing.entry(root_of(&real)).or_default().links.insert(link);
+    }
+    add_files(&mut listing, &root_of, &named, is_text);
+    for (root, listed) in &mut listing {
+        pass_over_unfinished(listed, patterns);
+        put_in_order(root, &mut listed.files);
+    }
     Ok(listing)
 }
 
-fn add_files(listing: &mut Listing, root_of: &dyn Fn(&Path) -> PathBuf, named: &HashSet<PathBuf>) {
+fn add_files(
+    listing: &mut Listing,
+    root_of: &dyn Fn(&Path) -> PathBuf,
+    named: &HashSet<PathBuf>,
+    is_text: bool,
+) {
     let directories: BTreeSet<PathBuf> =
         listing.keys().filter_map(|path| Some(path.parent()?.to_owned())).collect();
     let mut paths = Vec::new();
@@ -175,17 +209,23 @@ fn add_files(listing: &mut Listing, root_of: &dyn Fn(&Path) -> PathBuf, named: &
     }
     // A file with two names is one file, and not a rotated one if either name says so.
     paths.order_by_key(|(root, path)| root != path);
-    let mut seen = HashSet::new();
+    let mut seen = HashMap::<(u64, u64), PathBuf>::new();
     for (root, path) in paths {
         let Some(listed) = listing.get_mut(&root) else { continue };
         match metadata(&path) {
-            Ok(Some(metadata)) if seen.insert((metadata.dev(), metadata.ino())) => {
-                let mut found = Found::new(path.clone(), Stamp::of(&metadata), path != root);
-                found.is_named = named.contains(&path);
-                listed.files.push(found);
-            }
-            Ok(_) => {}
-            Err(error) => listed.error = Some(format!("{}: {error}", path.display())),
+            Ok(Some(metadata)) => match seen.entry((metadata.dev(), metadata.ino())) {
+                Entry::Occupied(first) => {
+                    listed.passed_over.push((path, format!("another name of {}", first.get().display())));
+                }
+                Entry::Vacant(unseen) => {
+                    let mut found = Found::new(path.clone(), Stamp::of(&metadata), path != root, is_text);
+                    found.is_named = named.contains(&path);
+                    listed.files.push(found);
+                    unseen.insert(path);
+                }
+            },
+            Ok(None) => {}
+            Err(error) => listed.unreadable.push((path, error.to_string())),
         }
     }
 }
@@ -206,15 +246,38 @@ fn root_of(path: &Path, is_known: &dyn Fn(&Path) -> bool) -> PathBuf {
     original.map_or_else(|| path.to_owned(), |original| root_of(&original, is_known))
 }
 
-fn put_in_order(root: &Path, files: &mut Vec<Found>) {
-    files.retain(|file| file.stamp.size > 0);
-    // A file that is still being compressed exists twice. A newer one of that name was created after the compressed one.
+/// A file that is still being compressed exists twice.
+fn pass_over_unfinished(listed: &mut Listed, patterns: &[Pattern]) {
+    let with_content = listed.files.iter().filter(|file| file.stamp.size > 0);
     let created: HashMap<String, Option<u64>> =
-        files.iter().map(|file| (file.name().to_owned(), file.stamp.created_ns)).collect();
-    files.retain(|file| {
-        let plain = Some(names::uncompressed(file.name())).filter(|plain| *plain != file.name());
-        plain.and_then(|plain| created.get(plain)).is_none_or(|plain_ns| *plain_ns > file.stamp.created_ns)
-    });
+        with_content.map(|file| (file.name().to_owned(), file.stamp.created_ns)).collect();
+    let reason = |file: &Found| {
+        let plain = names::uncompressed(file.name());
+        // A newer file of that name was created after the compressed one.
+        if plain != file.name()
+            && created.get(plain).is_some_and(|plain_ns| *plain_ns <= file.stamp.created_ns)
+        {
+            return Some(format!("the compressed form of {plain}, which is read in its place"));
+        }
+        let is_given = || patterns.iter().any(|it| !it.is_glob() && it.text.ends_with(file.name()));
+        let is_temporary = names::without_temporary(file.name()).is_some()
+            && file.is_compressed().unwrap_or(false)
+            && !is_given();
+        is_temporary.then(|| "the temporary file of a compression".to_owned())
+    };
+    for file in std::mem::take(&mut listed.files) {
+        match reason(&file) {
+            Some(reason) => {
+                listed.passed_inodes.push(file.stamp.inode);
+                listed.passed_over.push((file.path, reason));
+            }
+            None => listed.files.push(file),
+        }
+    }
+}
+
+fn put_in_order(root: &Path, files: &mut Vec<Found>) {
+    files.retain(|file| file.stamp.size > 0 || !file.is_rotated);
     files.order_by_key(|file| !file.is_rotated);
     let rotated = files.iter().filter(|file| file.is_rotated).count();
     let original = root.file_name().and_then(|name| name.to_str()).unwrap_or_default();

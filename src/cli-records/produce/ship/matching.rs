@@ -1,356 +1,407 @@
 //! Decides which stored position belongs to which file.
 //!
-//! Each position goes to at most one file, and only to one that has its content. Among those, in this order:
+//! Programs write equal files, so content alone proves nothing. Each position goes to at most one file that has its content,
+//! on the first of these kinds of evidence:
 //!
-//! 1. The same inode, under any name: rotation by rename.
-//! 2. A file of its family with the same modification time, and then any of its family: compression, `copytruncate`.
-//! 3. A new file of another family, another file in its directory, or a file that is still open.
+//! 1. The same inode and birth time, under any name. Only this counts for a position of another shipper.
+//! 2. The same modification time: compression, or a copy that keeps it.
+//! 3. The name is one that rotation has made of the old one: `copytruncate`, or compression that loses the time.
+//! 4. The same name, which gets a warning.
 //!
-//! A file without a position is new, unless it is a copy of lines that another file has or had.
+//! [`super::new_files`] decides about the files that remain.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use klamm_types::plural;
+use klamm_types::Order as _;
 
-use super::content::Found;
+use super::content::{FileError, Found};
+use super::held::HeldFiles;
 use super::listing::{Listed, Listing, entries};
-use super::position::{Family, Position, Stamp};
+use super::names;
+use super::position::{Position, Stamp};
 use super::store::Stored;
 
-/// A file that comes back within this time is not sent again.
-const MISSING_KEPT_MS: i64 = 7 * 24 * 3_600_000;
-const MISSING_KEPT_MAX: usize = 8;
+/// Why a file has its position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Basis {
+    Inode,
+    InodeOfOtherShipper,
+    Time,
+    Rotation,
+    Name,
+    New,
+}
 
-/// The files of a family with their positions, the oldest first.
-#[derive(Default)]
-pub(super) struct Matched {
-    pub(super) files: Vec<(Found, Position)>,
-    /// The positions of files that cannot be found.
-    pub(super) missing: Vec<Position>,
-    /// Those of them that were there at the last look.
-    pub(super) gone: Vec<Position>,
-    pub(super) warnings: Vec<String>,
-    /// Whether a file has appeared, vanished or been replaced.
-    pub(super) has_rotated: bool,
+/// A file, and what is known of it so far.
+pub(super) struct Candidate {
+    pub(super) file: Found,
+    /// The position as it was stored.
+    pub(super) position: Option<(Position, Basis)>,
+    pub(super) error: Option<FileError>,
 }
 
 /// A family while it is being matched.
-struct Draft<'a> {
-    root: &'a Path,
-    listed: &'a Listed,
-    /// One for each listed file.
-    positions: Vec<Option<Position>>,
-    /// The stored positions that have no file yet, the oldest first.
-    unused: Vec<&'a Position>,
-    /// Files that are not in the listing, with their positions.
-    others: Vec<(Found, Position)>,
-    has_rotated: bool,
-    error: Option<anyhow::Error>,
+pub(super) struct Draft<'a> {
+    pub(super) root: &'a Path,
+    pub(super) listed: &'a Listed,
+    /// The oldest first.
+    pub(super) candidates: Vec<Candidate>,
+    /// The stored positions that have no file, the oldest first.
+    pub(super) unused: Vec<&'a Position>,
+    /// Whether any of its files has the inode of a position.
+    pub(super) has_kept_inode: bool,
 }
 
 pub(super) struct Matcher<'a> {
-    pub(super) stored: &'a Stored,
-    /// Open files, by inode.
-    pub(super) held: &'a HashMap<u64, Arc<File>>,
-    pub(super) now_ms: i64,
+    stored: &'a Stored,
+    held: &'a HeldFiles,
+    is_text: bool,
+    drafts: Vec<Draft<'a>>,
+    /// The inodes that have a family.
+    listed: HashSet<u64>,
+    /// The other files of the directories that have been searched.
+    unlisted: HashMap<PathBuf, Vec<Found>>,
+}
+
+impl Candidate {
+    fn new(file: Found) -> Self {
+        Self { file, position: None, error: None }
+    }
+
+    pub(super) fn is_free(&self) -> bool {
+        self.position.is_none() && self.error.is_none()
+    }
+
+    /// A file with an error is left as it is, and the others go on.
+    pub(super) fn attempt<T>(&mut self, look: impl FnOnce(&Found) -> Result<T, FileError>) -> Option<T> {
+        look(&self.file).map_err(|error| self.error = Some(error)).ok()
+    }
+
+    pub(super) fn has(&mut self, position: &Position) -> bool {
+        self.attempt(|file| file.has(position)).unwrap_or(false)
+    }
+
+    /// Takes `position` if it has none, and has that content.
+    fn offer(&mut self, position: &Position, basis: Basis) -> bool {
+        let is_taken = self.is_free() && self.has(position);
+        if is_taken {
+            self.position = Some((position.clone(), basis));
+        }
+        is_taken
+    }
 }
 
 impl<'a> Matcher<'a> {
-    pub(super) fn run(&self, listing: &'a Listing) -> BTreeMap<PathBuf, anyhow::Result<Matched>> {
-        let mut drafts = self.by_inode(listing);
-        for draft in &mut drafts {
-            draft.attempt(Draft::by_content);
-        }
-        for index in 0..drafts.len() {
-            let mut unused = std::mem::take(&mut drafts[index].unused);
-            let name = drafts[index].root.file_name().unwrap_or_default();
-            let was_current =
-                |position: &Position| position.missing_since_ms.is_none() && *name == *position.name;
-            unused.retain(|position| {
-                let mut others = drafts.iter_mut().enumerate().filter(|(other, _)| *other != index);
-                !(was_current(position) && others.any(|(_, draft)| draft.take_moved(position)))
-            });
-            drafts[index].unused = unused;
-        }
-        let listed: HashSet<u64> =
-            listing.values().flat_map(|it| &it.files).map(|it| it.stamp.inode).collect();
-        let finish = |mut draft: Draft<'a>| {
-            draft.attempt(|draft| draft.by_search(&listed, self.held));
-            (draft.root.to_owned(), draft.error.take().map_or_else(|| self.finish(draft), Err))
+    pub(super) fn run(listing: &'a Listing, stored: &'a Stored, held: &'a HeldFiles, is_text: bool) -> Self {
+        let draft = |(root, listed): (&'a PathBuf, &'a Listed)| {
+            let families = listed.stored.iter().filter_map(|path| stored.families.get(path));
+            let mut unused: Vec<&Position> = families.flat_map(|family| family.positions.values()).collect();
+            unused.order_by_key(|position| position.stamp.modified_ns);
+            let candidates = listed.files.iter().cloned().map(Candidate::new).collect();
+            Draft { root, listed, candidates, unused, has_kept_inode: false }
         };
-        drafts.into_iter().map(finish).collect()
+        let mut matcher = Self {
+            stored,
+            held,
+            is_text,
+            drafts: listing.iter().filter(|(_, listed)| listed.error.is_none()).map(draft).collect(),
+            listed: listing.values().flat_map(Listed::inodes).collect(),
+            unlisted: HashMap::new(),
+        };
+        matcher.by_inode();
+        matcher.by_search(true);
+        matcher.by_time();
+        matcher.drafts.iter_mut().for_each(Draft::by_name_if_copied);
+        matcher.drafts.iter_mut().for_each(Draft::by_rotation);
+        matcher.drafts.iter_mut().for_each(Draft::notice_truncation);
+        matcher.by_derived_name();
+        matcher.by_search(false);
+        matcher.drafts.iter_mut().for_each(|draft| draft.by_name(false));
+        matcher
     }
 
-    /// Another family or host may have sent more of a file, so the furthest position counts.
-    fn by_inode(&self, listing: &'a Listing) -> Vec<Draft<'a>> {
-        let mut known = HashMap::<u64, Vec<&Position>>::new();
-        let foreign = self.stored.foreign_files().filter(|position| position.stamp.created_ns.is_some());
-        for position in self.stored.families.values().flat_map(|family| &family.files).chain(foreign) {
-            known.entry(position.stamp.inode).or_default().push(position);
+    /// The drafts, and the files beside theirs that no argument names.
+    pub(super) fn finish(self) -> (Vec<Draft<'a>>, HashMap<PathBuf, Vec<Found>>) {
+        (self.drafts, self.unlisted)
+    }
+
+    /// Another family or shipper may have sent more of a file, so the furthest position counts.
+    fn by_inode(&mut self) {
+        let own = self.stored.families.values().flat_map(|family| family.positions.values());
+        let foreign = self.stored.foreign_positions().map(|(.., position)| position);
+        let foreign = foreign.filter(|position| position.stamp.created_ns.is_some());
+        // A position keeps its id when another shipper takes it, so the earlier shipper's version is out of date.
+        let mut latest = HashMap::<u64, (&Position, Basis)>::new();
+        let age =
+            |position: &Position| (!position.is_skipped(), position.sent_bytes, position.stamp.created_ns);
+        for (position, basis) in
+            foreign.map(|it| (it, Basis::InodeOfOtherShipper)).chain(own.map(|it| (it, Basis::Inode)))
+        {
+            if latest.get(&position.id).is_none_or(|(known, _)| age(known) <= age(position)) {
+                latest.insert(position.id, (position, basis));
+            }
         }
+        let mut known = HashMap::<u64, Vec<(&Position, Basis)>>::new();
+        latest.values().for_each(|found| known.entry(found.0.stamp.inode).or_default().push(*found));
         let mut used = HashSet::new();
-        let mut drafts = Vec::new();
-        for (root, listed) in listing {
-            let mut draft = Draft::new(root, listed, &self.stored.families);
-            draft.attempt(|draft| {
-                for (file, place) in listed.files.iter().zip(&mut draft.positions) {
-                    let mut furthest = None::<&Position>;
-                    for &position in known.get(&file.stamp.inode).into_iter().flatten() {
-                        let stamp = position.stamp;
-                        if stamp == file.stamp || (stamp.is_same_file(file.stamp) && file.has(position)?) {
-                            used.insert(std::ptr::from_ref(position));
-                            let both = furthest.into_iter().chain([position]);
-                            furthest = both.max_by_key(|it| (!it.is_skipped(), it.sent_bytes));
-                        }
+        for draft in &mut self.drafts {
+            let of_family: HashSet<u64> = draft.unused.iter().map(|position| position.id).collect();
+            for candidate in &mut draft.candidates {
+                let mut furthest = None::<(&Position, Basis)>;
+                for &(position, basis) in known.get(&candidate.file.stamp.inode).into_iter().flatten() {
+                    if is_same_file(&candidate.file, position, of_family.contains(&position.id))
+                        && (candidate.file.is_unchanged(position) || candidate.has(position))
+                    {
+                        used.insert(position.id);
+                        let both = furthest.into_iter().chain([(position, basis)]);
+                        furthest = both.max_by_key(|(it, basis)| (age(it), *basis == Basis::Inode, it.id));
                     }
-                    *place = furthest.map(|position| file.adopt(position)).transpose()?;
                 }
-                Ok(())
-            });
-            drafts.push(draft);
-        }
-        for draft in &mut drafts {
-            draft.unused.retain(|position| !used.contains(&std::ptr::from_ref(*position)));
-            let is_new = |position: &&Position| position.missing_since_ms.is_none();
-            draft.has_rotated = draft.unused.iter().any(is_new) || draft.positions.contains(&None);
-        }
-        drafts
-    }
-
-    fn finish(&self, draft: Draft<'_>) -> anyhow::Result<Matched> {
-        let Draft { listed, positions, unused, others, has_rotated, .. } = draft;
-        let mut matched = Matched { files: others, has_rotated, ..Matched::default() };
-        let is_first_run =
-            listed.stored.is_empty() && !listed.patterns.iter().any(|it| self.stored.has_pattern(it));
-        let current = listed.files.last().filter(|file| !file.is_rotated);
-        let known = listed.files.iter().zip(&positions).filter_map(|(file, it)| Some((file, it.as_ref()?)));
-        let known = known.chain(matched.files.iter().map(|(file, position)| (file, position)));
-        let siblings: Vec<(Found, Position)> =
-            known.filter(|_| has_rotated).map(|(file, position)| (file.clone(), position.clone())).collect();
-        let mut skipped = Vec::new();
-        for (file, position) in listed.files.iter().zip(positions) {
-            let position = match position {
-                Some(position) if file.is_named => unskip(file, position, &mut matched.warnings)?,
-                Some(position) => position,
-                None if !file.is_rotated => file.start()?,
-                // Its position follows once the current file is truncated.
-                None if current.map_or(Ok(false), |current| is_copy(file, current))? => continue,
-                None if is_first_run && !file.is_named => {
-                    skipped.push(file);
-                    file.end().map(|end| Position { skipped_bytes: Some(end.sent_bytes), ..end })?
-                }
-                None if is_sent_before(file, &unused)? => file.end()?,
-                None => end_of_duplicate(file, &siblings)?.map_or_else(|| file.start(), Ok)?,
-            };
-            matched.files.push((file.clone(), position));
-        }
-        if let Some(newest) = skipped.last() {
-            matched.warnings.push(format!(
-                "this first run leaves out {}, up to {}; a pattern that names rotated files sends them too, as in \
-                 'app.log*'",
-                plural(skipped.len(), "rotated file"),
-                newest.path.display()
-            ));
-        }
-        matched.gone =
-            unused.iter().filter(|it| it.missing_since_ms.is_none()).map(|it| (*it).clone()).collect();
-        for position in unused.iter().skip(unused.len().saturating_sub(MISSING_KEPT_MAX)) {
-            let since_ms = position.missing_since_ms.unwrap_or(self.now_ms);
-            if self.now_ms - since_ms < MISSING_KEPT_MS {
-                matched.missing.push(Position { missing_since_ms: Some(since_ms), ..(*position).clone() });
+                draft.has_kept_inode |= furthest.is_some();
+                // What was empty may have become a copy since, such as the temporary file of a compression.
+                let is_copy =
+                    |position: &Position| position.is_empty() && position.name != candidate.file.name();
+                candidate.position =
+                    furthest.filter(|(it, _)| !is_copy(it)).map(|(it, basis)| (it.clone(), basis));
             }
         }
-        Ok(matched)
-    }
-}
-
-impl<'a> Draft<'a> {
-    fn new(root: &'a Path, listed: &'a Listed, families: &'a BTreeMap<PathBuf, Family>) -> Self {
-        let stored = listed.stored.iter().rev().filter_map(|path| families.get(path));
-        Self {
-            root,
-            listed,
-            positions: vec![None; listed.files.len()],
-            unused: stored.flat_map(|family| &family.files).collect(),
-            others: Vec::new(),
-            has_rotated: false,
-            error: listed.error.clone().map(anyhow::Error::msg),
+        for draft in &mut self.drafts {
+            draft.unused.retain(|position| !used.contains(&position.id));
+            draft.unused.iter_mut().for_each(|position| *position = latest[&position.id].0);
         }
     }
 
-    /// A family with an error is left as it is, and the others go on.
-    fn attempt(&mut self, step: impl FnOnce(&mut Self) -> anyhow::Result<()>) {
-        if self.error.is_none() {
-            self.error = step(self).err();
-        }
-    }
-
-    /// Gives `position` to the oldest file without one that `is_eligible` by its index, and has the content.
-    fn assign(
-        &mut self,
-        position: &Position,
-        is_eligible: impl Fn(usize, &Found) -> bool,
-    ) -> anyhow::Result<Option<usize>> {
-        for (index, (file, place)) in self.listed.files.iter().zip(&mut self.positions).enumerate() {
-            if place.is_none() && is_eligible(index, file) && file.has(position)? {
-                *place = Some(file.adopt(position)?);
-                return Ok(Some(index));
+    fn by_time(&mut self) {
+        let mut free = HashMap::<i64, Vec<(usize, usize)>>::new();
+        for (family, draft) in self.drafts.iter().enumerate() {
+            for (index, candidate) in draft.candidates.iter().enumerate().filter(|(_, it)| it.is_free()) {
+                free.entry(candidate.file.stamp.modified_ns).or_default().push((family, index));
             }
         }
-        Ok(None)
-    }
-
-    fn by_content(&mut self) -> anyhow::Result<()> {
-        let name = self.root.file_name().unwrap_or_default();
-        let mut assigned = vec![None; self.unused.len()];
-        for needs_same_time in [true, false] {
-            for index in (0..assigned.len()).rev() {
-                if assigned[index].is_some() {
-                    continue;
-                }
-                let position = self.unused[index];
-                // A short position must not pass a newer one, or equal lines in a later file would count as sent.
-                let newer = assigned[index..].iter().flatten().min().copied().unwrap_or(usize::MAX);
-                let was_rotated = *name != *position.name;
-                let is_eligible = |index: usize, file: &Found| {
-                    let has_same_time = file.stamp.modified_second() == position.stamp.modified_second();
-                    let is_in_order = position.missing_since_ms.is_none() && index < newer;
-                    let is_plausible = (file.is_rotated || !was_rotated) && (has_same_time || is_in_order);
-                    // Without content, only the time identifies a file.
-                    let has_content = position.known_bytes > 0;
-                    (has_same_time || (!needs_same_time && has_content))
-                        && (is_plausible || !position.is_short())
+        for own in 0..self.drafts.len() {
+            let mut unused = std::mem::take(&mut self.drafts[own].unused);
+            unused.retain(|position| {
+                let times = position.stamp.kept_times();
+                let mut places: Vec<_> =
+                    times.iter().filter_map(|time| free.get(time)).flatten().copied().collect();
+                let name =
+                    |(family, index): (usize, usize)| self.drafts[family].candidates[index].file.name();
+                places.order_by_key(|place| (place.0 != own, name(*place) != position.name));
+                let offer = |(family, index): (usize, usize)| {
+                    self.drafts[family].candidates[index].offer(position, Basis::Time)
                 };
-                assigned[index] = self.assign(position, is_eligible)?;
-            }
-        }
-        let mut assigned = assigned.into_iter();
-        self.unused.retain(|_| assigned.next().flatten().is_none());
-        Ok(())
-    }
-
-    /// Takes the position of another family's file that has moved here.
-    fn take_moved(&mut self, position: &Position) -> bool {
-        let mut is_taken = false;
-        self.attempt(|draft| draft.assign(position, |_, _| true).map(|index| is_taken = index.is_some()));
-        is_taken
-    }
-
-    /// Looks for files that have got a name that rotation does not give.
-    fn by_search(&mut self, listed: &HashSet<u64>, held: &HashMap<u64, Arc<File>>) -> anyhow::Result<()> {
-        let (Some(directory), Some(name)) = (self.root.parent(), self.root.file_name()) else {
-            return Ok(());
-        };
-        for position in std::mem::take(&mut self.unused) {
-            let at = |path: PathBuf| {
-                let stamp = Stamp::of(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
-                let is_related = path.file_name()?.as_encoded_bytes().starts_with(name.as_encoded_bytes());
-                let is_taken =
-                    listed.contains(&stamp.inode) || self.others.iter().any(|(it, _)| it.path == path);
-                (!is_taken && (is_related || stamp.is_same_file(position.stamp)))
-                    .then(|| Found::new(path, stamp, true))
-            };
-            let open = held.get(&position.stamp.inode).filter(|_| !listed.contains(&position.stamp.inode));
-            let open = open.and_then(|file| {
-                let mut found =
-                    Found::new(directory.join(&position.name), Stamp::of(&file.metadata().ok()?), true);
-                found.held = Some(Arc::clone(file));
-                Some(found)
+                position.is_empty() || !places.into_iter().any(offer)
             });
-            let is_sought = position.missing_since_ms.is_none() && position.known_bytes > 0;
-            let mut found = None;
-            if is_sought {
-                found = first_with(at(directory.join(&position.name)), position)?;
-            }
-            if is_sought && found.is_none() {
-                found = first_with(entries(directory)?.into_iter().filter_map(at).chain(open), position)?;
-            }
-            match found {
-                Some(file) => self.others.push((file.clone(), file.adopt(position)?)),
-                None => self.unused.push(position),
-            }
-        }
-        Ok(())
-    }
-}
-
-fn first_with(files: impl IntoIterator<Item = Found>, position: &Position) -> anyhow::Result<Option<Found>> {
-    for file in files {
-        if file.stamp == position.stamp || file.has(position)? {
-            return Ok(Some(file));
+            self.drafts[own].unused = unused;
         }
     }
-    Ok(None)
-}
 
-/// Whether `copytruncate` is between its two steps: `file` was copied from `current`, which still has those lines.
-fn is_copy(file: &Found, current: &Found) -> anyhow::Result<bool> {
-    let head = file.head()?;
-    if head.is_empty()
-        || !current.head()?.starts_with(head)
-        || file.stamp.created_ns < current.stamp.created_ns
-    {
-        return Ok(false);
+    /// Rotation to a name that is not known as a rotated one, and that another argument matches.
+    fn by_derived_name(&mut self) {
+        for own in 0..self.drafts.len() {
+            let root = self.drafts[own].root;
+            let is_replaced = self.drafts[own].candidates.last().is_some_and(|it| !it.file.is_rotated);
+            let mut unused = std::mem::take(&mut self.drafts[own].unused);
+            unused.retain(|position| {
+                let is_rotation = |file: &Found| {
+                    names::is_derived(file.name(), &position.name)
+                        && (is_replaced || names::is_compressed(file.name()))
+                };
+                let others =
+                    self.drafts.iter_mut().filter(|draft| draft.root.file_name() != root.file_name());
+                let mut candidates: Vec<&mut Candidate> = others
+                    .filter(|_| is_sought(position) && is_current(position, root))
+                    .flat_map(|draft| &mut draft.candidates)
+                    .filter(|it| it.is_free() && is_rotation(&it.file))
+                    .collect();
+                candidates.order_by_key(|it| it.file.stamp.modified_ns);
+                !candidates.into_iter().any(|it| it.offer(position, Basis::Rotation))
+            });
+            self.drafts[own].unused = unused;
+        }
     }
-    let end = file.end()?;
-    let is_written_again =
-        end.sent_bytes == current.stamp.size && current.stamp.modified_ns > file.stamp.modified_ns;
-    Ok(!(is_written_again && end.is_short()) && current.has(&end)?)
+
+    /// Looks for files that have got a name that no argument covers: the same files, or else their copies.
+    fn by_search(&mut self, by_inode: bool) {
+        for draft in &mut self.drafts {
+            let Some(directory) = draft.root.parent() else { continue };
+            let mut found = Vec::new();
+            draft.unused.retain(|position| {
+                if position.missing_since_ms.is_some() || !(by_inode || is_sought(position)) {
+                    return true;
+                }
+                let unlisted = self.unlisted.entry(directory.to_owned());
+                let unlisted =
+                    unlisted.or_insert_with(|| unlisted_files(directory, &self.listed, self.is_text));
+                let open = self.held.file(position, directory, self.is_text).filter(|_| by_inode);
+                let basis = |file: &Found| match by_inode {
+                    true => is_same_file(file, position, true).then_some(Basis::Inode),
+                    false => copy_basis(file, position, draft.root),
+                };
+                let free =
+                    unlisted.iter().chain(&open).filter(|file| !self.listed.contains(&file.stamp.inode));
+                let mut related = free.filter_map(|file| Some((file, basis(file)?)));
+                let has = |file: &Found| file.is_unchanged(position) || file.has(position).unwrap_or(false);
+                let Some((file, basis)) = related.find(|(file, _)| has(file)) else { return true };
+                self.listed.insert(file.stamp.inode);
+                found.push(Candidate {
+                    position: Some(((*position).clone(), basis)),
+                    ..Candidate::new(file.clone())
+                });
+                false
+            });
+            draft.candidates.splice(..0, found);
+        }
+    }
 }
 
-/// Whether all of `file` was sent from a file that is gone: a copy that was made before the last lines were added to
-/// that, or the same file in a compression that cannot be read.
-fn is_sent_before(file: &Found, unused: &[&Position]) -> anyhow::Result<bool> {
-    let head = file.head()?;
-    for position in unused {
-        let Position { stamp, fingerprint, sent_bytes, .. } = position;
-        let is_sent = if head.is_empty() {
-            file.stamp.has_time_of(*stamp) && position.unsent_bytes() == 0
-        } else {
-            // A later file that only begins alike was written after the last line of that one.
-            fingerprint.begins_like(head)
-                && file.stamp.modified_ns <= stamp.modified_ns
-                && file.tail_at(*sent_bytes)?.is_some_and(|tail| tail.end < *sent_bytes)
+impl Draft<'_> {
+    /// After `copytruncate`, a program may write the same again. The position then belongs to the copy.
+    fn notice_truncation(&mut self) {
+        let Some((current, rotated)) = self.candidates.split_last_mut() else { return };
+        let Some((position, _)) = current.position.clone().filter(|(it, _)| !it.is_empty()) else { return };
+        let (before, now) = (position.stamp, current.file.stamp);
+        if current.file.is_rotated || before == now {
+            return;
+        }
+        let is_rewritten = |copy: &mut Candidate| {
+            let is_later = now.modified_ns > copy.file.stamp.modified_ns || before.size == now.size;
+            is_later
+                && copy.attempt(Found::end).is_some_and(|end| end.sent_bytes == now.size && current.has(&end))
         };
-        if is_sent {
-            return Ok(true);
+        let mut copies: Vec<&mut Candidate> = rotated.iter_mut().filter(|it| it.is_free()).collect();
+        copies.retain_mut(|copy| copy.has(&position));
+        if copies.iter_mut().map(|copy| &mut **copy).any(is_rewritten) {
+            copies[0].position = Some((position, Basis::Rotation));
+            current.position = None;
         }
     }
-    Ok(false)
-}
 
-/// The end of `file`, if another file of its family has all of it: after `gunzip --keep`, or as a copy that was made before
-/// the last lines were added.
-fn end_of_duplicate(file: &Found, siblings: &[(Found, Position)]) -> anyhow::Result<Option<Position>> {
-    let head = file.head()?;
-    let mut alike =
-        siblings.iter().filter(|(_, it)| !it.is_short() && it.fingerprint.has_head(head)).peekable();
-    let Some(end) = alike.peek().map(|_| file.end()).transpose()? else { return Ok(None) };
-    for (sibling, position) in alike {
-        // A later file that only begins alike was written after the last line of that one.
-        let may_be_copy =
-            end.sent_bytes == position.sent_bytes || file.stamp.modified_ns <= sibling.stamp.modified_ns;
-        if may_be_copy && end.sent_bytes > 0 && sibling.has(&end)? {
-            return Ok(Some(end));
+    fn by_rotation(&mut self) {
+        let Self { root, candidates, unused, .. } = self;
+        let original = root.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let mut free: Vec<usize> =
+            (0..candidates.len()).filter(|index| candidates[*index].is_free()).collect();
+        unused.retain(|position| {
+            // A rotated file stays older than the one that followed it.
+            let is_newer = |it: &Candidate| {
+                it.position
+                    .as_ref()
+                    .is_some_and(|(newer, _)| newer.stamp.modified_ns > position.stamp.modified_ns)
+            };
+            let end = if is_current(position, root) || free.is_empty() {
+                None
+            } else {
+                candidates.iter().position(is_newer)
+            };
+            let is_rotation = |candidate: &mut Candidate| {
+                let name = candidate.file.name();
+                let is_recompressed =
+                    name != position.name && names::uncompressed(name) == names::uncompressed(&position.name);
+                let is_next = is_sought(position) && candidate.file.is_rotated;
+                // A name with a date stays, but a number changes with each rotation.
+                let is_compression = names::is_compressed(name)
+                    && !names::is_compressed(&position.name)
+                    && names::is_counted(name, original);
+                if is_next && is_current(position, root) {
+                    return true;
+                }
+                (is_recompressed || (is_next && is_compression)) && !has_other_time(candidate, position)
+            };
+            let mut earlier = free
+                .iter()
+                .take_while(|index| position.known_bytes > 0 && end.is_none_or(|end| **index < end));
+            let found = earlier.position(|index| {
+                let candidate = &mut candidates[*index];
+                is_rotation(candidate) && candidate.offer(position, Basis::Rotation)
+            });
+            found.map(|at| free.remove(at)).is_none()
+        });
+    }
+
+    /// The name of a rotated file counts only in a volume that was copied, where every file is still at its place.
+    fn by_name_if_copied(&mut self) {
+        // A copy that keeps the times needs no names.
+        if self.has_kept_inode || self.candidates.iter().any(|it| it.position.is_some()) {
+            return;
+        }
+        let mut by_name: BTreeMap<String, &mut Candidate> =
+            self.candidates.iter_mut().map(|it| (it.file.name().to_owned(), it)).collect();
+        let is_in_place = |position: &&Position| {
+            by_name.get_mut(&position.name).is_some_and(|it| it.is_free() && it.has(position))
+        };
+        if self.unused.iter().filter(|it| is_sought(it)).all(is_in_place) {
+            self.by_name(true);
         }
     }
-    Ok(None)
+
+    fn by_name(&mut self, is_rotated: bool) {
+        let free = self.candidates.iter_mut().filter(|it| it.is_free() && it.file.is_rotated == is_rotated);
+        let mut free: BTreeMap<String, &mut Candidate> =
+            free.map(|it| (it.file.name().to_owned(), it)).collect();
+        self.unused.retain(|position| {
+            let Some(candidate) = free.get_mut(&position.name).filter(|_| is_sought(position)) else {
+                return true;
+            };
+            // More likely than a copy, that is a program which has said the same again.
+            let is_repeated = !candidate.file.is_rotated
+                && position.is_short()
+                && candidate.file.stamp.size == position.sent_bytes;
+            is_repeated || !candidate.offer(position, Basis::Name)
+        });
+    }
 }
 
-/// The position in a file that an argument names, which the first run may have left out.
-fn unskip(file: &Found, position: Position, warnings: &mut Vec<String>) -> anyhow::Result<Position> {
-    if position.is_skipped() {
-        return file.start();
+/// Without birth times, a reused inode is told apart only by the way in which files of one family get their names.
+fn is_same_file(file: &Found, position: &Position, is_of_family: bool) -> bool {
+    let is_plausible = file.stamp.modified_ns == position.stamp.modified_ns
+        || (is_of_family && (file.is_rotated || file.name() == position.name));
+    file.stamp.is_same_file(position.stamp) && (file.stamp.created_ns.is_some() || is_plausible)
+}
+
+/// Whether the file was there at the last look, and had content.
+fn is_sought(position: &Position) -> bool {
+    position.missing_since_ms.is_none() && position.known_bytes > 0
+}
+
+/// Whether the file had the name of its FILE at the last look.
+pub(super) fn is_current(position: &Position, root: &Path) -> bool {
+    root.file_name().is_some_and(|name| *name == *position.name)
+}
+
+/// Whether the file was compressed from one that has the same length, but was written at another time.
+fn has_other_time(candidate: &mut Candidate, position: &Position) -> bool {
+    candidate.file.stamp.has_kept_time()
+        && candidate.has(position)
+        && candidate.attempt(Found::last_tail).is_some_and(|tail| tail.end == position.known_bytes)
+}
+
+/// Why a file that no argument covers may be a copy of the one that `position` was in.
+fn copy_basis(file: &Found, position: &Position, root: &Path) -> Option<Basis> {
+    let name = file.name();
+    if name == position.name && !file.stamp.has_time_of(position.stamp) {
+        return None;
     }
-    warnings.extend(position.skipped_bytes.map(|bytes| {
-        format!(
-            "{}: the first run left out its first {bytes} bytes, and later lines have been sent; 'head -c {bytes}' \
-             prints the rest for 'klamm produce'",
-            file.path.display()
-        )
-    }));
-    Ok(Position { skipped_bytes: None, ..position })
+    // Another program's file may have a name and a few lines like these.
+    let is_distinct = names::is_compressed(name) || !position.is_short();
+    let is_rotation = names::uncompressed(name) == position.name
+        || (is_current(position, root)
+            && (name.starts_with(&position.name)
+                || (is_distinct && names::is_derived(name, &position.name))));
+    let is_new = file.stamp.modified_ns >= position.stamp.kept_times()[1];
+    let by_time = file.stamp.has_time_of(position.stamp).then_some(Basis::Time);
+    by_time.or((is_rotation && is_new).then_some(Basis::Rotation))
+}
+
+/// The oldest first.
+pub(super) fn unlisted_files(directory: &Path, listed: &HashSet<u64>, is_text: bool) -> Vec<Found> {
+    let found = |path: PathBuf| {
+        let stamp = Stamp::of(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
+        (!listed.contains(&stamp.inode)).then(|| Found::new(path, stamp, true, is_text))
+    };
+    let mut files: Vec<Found> = entries(directory).into_iter().flatten().filter_map(found).collect();
+    files.order_by_key(|file| file.stamp.modified_ns);
+    files
 }

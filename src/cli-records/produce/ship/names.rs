@@ -8,6 +8,7 @@
 use klamm_types::Order as _;
 
 const COMPRESSED: [&str; 6] = [".gz", ".zst", ".xz", ".bz2", ".lz4", ".zip"];
+const TEMPORARY: [&str; 3] = [".tmp", ".temp", ".part"];
 /// A longer number is a date or a time.
 const COUNTER_DIGITS_MAX: usize = 5;
 const DATE_DIGITS_MIN: usize = 8;
@@ -15,6 +16,26 @@ const DATE_DIGITS_MIN: usize = 8;
 /// The name that a file had before it was compressed.
 pub(super) fn uncompressed(name: &str) -> &str {
     COMPRESSED.iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name)
+}
+
+pub(super) fn is_compressed(name: &str) -> bool {
+    uncompressed(name) != name
+}
+
+/// The name that a file will have, if this is one that programs use while they write it.
+pub(super) fn without_temporary(name: &str) -> Option<&str> {
+    TEMPORARY.iter().find_map(|suffix| name.strip_suffix(suffix))
+}
+
+/// Whether `name` was made from `original` in some way, as `2026-app.log` from `app.log`.
+pub(super) fn is_derived(name: &str, original: &str) -> bool {
+    let stem =
+        original.rsplit_once('.').map(|(stem, _)| stem).filter(|it| !it.is_empty()).unwrap_or(original);
+    // `job-10` is not made from `job-1`.
+    let is_digit = |character: char| character.is_ascii_digit();
+    let continues_number =
+        |at: usize| stem.ends_with(is_digit) && name[at + stem.len()..].starts_with(is_digit);
+    name != original && name.match_indices(stem).any(|(at, _)| !continues_number(at))
 }
 
 fn is_stamp(text: &str) -> bool {
@@ -53,6 +74,11 @@ fn numbers(name: &str) -> Vec<u128> {
     runs.filter_map(|digits| digits.parse().ok()).collect()
 }
 
+/// Whether rotation has added one small number to `original`.
+pub(super) fn is_counted(name: &str, original: &str) -> bool {
+    matches!(numbers(name).get(numbers(original).len()..), Some([only]) if *only < 10_u128.pow(COUNTER_DIGITS_MAX as u32))
+}
+
 /// Whether dates that begin with this number sort by time. So do seconds since 1970.
 fn begins_with_year(number: &u128) -> bool {
     let digits = number.to_string();
@@ -65,12 +91,11 @@ fn begins_with_year(number: &u128) -> bool {
 pub(super) fn sort<T>(files: &mut [T], original: &str, describe: impl Fn(&T) -> (&str, i64)) {
     let own = numbers(original).len();
     let stamp = |file: &T| numbers(describe(file).0).into_iter().skip(own).collect::<Vec<_>>();
-    let is_counter =
-        |file: &T| matches!(stamp(file)[..], [only] if only < 10_u128.pow(COUNTER_DIGITS_MAX as u32));
+    let is_counter = |file: &T| is_counted(describe(file).0, original);
     if files.iter().all(is_counter) {
         files.order_by_key(stamp);
         // logrotate counts toward the past, and Log4j toward the present.
-        let is_compressed = |file: &T| uncompressed(describe(file).0) != describe(file).0;
+        let is_compressed = |file: &T| is_compressed(describe(file).0);
         let alike = files.windows(2).filter(|pair| is_compressed(&pair[0]) == is_compressed(&pair[1]));
         let rises: Vec<bool> = alike.map(|pair| describe(&pair[0]).1 < describe(&pair[1]).1).collect();
         if rises.is_empty() || rises.contains(&false) {

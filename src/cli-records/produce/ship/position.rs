@@ -1,14 +1,21 @@
 //! How far a file has been sent, and what identifies it under any name.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 
+use klamm_client::shipping::Evidence;
+use klamm_types::random;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
+use crate::produce::parser::Layout;
+
 /// How much of a file's start, and of what precedes its position, identifies it.
 pub(super) const WINDOW_BYTES: usize = 1 << 10;
+const SECOND_NS: i64 = 1_000_000_000;
 
 /// What `stat` says. Device numbers are left out, because they can change with a reboot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +33,7 @@ impl Stamp {
         Self {
             inode: metadata.ino(),
             created_ns: created.and_then(|time| time.as_nanos().try_into().ok()).filter(|time| *time > 0),
-            modified_ns: metadata.mtime().saturating_mul(1_000_000_000).saturating_add(metadata.mtime_nsec()),
+            modified_ns: metadata.mtime().saturating_mul(SECOND_NS).saturating_add(metadata.mtime_nsec()),
             size: metadata.len(),
         }
     }
@@ -35,14 +42,29 @@ impl Stamp {
         self.inode == other.inode && self.created_ns == other.created_ns
     }
 
-    /// Compression keeps no more than this of the time.
-    pub(super) fn modified_second(self) -> i64 {
-        self.modified_ns.div_euclid(1_000_000_000)
+    /// The modification times that a copy can have if the program that made it has kept the time. Some keep only seconds.
+    pub(super) fn kept_times(self) -> [i64; 2] {
+        [self.modified_ns, self.modified_ns.div_euclid(SECOND_NS) * SECOND_NS]
     }
 
-    /// Whether this has the time of `original`, as exactly as the program that compressed it has kept that.
     pub(super) fn has_time_of(self, original: Self) -> bool {
-        [original.modified_ns, original.modified_second() * 1_000_000_000].contains(&self.modified_ns)
+        original.kept_times().contains(&self.modified_ns)
+    }
+
+    /// Whether it was last written before `other` was created.
+    pub(super) fn precedes(self, other: Self) -> bool {
+        other.created_ns.is_some_and(|created_ns| i128::from(self.modified_ns) < created_ns.into())
+    }
+
+    /// Whether it is a finished copy that has been given the time of its original.
+    pub(super) fn has_kept_time(self) -> bool {
+        self.precedes(self)
+    }
+
+    /// Whether it was certainly not written after `other`, although its time may lack the fraction of a second.
+    pub(super) fn is_no_later_than(self, other: Self) -> bool {
+        let fraction_ns = if self.modified_ns % SECOND_NS == 0 { SECOND_NS - 1 } else { 0 };
+        self.modified_ns.saturating_add(fraction_ns) <= other.modified_ns
     }
 
     pub(super) fn idle_ms(self, now_ms: i64) -> i64 {
@@ -53,6 +75,9 @@ impl Stamp {
 /// Offsets and hashes are those of the content, after decompression.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Position {
+    /// Stays the same through rotation and compression.
+    #[serde(default = "random::seed")]
+    pub(super) id: u64,
     /// The file's name when it was last seen.
     pub(super) name: String,
     pub(super) stamp: Stamp,
@@ -69,11 +94,29 @@ pub(super) struct Position {
     /// Since when the file cannot be found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) missing_since_ms: Option<i64>,
+    /// Whether the file has been seen under the name of its FILE, so that it is known to be a rotated one.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(super) was_current: bool,
+    /// Whether the file has been seen growing although it is compressed, or only has the name of a rotated file.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(super) is_live: bool,
+    /// Whether the content is one line, which may be the header of a table.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(super) is_only_header: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) csv: Option<Layout>,
+    /// It is stored beside the position, where a restore finds it.
+    #[serde(skip)]
+    pub(super) evidence: Evidence,
+}
+
+fn is_false(flag: &bool) -> bool {
+    !flag
 }
 
 impl Position {
     pub(super) fn unsent_bytes(&self) -> u64 {
-        self.known_bytes.saturating_sub(self.sent_bytes)
+        if self.is_only_header { 0 } else { self.known_bytes.saturating_sub(self.sent_bytes) }
     }
 
     /// Whether the first run has left the file out, and nothing of it has been sent since.
@@ -81,8 +124,28 @@ impl Position {
         self.skipped_bytes == Some(self.sent_bytes)
     }
 
-    pub(super) fn has_work(&self) -> bool {
-        self.missing_since_ms.is_none() && (!self.is_read || self.unsent_bytes() > 0)
+    /// Whether records have been sent of it, and not only passed over. Not every delimiter ends a line.
+    pub(super) fn has_sent(&self) -> bool {
+        self.sent_lines > 0 || !self.evidence.is_empty()
+    }
+
+    /// Whether the file was empty. Such a position only shows where the file has gone.
+    pub(super) fn is_empty(&self) -> bool {
+        self.known_bytes == 0 && self.fingerprint.head_bytes == 0 && self.stamp.size == 0
+    }
+
+    /// Whether `head` begins with what identifies the file.
+    pub(super) fn has_head(&self, head: &[u8]) -> bool {
+        // Version 0.2.0 took the zeros at the end of a preallocated file for content.
+        let with_zeros = |length: usize| {
+            let mut padded = head[..length.min(head.len())].to_vec();
+            padded.resize(WINDOW_BYTES, 0);
+            self.fingerprint.has_head(&padded)
+        };
+        let sent = usize::try_from(self.sent_bytes)
+            .ok()
+            .filter(|sent| (1..self.fingerprint.head_bytes).contains(sent));
+        self.fingerprint.has_head(head) || sent.is_some_and(|sent| with_zeros(sent) || with_zeros(head.len()))
     }
 
     /// Whether `tail` is what precedes this position.
@@ -120,7 +183,7 @@ impl Fingerprint {
         }
     }
 
-    pub(super) fn has_head(&self, head: &[u8]) -> bool {
+    fn has_head(&self, head: &[u8]) -> bool {
         head.get(..self.head_bytes).is_some_and(|head| XxHash3_64::oneshot(head) == self.head)
     }
 
@@ -151,10 +214,13 @@ impl Tail {
     }
 }
 
-/// The stored record of one FILE: the positions in it and in its rotated files, the oldest first.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// One FILE, with the positions in it and in its rotated files.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Family {
     /// The arguments that have named it, as absolute paths.
-    pub(super) patterns: Vec<String>,
-    pub(super) files: Vec<Position>,
+    pub(super) patterns: BTreeSet<String>,
+    /// The paths that have led to it through links.
+    pub(super) links: BTreeSet<PathBuf>,
+    /// By their ids.
+    pub(super) positions: BTreeMap<u64, Position>,
 }

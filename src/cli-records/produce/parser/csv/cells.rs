@@ -37,7 +37,7 @@ pub(super) fn write_object(
     text: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<Option<String>, String> {
-    if has_stray_quote(text, table.separator) {
+    if has_stray_quote(text, table.layout.separator) {
         return Err(format!(
             "text follows a closing quote in this row of {}; a quote is missing, or one inside a cell is not doubled",
             plural(line_count(text.trim_ascii_end()) + 1, "line")
@@ -48,7 +48,7 @@ pub(super) fn write_object(
     if row.len() != width
         && (row.len() < width || row.iter().skip(width).any(|cell| !cell.trim_ascii().is_empty()))
     {
-        let hint = format!("; a cell that contains '{}' needs quotes", table.separator.escape_ascii());
+        let hint = format!("; a cell that contains '{}' needs quotes", table.layout.separator.escape_ascii());
         let hint = if row.len() > width { hint.as_str() } else { "" };
         return Err(format!("the row has {}, and the header {width}{hint}", plural(row.len(), "cell")));
     }
@@ -63,7 +63,7 @@ pub(super) fn write_object(
     out.push(b'{');
     for (index, column) in table.columns.iter().enumerate() {
         let cell = row.range(index).and_then(|range| all.get(range)).ok_or_else(not_utf8)?;
-        let cell = if table.is_spaced { cell.strip_prefix(' ').unwrap_or(cell) } else { cell };
+        let cell = if table.layout.is_spaced { cell.strip_prefix(' ').unwrap_or(cell) } else { cell };
         out.extend_from_slice(&column.label);
         let with_point =
             (table.has_decimal_commas || table.watches_commas).then(|| with_point(cell)).flatten();

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use klamm_cli_base::csv::{SEPARATORS, named_separator, unescaped};
 
-use super::NOT_UTF8;
 use super::rows::{Rows, line_count};
+use super::{Layout, NOT_UTF8};
 
 /// The number of rows that are examined.
 const SAMPLE_ROWS: usize = 40;
@@ -13,10 +13,7 @@ const TITLE_ROWS_MAX: usize = 10;
 
 #[derive(Debug)]
 pub(super) struct Header {
-    pub(super) separator: u8,
-    pub(super) names: Vec<String>,
-    /// Whether a space follows each separator.
-    pub(super) is_spaced: bool,
+    pub(super) layout: Layout,
     /// The number of bytes up to the first row after it.
     pub(super) length: usize,
     pub(super) warnings: Vec<String>,
@@ -33,11 +30,21 @@ struct Row {
 struct Sample {
     separator: u8,
     rows: Vec<Row>,
+    /// Whether a header only has to fit most rows.
+    is_tolerant: bool,
 }
 
-/// `None` if more input is needed. An input without any row has a header without names.
-pub(super) fn find(bytes: &[u8], is_last: bool, given: Option<u8>) -> Result<Option<Header>, String> {
-    check_encoding(bytes)?;
+/// `None` if more input is needed. An input without any row has a header without names. If the search `is_lenient`, bad rows
+/// do not disturb it.
+pub(super) fn find(
+    bytes: &[u8],
+    is_last: bool,
+    given: Option<u8>,
+    is_lenient: bool,
+) -> Result<Option<Header>, String> {
+    if !is_lenient {
+        check_encoding(bytes)?;
+    }
     let first_line = bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')).next().unwrap_or_default();
     let named = named_separator(String::from_utf8_lossy(first_line).trim_end_matches(['\n', '\r']));
     let start = if named.is_some() { first_line.len() } else { 0 };
@@ -46,23 +53,23 @@ pub(super) fn find(bytes: &[u8], is_last: bool, given: Option<u8>) -> Result<Opt
         None => SEPARATORS.map(|separator| separator as u8).to_vec(),
     };
     let sample = |separator: &u8| Sample::of(&bytes[start..], is_last, *separator);
-    let samples: Vec<Sample> = separators.iter().map(sample).collect();
+    let mut samples: Vec<Sample> = separators.iter().map(sample).collect();
     if !is_last && samples.iter().any(Sample::is_too_short) {
         return Ok(None);
+    }
+    let is_table = |(sample, index): (&Sample, usize)| sample.header().is_some() && sample.is_regular(index);
+    if is_lenient && !choose(&samples).is_ok_and(is_table) {
+        samples.iter_mut().for_each(|sample| sample.is_tolerant = true);
     }
     let (sample, index) = choose(&samples)?;
     let Some(row) = sample.rows.get(index) else {
         let is_empty = bytes[start..].iter().all(|byte| byte.is_ascii_whitespace() || b",;".contains(byte));
         let names = is_empty.then(Vec::new).ok_or("a quote in the header is never closed")?;
-        return Ok(Some(Header {
-            separator: b',',
-            names,
-            is_spaced: false,
-            length: bytes.len(),
-            warnings: vec![],
-        }));
+        let layout = Layout { separator: b',', names, is_spaced: false };
+        return Ok(Some(Header { layout, length: bytes.len(), warnings: vec![] }));
     };
     let length = start + row.end;
+    check_encoding(&bytes[..length])?;
     let line = line_count(bytes[..length].trim_ascii_end()) + 1;
     let names = names_of(row).map_err(|why| {
         format!(
@@ -79,7 +86,7 @@ pub(super) fn find(bytes: &[u8], is_last: bool, given: Option<u8>) -> Result<Opt
             line + 1
         )
     }));
-    Ok(Some(Header { separator: sample.separator, names, is_spaced, length, warnings }))
+    Ok(Some(Header { layout: Layout { separator: sample.separator, is_spaced, names }, length, warnings }))
 }
 
 fn check_encoding(bytes: &[u8]) -> Result<(), String> {
@@ -125,6 +132,10 @@ impl Row {
         self.cells.iter().filter(|cell| !cell.trim().is_empty()).count()
     }
 
+    fn has_only_names(&self) -> bool {
+        self.cells.iter().all(|cell| !cell.starts_with(' ') && cell.parse::<f64>().is_err())
+    }
+
     /// The number of cells without empty ones at the end.
     fn width(&self) -> usize {
         self.cells.iter().rposition(|cell| !cell.trim().is_empty()).map_or(0, |last| last + 1)
@@ -133,7 +144,7 @@ impl Row {
 
 impl Sample {
     fn of(bytes: &[u8], is_last: bool, separator: u8) -> Self {
-        let mut sample = Self { separator, rows: Vec::new() };
+        let mut sample = Self { separator, rows: Vec::new(), is_tolerant: false };
         let mut rows = Rows::new(bytes, is_last, separator);
         while let Some((row, place)) = rows.next().filter(|_| sample.rows.len() < SAMPLE_ROWS) {
             let cells = row.iter().map(|cell| String::from_utf8_lossy(cell).into_owned()).collect();
@@ -150,7 +161,9 @@ impl Sample {
     fn is_too_short(&self) -> bool {
         match &self.rows[..] {
             [] | [_] => true,
-            [before @ .., last] => before.iter().all(|row| row.filled() < last.filled()),
+            [before @ .., last] => {
+                last.has_only_names() && before.iter().all(|row| row.filled() < last.filled())
+            }
         }
     }
 
@@ -160,10 +173,9 @@ impl Sample {
             let row = &self.rows[*index];
             let is_title =
                 |title: &Row| title.filled() == 1 || (row.follows_gap && title.filled() < row.filled());
-            let is_name = |cell: &String| !cell.starts_with(' ') && cell.parse::<f64>().is_err();
             row.filled() > 1
                 && self.rows[..*index].iter().all(is_title)
-                && row.cells.iter().all(is_name)
+                && row.has_only_names()
                 && *index + 1 < self.rows.len()
                 && self.is_regular(*index)
         };
@@ -185,10 +197,12 @@ impl Sample {
             && (is_set_apart || (0..next.cells.len()).any(has_numbers))
     }
 
-    /// Whether all rows after a header fit it.
+    /// Whether the rows after a header fit it.
     fn is_regular(&self, header: usize) -> bool {
         let width = self.rows[header].width();
-        self.rows[header + 1..].iter().all(|row| (row.width()..=row.cells.len()).contains(&width))
+        let rows = &self.rows[header + 1..];
+        let unfit = rows.iter().filter(|row| !(row.width()..=row.cells.len()).contains(&width)).count();
+        unfit == 0 || (self.is_tolerant && unfit * 2 <= rows.len())
     }
 }
 
@@ -232,8 +246,8 @@ mod tests {
     use super::*;
 
     fn header(text: &str) -> Result<(char, String), String> {
-        let header = find(text.as_bytes(), true, None)?.unwrap();
-        Ok((header.separator.into(), header.names.join("|")))
+        let layout = find(text.as_bytes(), true, None, false)?.unwrap().layout;
+        Ok((layout.separator.into(), layout.names.join("|")))
     }
 
     #[test]
@@ -255,8 +269,16 @@ mod tests {
     }
 
     #[test]
+    fn a_bad_row_does_not_mislead_a_lenient_search() {
+        for text in [&b"Sales\na,b\n1,2\n3,4,5\n6,7\n"[..], b"a,b\ncaf\xe9,2\n", b"a,b\n1,2,3\n4,5\n"] {
+            assert_eq!(find(text, false, None, true).unwrap().unwrap().layout.names, ["a", "b"], "{text:?}");
+        }
+    }
+
+    #[test]
     fn a_header_that_may_be_a_title_is_pointed_out() {
-        let warns = |text: &str| !find(text.as_bytes(), true, None).unwrap().unwrap().warnings.is_empty();
+        let warns =
+            |text: &str| !find(text.as_bytes(), true, None, false).unwrap().unwrap().warnings.is_empty();
         assert!(
             [",Sales\nid,name\n1,Anna\n", "Report\n\nname\nAnna\n", "Account:;DE12\nDay;Sum\nMon;5\n"]
                 .map(warns)

@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
-use anyhow::bail;
 use klamm_cli_base::format::InputRecord;
 use klamm_json::scan::{self, StringError};
 
-use super::feed::Run;
+use super::{Place, Receiver, Taken};
+use crate::produce::error::SendError;
 
 /// A deeper element is not sent; checking it would take much of the stack.
 const DEPTH_MAX: usize = 1_000;
@@ -23,61 +23,56 @@ pub(super) enum Expected {
 }
 
 /// Whether an input is probably one array, and not lines such as `[INFO] started`.
-pub(super) fn is_array(head: &[u8]) -> bool {
+pub(in crate::produce) fn is_array(head: &[u8]) -> bool {
     let Some(content) = head.trim_ascii_start().strip_prefix(b"[") else { return false };
     matches!(content.first(), Some(b'\n' | b'\r')) || content.trim_ascii_start().starts_with(b"{")
 }
 
-impl Run<'_> {
-    /// Appends every complete element in `bytes`, and returns the number of bytes consumed.
-    pub(super) fn take_elements(&mut self, bytes: &[u8], is_last: bool) -> anyhow::Result<usize> {
-        let mut rest = scan::skip_space(bytes);
-        let mut value = Vec::new();
-        while let [first, after @ ..] = rest {
-            self.expected = match (self.expected, first) {
-                (Expected::Array, b'[') => Expected::FirstElement,
-                (Expected::Array, _) => bail!(
-                    "{}: a JSON array is expected; without '--json-array' each line is a record, and 'jq .FIELD' \
-                     takes an array out of an object",
-                    self.position()
-                ),
-                (Expected::FirstElement | Expected::Comma, b']') => Expected::Array,
-                (Expected::Comma, b',') => Expected::Element,
-                (Expected::Comma, _) => {
-                    bail!("{}: ',' or ']' is expected; the rest was not sent", self.position())
+/// Passes on every complete element in `bytes`.
+pub(super) fn take(
+    expected: &mut Expected,
+    bytes: &[u8],
+    is_last: bool,
+    receiver: &mut dyn Receiver,
+) -> Result<Taken, SendError> {
+    let malformed =
+        |rest: &[u8], why| Ok(Taken::until(bytes.len() - rest.len(), Place::AfterLastRecord, why));
+    let mut rest = scan::skip_space(bytes);
+    let mut value = Vec::new();
+    while let [first, after @ ..] = rest {
+        *expected = match (*expected, first) {
+            (Expected::Array, b'[') => Expected::FirstElement,
+            (Expected::Array, _) => {
+                let why = "a JSON array is expected; without '--json-array' each line is a record, and 'jq .FIELD' \
+                           takes an array out of an object";
+                return malformed(rest, why);
+            }
+            (Expected::FirstElement | Expected::Comma, b']') => Expected::Array,
+            (Expected::Comma, b',') => Expected::Element,
+            (Expected::Comma, _) => return malformed(rest, "',' or ']' is expected; the rest was not sent"),
+            _ => {
+                let Some(length) = compact(rest, &mut value) else { break };
+                let (element, after) = rest.split_at(length);
+                if !receiver.admit(length)? {
+                    return Ok(Taken::of(bytes.len() - rest.len()));
                 }
-                _ => {
-                    let Some(length) = compact(rest, &mut value) else { break };
-                    let (element, after) = rest.split_at(length);
-                    if !self.wait_for_turn(length)? {
-                        return Ok(bytes.len() - rest.len());
-                    }
-                    if !scan::is_valid(element, DEPTH_MAX) || str::from_utf8(element).is_err() {
-                        bail!(
-                            "{}: the next element is not JSON in UTF-8; the rest was not sent",
-                            self.position()
-                        );
-                    }
-                    self.tag += 1;
-                    value.push(b'\n');
-                    let json = Cow::Borrowed(&value[..value.len() - 1]);
-                    self.take_record(&mut InputRecord { value: Some(json), ..Default::default() }, &value)?;
-                    self.expected = Expected::Comma;
-                    rest = scan::skip_space(after);
-                    continue;
+                if !scan::is_valid(element, DEPTH_MAX) || str::from_utf8(element).is_err() {
+                    return malformed(rest, "the next element is not JSON in UTF-8; the rest was not sent");
                 }
-            };
-            rest = scan::skip_space(after);
-        }
-        if is_last && self.expected != Expected::Array {
-            bail!("{}: the input ends before its array does", self.position());
-        }
-        Ok(bytes.len() - rest.len())
+                value.push(b'\n');
+                let json = Cow::Borrowed(&value[..value.len() - 1]);
+                receiver.record(&mut InputRecord { value: Some(json), ..Default::default() }, &value)?;
+                *expected = Expected::Comma;
+                rest = scan::skip_space(after);
+                continue;
+            }
+        };
+        rest = scan::skip_space(after);
     }
-
-    fn position(&self) -> String {
-        self.reporter.position(&self.input_name, self.tag)
+    if is_last && *expected != Expected::Array {
+        return malformed(rest, "the input ends before its array does");
     }
+    Ok(Taken::of(bytes.len() - rest.len()))
 }
 
 /// Copies the element at the start of `bytes` to `out` without white space, and returns its length. `None` if what

@@ -17,7 +17,7 @@ const NOT_KLAMM: &str = "this cluster would deliver the records immediately: onl
      delayed delivery. Send the records when they are due, without '--delay' and '--at'";
 
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Due {
+pub(in crate::produce) enum Due {
     /// Relative to the time each record is read.
     After(Duration),
     AtMs(i64),

@@ -86,8 +86,8 @@ mod tests {
 
     fn describe(ends: &[u64], missing: impl IntoIterator<Item = (u64, u64)>) -> (String, Vec<String>) {
         let mut inputs = InputNames::default();
-        inputs.begin(0, "a");
-        inputs.begin(10, "b");
+        inputs.begin(0, "a", 0);
+        inputs.begin(10, "b", 0);
         let ends = (0..).zip(ends).map(|(partition, end)| (("t".into(), partition), *end)).collect();
         let missing = missing.into_iter().map(|(first, last)| first..last + 1).collect();
         Extent { ends, missing, last_uncertain: None }.describe(&inputs, "line")

@@ -5,14 +5,12 @@ use std::time::Duration;
 
 use klamm_types::{ByteSize, parse_duration};
 
-use super::feed::Run;
-
 /// How much lost time is made up for. It covers late wakeups, but allows no burst after a pause of the input.
 const CATCH_UP_MAX: Duration = Duration::from_millis(20);
 
 /// The value of `--rate`: `100`, `10/m`, `1MB`, `64KiB/s`.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Rate {
+pub(in crate::produce) struct Rate {
     per_second: f64,
     counts_bytes: bool,
 }
@@ -39,7 +37,7 @@ impl FromStr for Rate {
 }
 
 /// The schedule of a [`Rate`].
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Pace {
     rate: Rate,
     /// When the next record is due, in seconds of the clock. `Duration` would round off the cost of a byte.
@@ -52,39 +50,12 @@ impl Pace {
     }
 
     /// Accounts for a record of `input_bytes`, and returns when it is due.
-    fn schedule(&mut self, input_bytes: usize, now: Duration) -> Duration {
+    pub(super) fn schedule(&mut self, input_bytes: usize, now: Duration) -> Duration {
         let earliest = now.saturating_sub(CATCH_UP_MAX).as_secs_f64();
         let due = self.next_at.map_or(now.as_secs_f64(), |at| at.max(earliest));
         let amount = if self.rate.counts_bytes { input_bytes as f64 } else { 1.0 };
         self.next_at = Some(due + amount / self.rate.per_second);
         Duration::try_from_secs_f64(due).unwrap_or(Duration::MAX)
-    }
-}
-
-impl Run<'_> {
-    /// Returns when a record of `input_bytes` is due, or the run is over.
-    pub(super) fn keep_pace(&mut self, input_bytes: usize) -> anyhow::Result<()> {
-        let Some(pace) = &mut self.pace else { return Ok(()) };
-        let before = pace.next_at;
-        let due = pace.schedule(input_bytes, self.clock.elapsed());
-        while let Some(left) = due.checked_sub(self.clock.elapsed()).filter(|_| !self.is_over()) {
-            if left >= self.linger {
-                self.producer.send_open();
-            } else {
-                self.producer.send_lingering();
-            }
-            self.output.flush_all()?;
-            self.waker.wait(self.due_in().map_or(left, |commit_in| commit_in.min(left)))?;
-            self.report_deliveries()?;
-            self.end_if_due()?;
-            self.now_ms = self.clock.now_ms();
-            // The record is left to the next transaction, and keeps its turn.
-            if let Some(pace) = self.pace.as_mut().filter(|_| self.open.is_due) {
-                pace.next_at = before;
-                break;
-            }
-        }
-        Ok(())
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::HashSet;
 use std::io::{self, Write as _};
+use std::ops::Range;
 use std::sync::Arc;
 
 use klamm_cli_base::format::json::write_string;
@@ -15,9 +16,10 @@ use klamm_record::{BatchRef, DecompressionLimits, Scratch};
 use klamm_types::plural;
 use parking_lot::Mutex;
 
+use super::SendOptions;
 use super::extent::Extent;
-use super::feed::{Feed, Structure};
 use crate::audit_tally::Tally;
+use crate::produce::parser::Place;
 
 /// Further errors are only counted.
 const PRINTED_ERRORS_MAX: u64 = 20;
@@ -38,19 +40,10 @@ struct InputName {
 }
 
 impl InputNames {
-    pub(super) fn begin(&mut self, before: u64, name: &str) {
-        self.resume(before, name, 0);
-    }
-
-    /// Like [`Self::begin`], for a file that is read from after line `skipped`.
-    pub(super) fn resume(&mut self, before: u64, name: &str, skipped: u64) {
+    /// The input is read from after line `skipped`.
+    pub(super) fn begin(&mut self, before: u64, name: &str, skipped: u64) {
         self.inputs.pop_if(|last| last.before == before);
         self.inputs.push(InputName { name: name.to_owned(), before, skipped });
-    }
-
-    /// Forgets the inputs so far.
-    pub(super) fn clear(&mut self) {
-        self.inputs.clear();
     }
 
     /// The name of a record's input, and its number in that input.
@@ -78,15 +71,28 @@ impl InputNames {
     }
 }
 
+#[derive(Debug, Clone, Copy, Default)]
+struct Counts {
+    /// The number of records, blank lines and errors. It tags each record with its position in the input.
+    tag: u64,
+    sent: u64,
+    not_sent: u64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Reporter {
     is_report: bool,
     is_json: bool,
     /// The audit counts.
     tally: Option<Arc<Mutex<Tally>>>,
-    pub(super) inputs: InputNames,
-    pub(super) delivered: u64,
-    pub(super) failed: u64,
+    inputs: InputNames,
+    counts: Counts,
+    /// The counts at the last commit.
+    committed: Counts,
+    delivered: u64,
+    failed: u64,
+    /// The tags and the error of blank lines that are no records. They are errors only if another line follows.
+    blank_lines: Option<(Range<u64>, String)>,
     error_count: u64,
     /// Whether no JSON line has been valid so far. Until one is, the errors probably have a single cause.
     awaits_record: bool,
@@ -97,7 +103,7 @@ pub(super) struct Reporter {
     client: ClientOptions,
     denied: HashSet<Arc<str>>,
     /// The topic and size of the largest record that was too large.
-    pub(super) oversize: Option<(String, usize)>,
+    oversize: Option<(String, usize)>,
     /// The fatal error that halted the producer.
     halt: Option<String>,
     extent: Extent,
@@ -111,56 +117,149 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    pub(super) fn new(feed: &Feed, client: ClientOptions, tally: Option<Arc<Mutex<Tally>>>) -> Self {
+    pub(super) fn new(
+        options: &SendOptions,
+        client: ClientOptions,
+        tally: Option<Arc<Mutex<Tally>>>,
+    ) -> Self {
         Self {
-            is_report: feed.is_report,
-            is_json: feed.is_json,
-            is_holding: feed.commits.is_some(),
-            awaits_record: feed.is_json,
-            unit: match feed.structure {
-                Some(Structure::JsonArray) => "element",
-                _ if feed.splitter.reads_text() => "line",
-                _ => "record",
-            },
+            is_report: options.is_report,
+            is_json: options.is_json,
+            is_holding: options.transaction.is_some(),
+            awaits_record: options.is_json,
+            unit: options.unit,
             client,
             tally,
             ..Self::default()
         }
     }
 
+    /// The input is read from after line `skipped`.
+    pub(super) fn begin_input(&mut self, name: &str, skipped: u64) {
+        self.blank_lines = None;
+        self.inputs.begin(self.counts.tag, name, skipped);
+    }
+
+    /// The tag of the last line. It is never 0 for a record.
+    pub(super) fn tag(&self) -> u64 {
+        self.counts.tag
+    }
+
+    pub(super) fn sent(&self) -> u64 {
+        self.counts.sent
+    }
+
+    /// The number of lines that were rejected before they were sent.
+    pub(super) fn not_sent(&self) -> u64 {
+        self.counts.not_sent
+    }
+
+    pub(super) fn has_failures(&self) -> bool {
+        self.failed > 0
+    }
+
+    /// Whether lines have been rejected since the last commit, and none was sent.
+    pub(super) fn has_only_failures(&self) -> bool {
+        self.counts.sent == self.committed.sent && self.counts.not_sent > self.committed.not_sent
+    }
+
+    pub(super) fn has_blank_lines(&self) -> bool {
+        self.blank_lines.is_some()
+    }
+
+    /// The number of records that have yet to be reported as delivered or failed.
+    pub(super) fn unacknowledged(&self) -> u64 {
+        (self.counts.sent + self.counts.not_sent).saturating_sub(self.delivered + self.failed)
+    }
+
+    #[inline]
+    pub(super) fn skip(&mut self, lines: u64) {
+        self.counts.tag += lines;
+    }
+
+    #[inline]
+    pub(super) fn add_sent(&mut self, records: u64) {
+        self.counts.tag += records;
+        self.counts.sent += records;
+    }
+
+    /// Counts a batch that has failed and will be sent again.
+    pub(super) fn add_repeated(&mut self, delivery: &Delivery) {
+        self.delivered += delivery.tags.len() as u64;
+    }
+
     /// Prints the buffered reports after a commit.
-    pub(super) fn release(&mut self, output: &mut Output) -> io::Result<()> {
+    pub(super) fn commit(&mut self, output: &mut Output) -> io::Result<()> {
+        self.committed = self.counts;
+        // A follower would collect names for ever. An abort only names the last committed line.
+        let needed = self.inputs.inputs.iter().rposition(|input| input.before < self.counts.tag);
+        self.inputs.inputs.drain(..needed.unwrap_or(0));
         let printed = output.write_all(&self.held);
         self.held.clear();
         printed?;
         output.flush_all()
     }
 
-    /// Discards the buffered reports after an abort.
-    pub(super) fn forget(&mut self) {
+    /// Forgets the records of an aborted transaction.
+    pub(super) fn roll_back(&mut self) {
         self.held.clear();
+        let sent = self.committed.sent;
+        self.delivered = self.delivered.saturating_sub(self.counts.sent - sent).max(sent);
+        self.counts.sent = sent;
+        self.committed = self.counts;
     }
 
-    /// Reports a record that failed before it was sent.
-    pub(super) fn not_sent(&mut self, tag: u64, why: &str, output: &mut Output) {
+    pub(super) fn report_abort(&self, remark: &str, output: &mut Output) {
+        let what = match self.committed.tag {
+            0 => "no records were committed".to_owned(),
+            last => format!("the records after {} were not committed", self.inputs.name(last)),
+        };
+        output.error(format_args!("transaction aborted: {what}{remark}"));
+    }
+
+    /// Reports that the next line is not sent.
+    pub(super) fn reject(&mut self, why: &str, output: &mut Output) {
+        self.reject_blank_lines(output);
+        self.counts.tag += 1;
+        self.reject_tag(self.counts.tag, why, output);
+    }
+
+    fn reject_tag(&mut self, tag: u64, why: &str, output: &mut Output) {
+        self.counts.not_sent += 1;
         self.failed += 1;
         let location = self.inputs.name(tag);
         self.report_error(&format!("{location}: {why}"), output);
     }
 
-    /// Reports malformed input.
-    pub(super) fn unreadable(&mut self, tag: u64, why: &str, output: &mut Output) {
+    /// Defers the error for the next line, which is blank.
+    pub(super) fn add_blank_line(&mut self, why: String) {
+        self.counts.tag += 1;
+        self.blank_lines.get_or_insert((self.counts.tag..self.counts.tag, why)).0.end += 1;
+    }
+
+    /// Reports the deferred blank lines as errors, because more input followed them.
+    #[inline]
+    pub(super) fn reject_blank_lines(&mut self, output: &mut Output) {
+        let Some((tags, why)) = self.blank_lines.take() else { return };
+        tags.for_each(|tag| self.reject_tag(tag, &why, output));
+    }
+
+    /// Reports that the next line is malformed.
+    pub(super) fn unreadable(&mut self, why: &str, output: &mut Output) {
+        self.reject_blank_lines(output);
         if !self.awaits_record {
-            return self.not_sent(tag, why, output);
+            return self.reject(why, output);
         }
         if self.failed == 0 {
             let hint = "--json reads what 'consume --json' prints; without --json each line is a value";
-            return self.not_sent(tag, &format!("{why}. {hint}"), output);
+            return self.reject(&format!("{why}. {hint}"), output);
         }
+        self.counts.tag += 1;
+        self.counts.not_sent += 1;
         self.failed += 1;
         self.withheld.0 += 1;
         if self.withheld.0 < PRINTED_ERRORS_MAX {
-            self.withheld.1.push(format!("{}: {why}", self.inputs.name(tag)));
+            self.withheld.1.push(format!("{}: {why}", self.inputs.name(self.counts.tag)));
         }
     }
 
@@ -179,6 +278,10 @@ impl Reporter {
         if self.oversize.as_ref().is_none_or(|(_, largest)| *largest < size) {
             self.oversize = Some((topic.to_owned(), size));
         }
+    }
+
+    pub(super) fn take_oversize(&mut self) -> Option<(String, usize)> {
+        self.oversize.take()
     }
 
     /// Whether a fatal error has occurred, which every further record would hit too.
@@ -250,8 +353,9 @@ impl Reporter {
         }
     }
 
-    /// Says how much was written before a signal. `unacknowledged` records have an unknown outcome.
-    pub(super) fn report_interrupt(&self, unacknowledged: u64, output: &mut Output) {
+    /// Says how much was written before a signal.
+    pub(super) fn report_interrupt(&self, output: &mut Output) {
+        let unacknowledged = self.unacknowledged();
         // Partitions are acknowledged independently, so the last line means little while others are pending.
         let last =
             self.extent.last_written().filter(|_| unacknowledged == 0).and_then(|tag| self.inputs.find(tag));
@@ -265,11 +369,15 @@ impl Reporter {
         }
     }
 
-    /// `a.gz, after line 7`: the current input, whose last record so far has `tag`.
-    pub(super) fn position(&self, input: &str, tag: u64) -> String {
-        match self.inputs.inputs.last().map_or(0, |last| last.skipped + tag - last.before) {
-            0 => input.to_owned(),
-            number => format!("{input}, after {} {number}", self.unit),
+    /// `a.gz`, `a.gz, after line 7` or `a.gz:8`, in the current input.
+    pub(super) fn name(&self, place: Place) -> String {
+        let Some(InputName { name, before, skipped }) = self.inputs.inputs.last() else {
+            return String::new();
+        };
+        match (place, skipped + self.counts.tag - before) {
+            (Place::Input, _) | (Place::AfterLastRecord, 0) => name.clone(),
+            (Place::AfterLastRecord, number) => format!("{name}, after {} {number}", self.unit),
+            (Place::NextLine, number) => format!("{name}:{}", number + 1),
         }
     }
 
@@ -407,8 +515,8 @@ mod tests {
     #[test]
     fn records_are_named_by_input_and_line() {
         let mut inputs = InputNames::default();
-        inputs.begin(0, "stdin");
-        inputs.begin(10, "b.txt");
+        inputs.begin(0, "stdin", 0);
+        inputs.begin(10, "b.txt", 0);
         assert_eq!((inputs.name(1), inputs.name(10)), ("stdin:1".into(), "stdin:10".into()));
         assert_eq!(inputs.name(11), "b.txt:1");
     }

@@ -15,7 +15,7 @@ use crate::read::flags::compile_query;
 const QUOTED_CHARS_MAX: usize = 60;
 
 #[derive(Debug, Default)]
-pub(super) struct Fields {
+pub(in crate::produce) struct Fields {
     key: Option<Field>,
     timestamp: Option<Field>,
     empty_is_null: bool,
@@ -69,7 +69,7 @@ impl Field {
 
 impl Fields {
     /// A key that is serialized with a schema (`key_is_json`) keeps the quotes of a string.
-    pub(super) fn new(
+    pub(in crate::produce) fn new(
         key: Option<&str>,
         timestamp: Option<&str>,
         key_is_json: bool,
@@ -82,7 +82,7 @@ impl Fields {
         })
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::produce) fn is_empty(&self) -> bool {
         self.key.is_none() && self.timestamp.is_none()
     }
 

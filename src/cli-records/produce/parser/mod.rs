@@ -1,0 +1,239 @@
+//! Turns the bytes of one input into records: lines, rows of CSV, or the elements of a JSON array.
+//!
+//! A [`Parser`] does no I/O. It passes what it finds to a [`Receiver`], and says how many bytes it has consumed.
+
+mod csv;
+mod json_array;
+
+use klamm_cli_base::format::InputRecord;
+use klamm_cli_base::format::input::{Delimited, Resume, Splitter, Take};
+use klamm_cli_base::schemas::Encoder;
+
+use self::csv::CsvParser;
+pub(super) use self::csv::{CsvOptions, Layout, parse_separator};
+use self::json_array::Expected;
+pub(super) use self::json_array::is_array;
+use super::error::SendError;
+
+/// How the command line says that input is to be read.
+pub(super) struct Syntax {
+    pub(super) splitter: Splitter,
+    /// With one, `splitter` is that of lines, and only tells that the input is text.
+    pub(super) structure: Option<Structure>,
+    /// Whether keys or values must be JSON, so that a blank line cannot be a record.
+    pub(super) needs_json: bool,
+}
+
+/// Input whose records depend on what precedes them, so that no [`Splitter`] can parse it.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Structure {
+    Csv(CsvOptions),
+    JsonArray,
+}
+
+impl Syntax {
+    /// What ends each record, unless that depends on the structure.
+    pub(super) fn terminator(&self) -> Option<&[u8]> {
+        self.splitter.terminator().filter(|_| self.structure.is_none())
+    }
+
+    /// What messages count.
+    pub(super) fn unit(&self) -> &'static str {
+        match self.structure {
+            Some(Structure::JsonArray) => "element",
+            _ if self.splitter.reads_text() => "line",
+            _ => "record",
+        }
+    }
+}
+
+/// Gets everything that a parser finds, in the order of the input, and so can number its lines.
+pub(super) trait Receiver {
+    /// Whether the rest of the buffer is to be left.
+    fn is_stopped(&self) -> bool;
+
+    /// Waits until a record of `input_bytes` may follow. False leaves it, and the rest of the buffer.
+    fn admit(&mut self, input_bytes: usize) -> Result<bool, SendError>;
+
+    /// Counts as one line. `text` is what `--tee` prints.
+    fn record(&mut self, record: &mut InputRecord<'_>, text: &[u8]) -> Result<(), SendError>;
+
+    /// Takes any number of the leading records of `bytes` at once, and returns their length.
+    fn records(&mut self, delimited: &Delimited, bytes: &[u8]) -> Result<usize, SendError>;
+
+    /// The lines above the first row of a table. They are also passed to [`Self::skip`].
+    fn header(&mut self, text: &[u8]) -> Result<(), SendError>;
+
+    /// Lines at which no record begins.
+    fn skip(&mut self, lines: u64);
+
+    /// A line that is no record. If it `is_blank`, that is an error only once another line follows.
+    fn reject(&mut self, why: String, is_blank: bool);
+
+    /// A record that is too large to be parsed.
+    fn reject_too_large(&mut self, input_bytes: usize);
+
+    fn warn(&mut self, place: Place, warning: &str);
+}
+
+/// What a message is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Place {
+    Input,
+    AfterLastRecord,
+    NextLine,
+}
+
+/// The result of [`Parser::take`].
+#[derive(Debug, Default)]
+pub(super) struct Taken {
+    pub(super) length: usize,
+    /// Why nothing after `length` can be parsed.
+    pub(super) malformed: Option<(Place, String)>,
+}
+
+impl Taken {
+    fn of(length: usize) -> Self {
+        Self { length, malformed: None }
+    }
+
+    fn until(length: usize, place: Place, why: impl Into<String>) -> Self {
+        Self { length, malformed: Some((place, why.into())) }
+    }
+}
+
+pub(super) struct Parser<'a> {
+    syntax: &'a Syntax,
+    is_lenient: bool,
+    state: State<'a>,
+}
+
+enum State<'a> {
+    Split,
+    Csv(CsvParser<'a>),
+    JsonArray(Expected),
+}
+
+impl<'a> Parser<'a> {
+    /// `schema` is that of the values. A parser that `is_lenient` is for input that cannot be corrected and sent again: it
+    /// goes on at the next line where another would refuse the rest.
+    pub(super) fn new(syntax: &'a Syntax, schema: Option<&'a Encoder>, is_lenient: bool) -> Self {
+        let state = match syntax.structure {
+            None => State::Split,
+            Some(Structure::Csv(options)) => State::Csv(CsvParser::new(options, schema, is_lenient)),
+            Some(Structure::JsonArray) => State::JsonArray(Expected::default()),
+        };
+        Self { syntax, is_lenient: is_lenient && syntax.splitter.reads_text(), state }
+    }
+
+    /// Passes on every complete record in `bytes`. `is_last` means that no more input follows.
+    pub(super) fn take(
+        &mut self,
+        bytes: &[u8],
+        is_last: bool,
+        receiver: &mut dyn Receiver,
+    ) -> Result<Taken, SendError> {
+        match &mut self.state {
+            State::Split => self.split(bytes, is_last, receiver),
+            State::Csv(csv) => csv.take(bytes, is_last, receiver),
+            State::JsonArray(expected) => json_array::take(expected, bytes, is_last, receiver),
+        }
+    }
+
+    /// Finds the next record after one that is too large to buffer; `None` if that is impossible.
+    pub(super) fn resume(&self, bytes: &[u8]) -> Option<Resume> {
+        let next_line = || line_end(bytes).map_or(Resume::Later(bytes.len()), Resume::At);
+        let found = self.syntax.splitter.resume(bytes).filter(|_| self.syntax.structure.is_none());
+        found.or_else(|| self.is_lenient.then(next_line))
+    }
+
+    /// The columns of a table, once its header has been read.
+    pub(super) fn layout(&self) -> Option<&Layout> {
+        let State::Csv(csv) = &self.state else { return None };
+        csv.layout()
+    }
+
+    /// Whether this is a table whose header has not been read yet.
+    pub(super) fn lacks_header(&self) -> bool {
+        matches!(&self.state, State::Csv(csv) if csv.layout().is_none())
+    }
+
+    /// Continues a table below its header.
+    pub(super) fn set_layout(&mut self, layout: Layout) {
+        if let State::Csv(csv) = &mut self.state {
+            csv.set_layout(layout);
+        }
+    }
+
+    /// Continues a table that begins with `head`.
+    pub(super) fn find_layout(&mut self, head: &[u8]) -> Result<(), String> {
+        let State::Csv(csv) = &mut self.state else { return Ok(()) };
+        csv.find_layout(head)
+    }
+
+    fn split(&self, bytes: &[u8], is_last: bool, receiver: &mut dyn Receiver) -> Result<Taken, SendError> {
+        let splitter = &self.syntax.splitter;
+        // With `-D ''` an empty file is a record with an empty value.
+        let is_empty_whole = is_last && bytes.is_empty() && matches!(splitter, Splitter::Whole { .. });
+        let skips_blank_lines = self.syntax.needs_json && splitter.reads_text();
+        let mut at = 0;
+        while (at < bytes.len() || is_empty_whole) && !receiver.is_stopped() {
+            if let Splitter::Delimited(delimited) = splitter {
+                at += receiver.records(delimited, &bytes[at..])?;
+                if at == bytes.len() || receiver.is_stopped() {
+                    break;
+                }
+            }
+            let rest = &bytes[at..];
+            at += match splitter.take(rest, is_last) {
+                Take::Incomplete => break,
+                Take::Skip(length) => {
+                    receiver.skip(1);
+                    length
+                }
+                Take::Record(length, _) if skips_blank_lines && rest[..length].trim_ascii().is_empty() => {
+                    receiver.skip(1);
+                    length
+                }
+                Take::Record(length, mut record) => {
+                    if !receiver.admit(length)? {
+                        break;
+                    }
+                    receiver.record(&mut record, &rest[..length])?;
+                    receiver.skip(splitter.further_lines(&rest[..length]));
+                    if is_empty_whole {
+                        break;
+                    }
+                    length
+                }
+                // A format string cannot parse blank lines, but they are allowed at the end of the input.
+                Take::Invalid(0, _) if splitter.reads_text() && rest.trim_ascii().is_empty() => {
+                    return Ok(Taken::of(if is_last { bytes.len() } else { at }));
+                }
+                Take::Invalid(0, why) if !self.is_lenient => {
+                    receiver.reject(why, false);
+                    let why = "the input is malformed from this point; the rest was not sent";
+                    return Ok(Taken::until(at, Place::Input, why));
+                }
+                Take::Invalid(length, why) => {
+                    let of_line = || line_end(rest).or(is_last.then_some(rest.len()));
+                    let Some(length) = Some(length).filter(|it| *it > 0).or_else(of_line) else { break };
+                    receiver.reject(why, self.is_blank(&rest[..length]));
+                    length
+                }
+            };
+        }
+        Ok(Taken::of(at))
+    }
+
+    /// `piece` includes its delimiter.
+    fn is_blank(&self, piece: &[u8]) -> bool {
+        let line = self.syntax.splitter.terminator().map(|end| piece.strip_suffix(end).unwrap_or(piece));
+        line.is_some_and(|line| line.trim_ascii().is_empty())
+    }
+}
+
+/// The length of the first line, if that is complete.
+pub(super) fn line_end(bytes: &[u8]) -> Option<usize> {
+    memchr::memchr(b'\n', bytes).map(|at| at + 1)
+}

@@ -1,0 +1,635 @@
+//! Sends the records that a parser finds: numbers them, appends them to the producer, reports their outcomes, and keeps the
+//! transaction.
+//!
+//! The loop that feeds a [`Sender`] commits whenever [`Sender::is_due`], so that it knows what each commit covers.
+
+mod delay;
+mod extent;
+mod fields;
+mod oversize;
+mod rate;
+mod record;
+mod report;
+mod topics;
+mod transaction;
+
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::anyhow;
+pub(super) use delay::Due;
+use fields::FieldError;
+pub(super) use fields::Fields;
+use klamm_cli_base::format::input::Delimited;
+use klamm_cli_base::format::terminal::escape_text;
+use klamm_cli_base::format::{InputRecord, seconds_warning};
+use klamm_cli_base::output::{Output, warn_directly};
+use klamm_client::{AppendError, Delivery, Mark, NewRecord, Producer, ProducerOptions, TopicHandle};
+use klamm_record::BatchHeader;
+pub(super) use oversize::{INPUT_BYTES_MAX, SizeLimit};
+use parking_lot::Mutex;
+use rate::Pace;
+pub(super) use rate::Rate;
+pub(super) use record::{Encoders, Fixed};
+use report::Reporter;
+use tokio::sync::mpsc;
+use transaction::Transaction;
+pub(super) use transaction::{CommitInterval, TransactionOptions};
+
+use super::error::{SendError, is_transient};
+use super::parser::{Place, Receiver};
+use super::session::Session;
+use super::waker::Waker;
+use crate::audit_tally::Tally;
+use crate::retention::{Retentions, age_ms};
+
+/// The tag of a record that does not come from the input. Its failure fails the commit, and is not reported otherwise.
+pub(super) const UNTAGGED: u64 = 0;
+
+/// What the command line says about sending.
+pub(super) struct SendOptions {
+    /// The topic of all records; `None` uses each record's own.
+    pub(super) topic: Option<String>,
+    pub(super) fixed: Fixed,
+    pub(super) fields: Fields,
+    pub(super) encoders: Encoders,
+    pub(super) rate: Option<Rate>,
+    pub(super) count_max: u64,
+    pub(super) transaction: Option<TransactionOptions>,
+    pub(super) is_report: bool,
+    pub(super) is_json: bool,
+    pub(super) is_tee: bool,
+    pub(super) is_raw: bool,
+    /// What messages count: `line`, `record` or `element`.
+    pub(super) unit: &'static str,
+    /// The flag that strips Windows line endings, if records are lines.
+    pub(super) strips_returns: Option<&'static str>,
+    /// The `-b` or `-d` flag, repeated in the commands that messages suggest.
+    pub(super) target: String,
+}
+
+impl SendOptions {
+    /// Whether no option has work to do for each record.
+    fn is_plain(&self) -> bool {
+        !self.is_tee
+            && self.fields.is_empty()
+            && self.encoders.key.is_none()
+            && self.encoders.value.is_none()
+            && self.rate.is_none()
+            && self.fixed.headers.is_empty()
+            && self.fixed.due.is_none()
+    }
+}
+
+pub(super) struct Sender<'a> {
+    session: &'a Session<'a>,
+    options: &'a SendOptions,
+    output: &'a mut Output,
+    producer: Producer,
+    deliveries: std::sync::mpsc::Receiver<Delivery>,
+    reporter: Reporter,
+    transaction: Option<Transaction<'a>>,
+    /// Why a repeatable transaction cannot be committed.
+    failure: Option<SendError>,
+    /// The last acknowledged batch of each partition, in a repeatable transaction.
+    last_batches: BTreeMap<i32, Delivery>,
+    /// The topic of all records, once it is open.
+    topic: Option<TopicHandle>,
+    limit: SizeLimit,
+    linger: Duration,
+    pace: Option<Pace>,
+    /// The time at which the current block of input was read.
+    now_ms: i64,
+    /// Whether what has been read of the current input cannot be read again.
+    is_pipe: bool,
+    warnings: Warnings,
+}
+
+/// What is pointed out only once.
+#[derive(Default)]
+struct Warnings {
+    /// Whether the current input is lines of text, and how many records have ended in `\r`.
+    counts_returns: bool,
+    returns: u64,
+    has_told_of_seconds: bool,
+    retentions: Retentions,
+}
+
+impl<'a> Sender<'a> {
+    pub(super) fn start(
+        session: &'a Session<'a>,
+        options: &'a SendOptions,
+        producer_options: ProducerOptions,
+        limit: SizeLimit,
+        tally: Option<Arc<Mutex<Tally>>>,
+        output: &'a mut Output,
+    ) -> anyhow::Result<Self> {
+        let linger = producer_options.linger;
+        let (mut producer, delivered) = Producer::start(session.cluster.clone(), producer_options)?;
+        configure(&mut producer, options, limit);
+        let (forward, deliveries) = std::sync::mpsc::channel();
+        session.runtime.spawn(forward_deliveries(delivered, forward, Arc::clone(&session.waker)));
+        Ok(Self {
+            session,
+            options,
+            output,
+            producer,
+            deliveries,
+            reporter: Reporter::new(options, session.cluster.options().clone(), tally),
+            transaction: options.transaction.as_ref().map(|options| Transaction::new(session, options)),
+            failure: None,
+            last_batches: BTreeMap::new(),
+            topic: None,
+            limit,
+            linger,
+            pace: options.rate.map(Pace::new),
+            now_ms: 0,
+            is_pipe: false,
+            warnings: Warnings::default(),
+        })
+    }
+
+    pub(super) fn output(&mut self) -> &mut Output {
+        self.output
+    }
+
+    /// Opens the topic given on the command line, if any.
+    pub(super) fn open_topic(&mut self) -> Result<Option<TopicHandle>, SendError> {
+        let (None, Some(name)) = (self.topic, &self.options.topic) else { return Ok(self.topic) };
+        let topic =
+            topics::open(self.session, &mut self.producer, name, self.options.fixed.due, self.output)?;
+        let count = self.producer.partition_count(topic);
+        if let Some(partition) = self.options.fixed.partition.filter(|it| *it as usize >= count) {
+            return Err(anyhow!("topic {name} has no partition {partition}: it has {count}").into());
+        }
+        self.topic = Some(topic);
+        Ok(self.topic)
+    }
+
+    /// The next records are those of `name`, from after line `skipped`.
+    pub(super) fn begin_input(&mut self, name: &str, skipped: u64, is_pipe: bool) {
+        self.reporter.begin_input(name, skipped);
+        self.is_pipe = is_pipe;
+        self.warnings.counts_returns = self.options.strips_returns.is_some();
+    }
+
+    /// Says why the current input does not seem to be lines of text.
+    pub(super) fn warn_of_content(&mut self, warning: String) {
+        self.warnings.counts_returns = false;
+        self.output.warn(warning);
+    }
+
+    /// Call it before each block of input.
+    pub(super) fn note_time(&mut self) {
+        self.now_ms = self.session.clock.now_ms();
+    }
+
+    pub(super) fn name(&self, place: Place) -> String {
+        self.reporter.name(place)
+    }
+
+    /// The number of lines that were rejected before they were sent.
+    pub(super) fn rejected(&self) -> u64 {
+        self.reporter.not_sent()
+    }
+
+    pub(super) fn has_failures(&self) -> bool {
+        self.reporter.has_failures()
+    }
+
+    /// Whether lines have been rejected since the last commit, and none was sent.
+    pub(super) fn has_only_failures(&self) -> bool {
+        self.reporter.has_only_failures()
+    }
+
+    /// Whether to stop reading.
+    pub(super) fn is_over(&self) -> bool {
+        self.session.interrupt.ends_input() || self.cannot_send()
+    }
+
+    fn cannot_send(&self) -> bool {
+        let is_aborting = self.transaction.as_ref().is_some_and(|transaction| {
+            let has_bad_record = !transaction.is_repeatable() && self.reporter.has_failures();
+            has_bad_record || self.failure.is_some() || self.session.interrupt.is_set()
+        });
+        self.reporter.sent() >= self.options.count_max || is_aborting || self.reporter.has_halted()
+    }
+
+    /// The maximum input size of one record.
+    pub(super) fn input_bytes_max(&self) -> usize {
+        self.limit.input_bytes()
+    }
+
+    /// Returns whether `topic` allows larger records than the limit was.
+    pub(super) fn raise_limit(&mut self, topic: &str) -> bool {
+        self.limit.raise(self.session, topic)
+    }
+
+    /// Reports a record whose input has `length` bytes, or more unless that `is_whole`.
+    pub(super) fn reject_oversize(&mut self, length: usize, is_whole: bool, topic: Option<&str>) {
+        self.reporter.reject(&self.limit.error(length, is_whole), self.output);
+        self.reporter.note_oversize(topic.or(self.options.topic.as_deref()).unwrap_or("TOPIC"), length);
+    }
+
+    pub(super) fn linger(&self) -> Duration {
+        self.linger
+    }
+
+    /// Call it after each block of input.
+    pub(super) fn keep_up(&mut self) -> Result<(), SendError> {
+        self.report_deliveries()?;
+        self.producer.send_lingering();
+        self.transaction.as_mut().map_or(Ok(()), Transaction::check_time)
+    }
+
+    /// Call it when the input is idle.
+    pub(super) fn send_open(&mut self) -> Result<(), SendError> {
+        self.producer.send_open();
+        self.transaction.as_mut().map_or(Ok(()), Transaction::check_time)
+    }
+
+    pub(super) fn report_deliveries(&mut self) -> Result<(), SendError> {
+        while let Ok(delivery) = self.deliveries.try_recv() {
+            self.report_delivery(delivery)?;
+        }
+        Ok(())
+    }
+
+    fn report_delivery(&mut self, delivery: Delivery) -> Result<(), SendError> {
+        if delivery.tags.iter().next() == Some(UNTAGGED) {
+            return Ok(());
+        }
+        if self.transaction.as_ref().is_some_and(Transaction::is_repeatable) {
+            match &delivery.outcome {
+                Err(error) if is_transient(error) => {
+                    self.failure.get_or_insert_with(|| SendError::Spoiled(error.to_string()));
+                    self.reporter.add_repeated(&delivery);
+                    return Ok(());
+                }
+                Err(_) => self.failure = Some(SendError::Rejected),
+                Ok(_) => drop(self.last_batches.insert(delivery.partition, delivery.clone())),
+            }
+        }
+        Ok(self.reporter.delivery(&delivery, self.session.clock.now_ms(), self.output)?)
+    }
+
+    /// Waits for all acknowledgements. A second signal ends the wait; in a transaction, which can be aborted, the first
+    /// does.
+    pub(super) fn flush(&mut self) -> Result<(), SendError> {
+        let Session { runtime, clock, interrupt, .. } = self.session;
+        let is_transaction = self.transaction.is_some();
+        let is_abandoned = runtime.block_on(async {
+            tokio::select! {
+                biased;
+                () = self.producer.flush() => false,
+                () = interrupt.reached(1), if is_transaction => true,
+                () = interrupt.repeated(&**clock, self.output), if !is_transaction => true,
+            }
+        });
+        // After a flush, every delivery report has been sent, but some may still be in the forwarding task.
+        while !is_abandoned && self.reporter.unacknowledged() > 0 {
+            let Ok(delivery) = self.deliveries.recv() else { break };
+            self.report_delivery(delivery)?;
+        }
+        self.report_deliveries()?;
+        Ok(self.output.flush_all()?)
+    }
+
+    /// Prints what has gone wrong with the records.
+    pub(super) fn print_summary(&mut self) {
+        if let Some(flag) = self.options.strips_returns.filter(|_| self.warnings.returns > 0) {
+            self.output.warn(format_args!(
+                "{} of {} records end in \\r (Windows line endings); use {flag} to strip it",
+                self.warnings.returns,
+                self.reporter.sent()
+            ));
+        }
+        self.reporter.conclude(self.output);
+        if let Some((topic, size)) = self.reporter.take_oversize() {
+            let advice = self.limit.advice(self.session, &topic, size, &self.options.target);
+            advice.into_iter().for_each(|line| self.output.info(line));
+        }
+    }
+
+    /// Says how much was written before a signal.
+    pub(super) fn report_interrupt(&mut self) {
+        self.reporter.report_interrupt(self.output);
+    }
+
+    /// Begins a transaction, if the producer is transactional.
+    pub(super) fn begin(&mut self) -> Result<(), SendError> {
+        self.transaction.as_mut().map_or(Ok(()), |transaction| transaction.begin(&mut self.producer))
+    }
+
+    /// Whether a transaction was begun and not committed.
+    pub(super) fn is_open(&self) -> bool {
+        self.transaction.as_ref().is_some_and(Transaction::is_open)
+    }
+
+    /// Whether the transaction has to be committed before more is sent.
+    pub(super) fn is_due(&self) -> bool {
+        self.transaction.as_ref().is_some_and(Transaction::is_due)
+    }
+
+    pub(super) fn due_in(&self) -> Option<Duration> {
+        self.transaction.as_ref()?.due_in()
+    }
+
+    /// Waits for the records of a repeatable transaction, and returns the last that each partition has got, and their
+    /// producer ID.
+    pub(super) fn prepare_commit(&mut self) -> Result<(BTreeMap<i32, Mark>, Option<i64>), SendError> {
+        self.flush()?;
+        self.failure.take().map_or(Ok(()), Err)?;
+        if self.session.interrupt.is_set() {
+            return Err(SendError::Interrupted);
+        }
+        let last_batches = std::mem::take(&mut self.last_batches);
+        let header = last_batches.values().find_map(|last| BatchHeader::parse(&last.batch).ok());
+        let marks =
+            last_batches.iter().filter_map(|(partition, last)| Some((*partition, Mark::of_delivery(last)?)));
+        Ok((marks.collect(), header.map(|header| header.producer_id.0)))
+    }
+
+    /// The producer, for [`UNTAGGED`] records in the transaction.
+    pub(super) fn producer(&mut self) -> Result<&mut Producer, SendError> {
+        self.renew_if_idle()?;
+        Ok(&mut self.producer)
+    }
+
+    /// Commits the transaction, if there is one. Its records must have been flushed.
+    pub(super) fn commit(&mut self) -> Result<(), SendError> {
+        let Some(transaction) = &mut self.transaction else { return Ok(()) };
+        transaction.commit(&mut self.producer)?;
+        Ok(self.reporter.commit(self.output)?)
+    }
+
+    /// Aborts the open transaction, and says what is not committed.
+    pub(super) fn give_up(&mut self) {
+        if let Some(transaction) = self.transaction.as_ref().filter(|it| it.is_open()) {
+            let remark = transaction.abort(&mut self.producer, self.reporter.has_halted());
+            self.reporter.report_abort(&remark.unwrap_or_default(), self.output);
+        }
+    }
+
+    /// Aborts the open transaction, so that its records can be sent again.
+    pub(super) fn roll_back(&mut self) {
+        if let Some(transaction) = self.transaction.as_ref().filter(|it| it.is_open()) {
+            transaction.abort(&mut self.producer, self.reporter.has_halted());
+        }
+        if !self.session.interrupt.is_set() {
+            // The reports of its records must not count for the next one. An error of stdout shows again.
+            let _ = self.flush();
+        }
+        self.reporter.roll_back();
+        self.failure = None;
+        self.last_batches.clear();
+        self.transaction.iter_mut().for_each(|transaction| transaction.reset(&mut self.producer));
+    }
+
+    fn renew_if_idle(&mut self) -> Result<(), SendError> {
+        self.transaction.as_mut().map_or(Ok(()), |transaction| transaction.renew_if_idle(&mut self.producer))
+    }
+
+    /// Returns when a record of `input_bytes` is due, or is to be left.
+    fn keep_pace(&mut self, mut pace: Pace, input_bytes: usize) -> Result<(), SendError> {
+        let clock = &self.session.clock;
+        let due = pace.schedule(input_bytes, clock.elapsed());
+        while let Some(left) = due.checked_sub(clock.elapsed()).filter(|_| !self.is_over()) {
+            if left >= self.linger {
+                self.producer.send_open();
+            } else {
+                self.producer.send_lingering();
+            }
+            self.output.flush_all()?;
+            self.session.waker.wait(self.due_in().map_or(left, |commit_in| commit_in.min(left)))?;
+            self.keep_up()?;
+            self.note_time();
+            // The record is left to the next transaction, and keeps its turn.
+            if self.is_due() {
+                return Ok(());
+            }
+        }
+        self.pace = Some(pace);
+        Ok(())
+    }
+
+    /// The record's topic, or why it has no usable one.
+    fn topic_of(&mut self, record: &InputRecord<'_>) -> Result<Result<TopicHandle, String>, SendError> {
+        if let Some(topic) = self.open_topic()? {
+            return Ok(Ok(topic));
+        }
+        let Some(name) = &record.topic else {
+            return Ok(Err("the record has no topic, and none was given on the command line".to_owned()));
+        };
+        match topics::open(self.session, &mut self.producer, name, self.options.fixed.due, self.output) {
+            Err(SendError::Client(error)) if error.is_fatal() => Err(error.into()),
+            opened => Ok(opened.map_err(|error| anyhow::Error::from(error).to_string())),
+        }
+    }
+
+    /// Appends the record, or returns why that is impossible.
+    fn append(&mut self, record: &mut InputRecord<'_>) -> Result<Result<(), String>, SendError> {
+        let SendOptions { fields, fixed, encoders, .. } = self.options;
+        match fields.fill(record, fixed) {
+            Ok(()) => {}
+            Err(FieldError::OfRecord(why)) => return Ok(Err(why)),
+            Err(FieldError::OfQuery(why)) => {
+                return Err(anyhow!("{}: {why}", self.name(Place::NextLine)).into());
+            }
+        }
+        let topic = match self.topic_of(record)? {
+            Ok(topic) => topic,
+            Err(why) => return Ok(Err(why)),
+        };
+        let tag = self.reporter.tag() + 1;
+        let appended = fixed.complete(record, encoders, self.now_ms, |new, headers| {
+            self.producer.append(topic, new, headers, tag).map(|()| new.timestamp_ms)
+        });
+        Ok(match appended {
+            Ok(Ok(timestamp_ms)) => {
+                self.count_sent(topic, timestamp_ms, 1);
+                Ok(())
+            }
+            Ok(Err(error)) => {
+                if let AppendError::TooLarge { size, .. } = error {
+                    self.reporter.note_oversize(self.producer.topic_name(topic), size);
+                }
+                Err(error.to_string())
+            }
+            Err(why) => Err(why),
+        })
+    }
+
+    /// Also warns, once for each topic, of a record that is older than its retention.
+    #[inline]
+    fn count_sent(&mut self, topic: TopicHandle, timestamp_ms: i64, count: u64) {
+        let retentions = &mut self.warnings.retentions;
+        if let Some(age_ms) =
+            age_ms(timestamp_ms, self.now_ms).filter(|it| retentions.needs_check(topic, *it))
+        {
+            let name = self.producer.topic_name(topic);
+            let check = retentions.check(&self.session.cluster, topic, name, age_ms, &self.options.target);
+            if let Some(warning) = self.session.runtime.block_on(check) {
+                self.warn(Place::NextLine, &warning);
+            }
+        }
+        self.reporter.add_sent(count);
+        self.transaction.iter_mut().for_each(|transaction| transaction.add(count));
+    }
+
+    fn wait_for_capacity(&mut self) -> Result<(), SendError> {
+        self.session.runtime.block_on(async {
+            tokio::select! {
+                () = self.producer.wait_for_capacity() => {}
+                () = self.session.interrupt.reached(1) => {}
+            }
+        });
+        self.report_deliveries()
+    }
+
+    #[inline]
+    fn tee(&mut self, text: &[u8]) -> Result<(), SendError> {
+        if self.options.is_tee && self.output.is_terminal() && !self.options.is_raw {
+            self.output.write_all(&escape_text(text))?;
+        } else if self.options.is_tee {
+            self.output.write_all(text)?;
+        }
+        Ok(())
+    }
+}
+
+impl Receiver for Sender<'_> {
+    /// What has left a pipe cannot be read again, so a signal does not stop it, unless it would exceed `--rate`.
+    fn is_stopped(&self) -> bool {
+        self.is_due() || if self.is_pipe && self.pace.is_none() { self.cannot_send() } else { self.is_over() }
+    }
+
+    fn admit(&mut self, input_bytes: usize) -> Result<bool, SendError> {
+        if let Some(pace) = self.pace.filter(|_| !self.is_stopped()) {
+            self.keep_pace(pace, input_bytes)?;
+        }
+        if !self.is_stopped() {
+            self.renew_if_idle()?;
+        }
+        Ok(!self.is_stopped())
+    }
+
+    fn record(&mut self, record: &mut InputRecord<'_>, text: &[u8]) -> Result<(), SendError> {
+        self.reporter.reject_blank_lines(self.output);
+        self.reporter.found_record(self.output);
+        let ends_in_return = record.value.as_deref().is_some_and(|value| value.ends_with(b"\r"));
+        self.warnings.returns += u64::from(self.warnings.counts_returns && ends_in_return);
+        if !self.warnings.has_told_of_seconds
+            && let Some(warning) = record.timestamp_ms.and_then(seconds_warning)
+        {
+            self.warnings.has_told_of_seconds = true;
+            self.warn(Place::NextLine, &warning);
+        }
+        if let Err(why) = self.append(record)? {
+            self.reporter.reject(&why, self.output);
+        }
+        if !self.producer.has_capacity() {
+            self.wait_for_capacity()?;
+        }
+        self.tee(text)
+    }
+
+    /// The fast path for records that need nothing but to be appended, in a loop that decides nothing per record. It
+    /// reports no errors: it stops before any record that it cannot append.
+    fn records(&mut self, delimited: &Delimited, bytes: &[u8]) -> Result<usize, SendError> {
+        let topic = self.topic.filter(|_| self.options.is_plain() && !self.reporter.has_blank_lines());
+        let Some((topic, ends)) = topic.and_then(|topic| Some((topic, delimited.ends(bytes)?))) else {
+            return Ok(0);
+        };
+        self.renew_if_idle()?;
+        let fixed = &self.options.fixed;
+        let partition = fixed.partition;
+        let timestamp_ms = fixed.timestamp_ms.unwrap_or(self.now_ms);
+        let default_key = fixed.key.as_deref();
+        let room = self.transaction.as_ref().map_or(u64::MAX, Transaction::room);
+        let count_max = room.min(self.options.count_max - self.reporter.sent());
+        let first_tag = self.reporter.tag() + 1;
+        let mut at = 0;
+        let mut count = 0;
+        let mut returns = 0;
+        for end in ends {
+            let Some((key, value)) = delimited.split(&bytes[at..end]) else { break };
+            let record = NewRecord { partition, timestamp_ms, key: key.or(default_key), value };
+            if count == count_max
+                || !self.producer.has_capacity()
+                || self.producer.append(topic, record, &[], first_tag + count).is_err()
+            {
+                break;
+            }
+            returns += u64::from(value.and_then(<[u8]>::last) == Some(&b'\r'));
+            at = end + 1;
+            count += 1;
+        }
+        if count > 0 {
+            self.warnings.returns += if self.warnings.counts_returns { returns } else { 0 };
+            self.count_sent(topic, timestamp_ms, count);
+        }
+        Ok(at)
+    }
+
+    fn header(&mut self, text: &[u8]) -> Result<(), SendError> {
+        self.tee(text)
+    }
+
+    fn skip(&mut self, lines: u64) {
+        self.reporter.skip(lines);
+    }
+
+    fn reject(&mut self, why: String, is_blank: bool) {
+        if is_blank {
+            self.reporter.add_blank_line(why);
+        } else {
+            self.reporter.unreadable(&why, self.output);
+        }
+    }
+
+    fn reject_too_large(&mut self, input_bytes: usize) {
+        self.reject_oversize(input_bytes, true, None);
+    }
+
+    fn warn(&mut self, place: Place, warning: &str) {
+        self.output.warn(format_args!("{}: {warning}", self.reporter.name(place)));
+    }
+}
+
+fn configure(producer: &mut Producer, options: &SendOptions, limit: SizeLimit) {
+    producer.halt_on_fatal_error();
+    producer.report_waits(|why| warn_directly(format_args!("{why}; waiting for a leader")));
+    producer.report_throttling(|broker| {
+        warn_directly(format_args!(
+            "broker {broker} is throttling this client because of a quota; sending more slowly"
+        ));
+    });
+    // A new topic would lack the transaction's earlier records, and would deliver delayed ones immediately.
+    if options.transaction.is_none() && options.fixed.due.is_none() {
+        producer.recreate_topics(|topic| {
+            warn_directly(format_args!(
+                "topic {topic} was deleted with its records and settings; writing to a new topic of that name"
+            ));
+        });
+    }
+    if limit.follows_topic {
+        producer.send_any_size();
+    }
+}
+
+/// Forwards delivery reports to the input thread, which may be blocked in `poll`.
+async fn forward_deliveries(
+    mut delivered: mpsc::UnboundedReceiver<Delivery>,
+    deliveries: std::sync::mpsc::Sender<Delivery>,
+    waker: Arc<Waker>,
+) {
+    while let Some(delivery) = delivered.recv().await {
+        if deliveries.send(delivery).is_err() {
+            return;
+        }
+        waker.wake();
+    }
+}

@@ -1,0 +1,47 @@
+//! Opens the destination topics, creating those that are missing.
+
+use anyhow::anyhow;
+use klamm_cli_base::configs::required::has_topic;
+use klamm_cli_base::denial::explain;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::topics::single_replica_warning;
+use klamm_client::denial::is_denial;
+use klamm_client::{Producer, TopicHandle};
+
+use super::delay::{Due, prepare_topic};
+use crate::produce::error::SendError;
+use crate::produce::session::Session;
+
+/// With `due`, the topic must delay its records.
+pub(super) fn open(
+    Session { runtime, cluster, .. }: &Session<'_>,
+    producer: &mut Producer,
+    name: &str,
+    due: Option<Due>,
+    output: &mut Output,
+) -> Result<TopicHandle, SendError> {
+    if let Some(topic) = producer.opened(name) {
+        return Ok(topic);
+    }
+    let resource = format!("topic:{name}");
+    let not_created = |error| SendError::of_request(error, cluster.options(), "create", &resource);
+    let exists = runtime.block_on(has_topic(cluster, name)).map_err(|error| {
+        if !is_denial(error.code()) {
+            return SendError::Client(error);
+        }
+        let denial = explain(error, cluster.options(), "write", &resource);
+        anyhow!("{denial}; a topic that does not exist yet also requires the 'create' permission").into()
+    })?;
+    if let Some(due) = due {
+        let prepared = runtime.block_on(prepare_topic(cluster, name, due, output));
+        prepared.map_err(|error| error.downcast().map_or_else(SendError::Permanent, not_created))?;
+    }
+    let topic = runtime.block_on(producer.open_topic(name)).map_err(not_created)?;
+    if !exists
+        && producer.replication_factor(topic) == 1
+        && let Some(warning) = single_replica_warning(cluster, name)
+    {
+        output.warn(warning);
+    }
+    Ok(topic)
+}

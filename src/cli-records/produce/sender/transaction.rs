@@ -1,0 +1,289 @@
+//! The open transaction of `produce`: how it begins and ends, and when it is due to be committed.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use klamm_cli_base::args::UNRESPONSIVE_TIMEOUT_MIN;
+use klamm_client::admin::LogDir;
+use klamm_client::{Bootstrap, Cluster, Producer, TransactionError};
+use klamm_protocol::ErrorCode;
+use klamm_storage::disk::DiskSpace;
+use klamm_types::{parse_duration, print_duration};
+
+use crate::produce::error::SendError;
+use crate::produce::interrupt::CommittingSignals;
+use crate::produce::session::Session;
+
+/// How long to wait for an abort after a fatal error, which probably affects the coordinator too.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How often free disk space is checked while waiting for a transaction to begin.
+const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// After this long without a transaction, the coordinator may have forgotten the transactional id. Clients need not be
+/// authorized to read `transactional.id.expiration.ms`, so this is below any practical value of it.
+const RENEW_AFTER_MS: u64 = 1_000;
+
+const DISK_FULL: &str =
+    "the disk is full: cannot begin a transaction until space is freed; delete topics or trim records";
+
+/// The value of `--commit-every`: `1000` records, or `10s`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::produce) enum CommitInterval {
+    Records(u64),
+    Time(Duration),
+}
+
+impl FromStr for CommitInterval {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let every = match text.parse() {
+            Ok(records) => Some(Self::Records(records)),
+            Err(_) => parse_duration(text).ok().map(Self::Time),
+        };
+        let is_nothing =
+            |every: &CommitInterval| matches!(every, Self::Records(0) | Self::Time(Duration::ZERO));
+        every
+            .filter(|every| !is_nothing(every))
+            .ok_or_else(|| "expected a number of records or a duration, such as 1000 or 10s".to_owned())
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(in crate::produce) struct TransactionOptions {
+    pub(in crate::produce) id: String,
+    pub(in crate::produce) every: Option<CommitInterval>,
+    /// `transaction.timeout.ms`.
+    pub(in crate::produce) timeout: Duration,
+    /// `delivery.timeout.ms`.
+    pub(in crate::produce) delivery_timeout: Duration,
+    /// `--timeout`, if given. It limits the wait for the first transaction.
+    pub(in crate::produce) begin_timeout: Option<Duration>,
+    /// Whether the input can be read again from the last commit. A failed transaction is then repeated, and a bad record
+    /// is skipped, because it would fail the next attempt too.
+    pub(in crate::produce) is_repeatable: bool,
+}
+
+impl TransactionOptions {
+    pub(in crate::produce) fn committing_signals(&self) -> CommittingSignals {
+        match self.every {
+            _ if self.is_repeatable => CommittingSignals::All,
+            Some(_) => CommittingSignals::Termination,
+            None => CommittingSignals::None,
+        }
+    }
+}
+
+pub(super) struct Transaction<'a> {
+    session: &'a Session<'a>,
+    options: &'a TransactionOptions,
+    is_open: bool,
+    is_due: bool,
+    has_committed: bool,
+    /// When its first record was appended.
+    since: Option<Duration>,
+    records: u64,
+    /// When it was begun, by the wall clock, which also runs while the machine is suspended.
+    begun_ms: i64,
+}
+
+impl<'a> Transaction<'a> {
+    pub(super) fn new(session: &'a Session<'a>, options: &'a TransactionOptions) -> Self {
+        Self {
+            session,
+            options,
+            is_open: false,
+            is_due: false,
+            has_committed: false,
+            since: None,
+            records: 0,
+            begun_ms: 0,
+        }
+    }
+
+    pub(super) fn is_repeatable(&self) -> bool {
+        self.options.is_repeatable
+    }
+
+    /// Whether it was begun and not committed.
+    pub(super) fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    /// Whether it is to be committed before another record is appended.
+    pub(super) fn is_due(&self) -> bool {
+        self.is_due
+    }
+
+    pub(super) fn begin(&mut self, producer: &mut Producer) -> Result<(), SendError> {
+        let Session { runtime, cluster, clock, interrupt, .. } = self.session;
+        let is_directory = matches!(cluster.bootstrap(), Bootstrap::Dial(_));
+        let limit = self.options.begin_timeout.filter(|_| !is_directory && !self.has_committed);
+        let timeout = limit.unwrap_or_default().max(UNRESPONSIVE_TIMEOUT_MIN);
+        let begun = runtime.block_on(async {
+            tokio::select! {
+                biased;
+                begun = producer.begin() => Ok(begun),
+                () = full_disk(cluster), if is_directory => Err(SendError::Permanent(anyhow!(DISK_FULL))),
+                () = interrupt.reached(1), if !self.has_committed && !self.is_repeatable() => Err(SendError::Interrupted),
+                () = interrupt.ended(), if self.is_repeatable() => Err(SendError::Interrupted),
+                () = clock.wait(timeout), if limit.is_some() => Err(SendError::Permanent(anyhow!(
+                    "the transaction coordinator has not begun a transaction within {} (--timeout); check the \
+                     cluster with 'klamm check'",
+                    print_duration(timeout)
+                ))),
+            }
+        })?;
+        begun.map_err(|error| self.explain(error))?;
+        self.is_open = true;
+        self.begun_ms = clock.now_ms();
+        Ok(())
+    }
+
+    /// Renews the transactional id before the first record after a pause. Like that record, it waits for an unavailable
+    /// broker until the delivery timeout.
+    #[inline]
+    pub(super) fn renew_if_idle(&mut self, producer: &mut Producer) -> Result<(), SendError> {
+        let Session { runtime, cluster, clock, interrupt, .. } = self.session;
+        if self.since.is_some()
+            || clock.now_ms().abs_diff(self.begun_ms) < RENEW_AFTER_MS
+            || interrupt.ends_input()
+        {
+            return Ok(());
+        }
+        let deadline = clock.elapsed() + self.options.delivery_timeout;
+        let renew = async {
+            loop {
+                match producer.renew().await {
+                    Err(TransactionError::Rejected(error))
+                        if error.is_retriable() && clock.elapsed() < deadline =>
+                    {
+                        clock.wait(cluster.options().backoff.max).await;
+                    }
+                    renewed => return renewed,
+                }
+            }
+        };
+        let renewed = runtime.block_on(async {
+            tokio::select! {
+                renewed = renew => renewed,
+                () = interrupt.reached(1) => Ok(()),
+            }
+        });
+        self.begun_ms = clock.now_ms();
+        renewed.map_err(|error| self.explain(error))
+    }
+
+    /// The number of records until it is due.
+    pub(super) fn room(&self) -> u64 {
+        match self.options.every {
+            Some(CommitInterval::Records(count)) => count.saturating_sub(self.records),
+            _ => u64::MAX,
+        }
+    }
+
+    pub(super) fn add(&mut self, records: u64) {
+        self.since.get_or_insert_with(|| self.session.clock.elapsed());
+        self.records += records;
+        self.is_due |= self.room() == 0;
+    }
+
+    /// The time until it must be ended.
+    pub(super) fn due_in(&self) -> Option<Duration> {
+        let timeout = match self.options.every {
+            None => self.options.timeout,
+            // If the input stalls, commit an incomplete part before the coordinator aborts it.
+            Some(CommitInterval::Records(_)) => self.options.timeout / 2,
+            Some(CommitInterval::Time(time)) => time.min(self.options.timeout / 2),
+        };
+        Some((self.since? + timeout).saturating_sub(self.session.clock.elapsed()))
+    }
+
+    /// Makes it due once its time has passed. Without `--commit-every`, that is an error.
+    pub(super) fn check_time(&mut self) -> Result<(), SendError> {
+        if self.due_in() == Some(Duration::ZERO) {
+            self.options.every.ok_or_else(|| timed_out(self.options.timeout))?;
+            self.is_due = true;
+        }
+        Ok(())
+    }
+
+    pub(super) fn commit(&mut self, producer: &mut Producer) -> Result<(), SendError> {
+        self.session.runtime.block_on(producer.commit()).map_err(|error| self.explain(error))?;
+        *self = Self { has_committed: true, ..Self::new(self.session, self.options) };
+        Ok(())
+    }
+
+    /// Returns a remark unless it has certainly ended. After a fatal error (`has_halted`), it does not wait long.
+    pub(super) fn abort(&self, producer: &mut Producer, has_halted: bool) -> Option<String> {
+        let Session { runtime, clock, interrupt, .. } = self.session;
+        let is_certain = runtime.block_on(async {
+            tokio::select! {
+                // If this producer was fenced, the transaction has already been aborted.
+                aborted = producer.abort() => matches!(aborted, Ok(()) | Err(TransactionError::Fenced { .. })),
+                () = interrupt.reached(2) => false,
+                () = clock.wait(ABORT_TIMEOUT), if has_halted => false,
+            }
+        });
+        // An open transaction blocks `read_committed` consumers.
+        (!is_certain).then(|| {
+            format!(
+                "; the abort was not confirmed, so the transaction may stay open until it times out after {}",
+                print_duration(self.options.timeout)
+            )
+        })
+    }
+
+    /// Forgets an aborted transaction. The next one fences whoever has the id.
+    pub(super) fn reset(&mut self, producer: &mut Producer) {
+        *self = Self::new(self.session, self.options);
+        producer.take_over();
+    }
+
+    fn explain(&self, error: TransactionError) -> SendError {
+        let Session { cluster, clock, .. } = self.session;
+        let age = self.since.map_or(Duration::ZERO, |since| clock.elapsed().saturating_sub(since));
+        match error {
+            TransactionError::Fenced { .. } if age >= self.options.timeout && !self.is_repeatable() => {
+                timed_out(self.options.timeout)
+            }
+            TransactionError::Rejected(error)
+                if error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed) =>
+            {
+                let resource = format!("transactional-id:{}", self.options.id);
+                SendError::of_request(error, cluster.options(), "write", &resource)
+            }
+            error => SendError::Transaction(error),
+        }
+    }
+}
+
+/// Resolves once the disk of the embedded broker is full. A coordinator that cannot write only returns NOT_COORDINATOR,
+/// which would be retried for a minute.
+async fn full_disk(cluster: &Cluster) {
+    let is_full = |dir: &LogDir| match (dir.total_bytes, dir.usable_bytes) {
+        (Some(total), Some(usable)) => {
+            DiskSpace { total_bytes: total.unsigned_abs(), usable_bytes: usable.unsigned_abs() }.is_full()
+        }
+        _ => false,
+    };
+    loop {
+        cluster.clock().wait(DISK_CHECK_INTERVAL).await;
+        let Some(broker) = cluster.latest().brokers.keys().next().copied() else { continue };
+        let dirs = cluster.log_dirs(broker, Some(&BTreeMap::new())).await.unwrap_or_default();
+        if !dirs.is_empty() && dirs.iter().all(is_full) {
+            return;
+        }
+    }
+}
+
+fn timed_out(timeout: Duration) -> SendError {
+    SendError::Permanent(anyhow!(
+        "the transaction timed out after {} (transaction.timeout.ms) before the input ended: use '--commit-every N' \
+         to commit it in parts",
+        print_duration(timeout)
+    ))
+}

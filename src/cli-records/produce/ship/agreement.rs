@@ -1,0 +1,290 @@
+//! Makes the stored positions agree with the log that the topic has now, after a restore, a failover or a repair.
+//!
+//! Positions whose lines the log has lost go back to their last versions that hold, so that those lines are sent again. Lines
+//! in the log that no position covers will be sent twice, which is said.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use klamm_client::shipping::{Evidence, History};
+use klamm_client::{Assignment, ConsumerEvent, Mark};
+use klamm_record::{BatchRef, batches};
+use klamm_types::{TopicName, TopicPartition, Uuid, plural};
+
+use super::Shipping;
+use super::listing::{Listed, Listing};
+use super::notice::Notice;
+use super::position::Position;
+use super::records::{self, Key, Subject, Written};
+use super::store::Stored;
+use crate::read::source::Source;
+use crate::read::source::marks::{CAUSES, Mismatch};
+
+/// How much of other writers' records is searched for a shipper's own, in each partition. A copy is searched to its end.
+const SEARCHED_BYTES_MAX: usize = 1 << 20;
+
+/// The topic that is shipped to.
+pub(super) struct Destination<'a> {
+    /// It returns uncommitted records too.
+    pub(super) source: &'a Source,
+    pub(super) name: TopicName,
+    pub(super) id: Option<String>,
+    pub(super) partitions: Vec<i32>,
+    /// That of the transactional id, if this cluster knew that before this run.
+    pub(super) producer_id: Option<i64>,
+}
+
+/// What follows a shipper's last known line in one partition.
+#[derive(Default)]
+struct Sequel {
+    /// Whether the transaction of that line was aborted. A restore does that to the transactions that it finds open.
+    is_aborted: bool,
+    /// The first offset and the number of its committed lines.
+    lines: Option<(i64, i64)>,
+}
+
+impl Destination<'_> {
+    fn partition(&self, number: i32) -> TopicPartition {
+        TopicPartition::new(self.name.clone(), number)
+    }
+
+    fn marks_of<'e>(&self, evidence: &'e Evidence) -> impl Iterator<Item = (i32, Mark)> + use<'e> {
+        let is_its = evidence.topic_id == self.id;
+        evidence.marks.iter().filter(move |_| is_its).map(|(partition, mark)| (*partition, *mark))
+    }
+
+    /// `id` is the shipper's transactional id, and `listing` has its files.
+    pub(super) async fn reconcile(
+        &self,
+        shipping: &Shipping,
+        id: &str,
+        listing: &Listing,
+        history: &History,
+        stored: &mut Stored,
+    ) -> anyhow::Result<Vec<Notice>> {
+        let partitions: Vec<_> = self.partitions.iter().map(|number| self.partition(*number)).collect();
+        let ends = self.source.log_ends(&partitions).await?;
+        let ends: BTreeMap<i32, i64> = ends.into_iter().map(|(it, end)| (it.partition, end)).collect();
+        let scope = Scope::of(shipping, id, listing, stored);
+        let mut sequels = self.sequels(stored.written(id), &ends).await?;
+        let mut mismatches = self.mismatches(self.last_marks(&scope, stored)).await?;
+        for (number, _) in sequels.iter().filter(|(_, sequel)| sequel.is_aborted) {
+            let offset = stored.written(id).map_or(0, |(written, _)| written.ends[number] - 1);
+            mismatches.entry(*number).or_insert(Mismatch::Differs { offset });
+        }
+        let mut notices = Vec::new();
+        if let Some((number, mismatch)) = mismatches.first_key_value() {
+            let is_exact = self.go_back(&scope, &mismatches, history, stored).await?;
+            let twice = if is_exact { "" } else { ", and some that it has kept may arrive twice" };
+            notices.push(Notice::Loss(format!(
+                "{}: {mismatch}, {CAUSES}; the lines that it has lost are sent again from the files that still have \
+                 them{twice}",
+                self.partition(*number)
+            )));
+            sequels = self.sequels(stored.written(id), &ends).await?;
+        }
+        for (number, (offset, count)) in sequels.iter().filter_map(|(number, it)| Some((number, it.lines?))) {
+            notices.push(Notice::Warning(format!(
+                "{}: the stored positions are older than {} from offset {offset} on, as after a restore or a repair, so \
+                 those are sent twice",
+                self.partition(*number),
+                plural(count.unsigned_abs(), "shipped record")
+            )));
+        }
+        let known = stored.written(id).map(|(written, _)| written).filter(|it| it.topic_id == self.id);
+        if known.is_none() || !notices.is_empty() {
+            let producer_id = self.producer_id.or(known.and_then(|written| written.producer_id));
+            stored.set_written(id, Written { topic_id: self.id.clone(), producer_id, ends });
+        }
+        Ok(notices)
+    }
+
+    /// If the last mark of a partition holds, so do the earlier ones.
+    fn last_marks(&self, scope: &Scope<'_>, stored: &Stored) -> BTreeMap<i32, Mark> {
+        let own = scope
+            .roots
+            .iter()
+            .filter_map(|root| stored.families.get(root))
+            .flat_map(|it| it.positions.values());
+        let foreign = stored.foreign_positions().filter(|(name, root, _)| scope.has_foreign(name, root));
+        let positions = own.chain(foreign.map(|(.., position)| position)).map(|position| &position.evidence);
+        let mut last = BTreeMap::<i32, Mark>::new();
+        for (number, mark) in positions.flat_map(|evidence| self.marks_of(evidence)) {
+            last.entry(number).and_modify(|last| *last = mark.max(*last)).or_insert(mark);
+        }
+        last
+    }
+
+    async fn mismatches(&self, marks: BTreeMap<i32, Mark>) -> anyhow::Result<BTreeMap<i32, Mismatch>> {
+        let (present, missing): (Vec<_>, Vec<_>) =
+            marks.into_iter().partition(|(it, _)| self.partitions.contains(it));
+        let present = present.into_iter().map(|(number, mark)| (self.partition(number), mark)).collect();
+        let found = self
+            .source
+            .mismatches(&present)
+            .await?
+            .into_iter()
+            .map(|(it, mismatch)| (it.partition, mismatch));
+        let missing = missing
+            .into_iter()
+            .map(|(number, mark)| (number, Mismatch::Ends { offset: mark.offset, end: 0 }));
+        Ok(found.chain(missing).collect())
+    }
+
+    /// Returns whether [`Self::sequels`] will find any line that is sent twice because of it.
+    async fn go_back(
+        &self,
+        scope: &Scope<'_>,
+        mismatches: &BTreeMap<i32, Mismatch>,
+        history: &History,
+        stored: &mut Stored,
+    ) -> anyhow::Result<bool> {
+        let topic = self.name.as_str();
+        let versions = records::parse(history.versions(topic))?;
+        let versions =
+            versions.iter().filter(|(key, _)| scope.includes(key)).filter_map(|(_, value)| value.as_ref());
+        let mut marks = BTreeSet::new();
+        marks.extend(versions.flat_map(|value| self.marks_of(&value.evidence)));
+        let mut lost_from = BTreeMap::new();
+        for (number, Mismatch::Ends { offset, .. } | Mismatch::Differs { offset }) in mismatches {
+            let earlier: Vec<_> =
+                marks.iter().filter(|(of, mark)| of == number && mark.offset < *offset).collect();
+            let (mut low, mut high) = (0, earlier.len());
+            while low < high {
+                let middle = low.midpoint(high);
+                if self.mismatches([*earlier[middle]].into()).await?.is_empty() {
+                    low = middle + 1;
+                } else {
+                    high = middle;
+                }
+            }
+            lost_from.insert(*number, earlier.get(low).map_or(*offset, |(_, mark)| mark.offset));
+        }
+        let holds = |key: &[u8], evidence: &Evidence| {
+            let is_kept =
+                |(number, mark): (i32, Mark)| lost_from.get(&number).is_none_or(|from| mark.offset < *from);
+            self.marks_of(evidence).all(is_kept)
+                || !serde_json::from_slice(key).is_ok_and(|key| scope.includes(&key))
+        };
+        let earlier = Stored::new(records::parse(history.latest_that(topic, &holds))?, scope.name);
+        stored.go_back(earlier, &scope.roots, scope.id);
+        Ok(stored.written(scope.id).is_some())
+    }
+
+    async fn sequels(
+        &self,
+        written: Option<(&Written, &Evidence)>,
+        ends: &BTreeMap<i32, i64>,
+    ) -> anyhow::Result<BTreeMap<i32, Sequel>> {
+        let mut sequels = BTreeMap::new();
+        let Some((written, evidence)) = written.filter(|(it, _)| it.topic_id == self.id) else {
+            return Ok(sequels);
+        };
+        for (number, end) in ends {
+            let from = written.ends.get(number).copied().unwrap_or(0);
+            let mark = self.marks_of(evidence).find(|(of, mark)| of == number && mark.offset + 1 == from);
+            if from < *end {
+                let producers = [written.producer_id, self.producer_id].into_iter().flatten().collect();
+                let search =
+                    Search { from, mark: mark.map(|(_, mark)| mark), producers, ..Search::default() };
+                sequels.insert(*number, self.search(*number, search, *end).await?);
+            }
+        }
+        Ok(sequels)
+    }
+
+    /// What cannot be read, as without the permission, shows nothing.
+    async fn search(&self, number: i32, mut search: Search, end: i64) -> anyhow::Result<Sequel> {
+        let start = search.mark.map_or(search.from, |mark| mark.offset);
+        let partition = self.partition(number);
+        let assignment =
+            Assignment { partition, topic_id: Uuid::ZERO, start, start_epoch: None, end: Some(end) };
+        let mut consumer = self.source.start(vec![assignment])?;
+        while let Some(event) = consumer.next().await {
+            match event {
+                ConsumerEvent::Data(fetched) => {
+                    batches(&fetched.batches).map_while(Result::ok).for_each(|batch| search.pass(&batch));
+                }
+                ConsumerEvent::Delayed(..) => break,
+                _ => {}
+            }
+            if self.producer_id.is_some() && search.other_bytes > SEARCHED_BYTES_MAX {
+                break;
+            }
+        }
+        Ok(search.sequel)
+    }
+}
+
+/// The records whose evidence concerns one command line.
+struct Scope<'a> {
+    name: &'a str,
+    id: &'a str,
+    roots: BTreeSet<PathBuf>,
+    /// The FILEs of other shippers that are further in its files than it is.
+    foreign: BTreeSet<(String, PathBuf)>,
+}
+
+impl<'a> Scope<'a> {
+    fn of(shipping: &'a Shipping, id: &'a str, listing: &Listing, stored: &Stored) -> Self {
+        let roots: BTreeSet<PathBuf> = listing.values().flat_map(|listed| listed.stored.clone()).collect();
+        let inodes: BTreeSet<u64> = listing.values().flat_map(Listed::inodes).collect();
+        let own =
+            roots.iter().filter_map(|root| stored.families.get(root)).flat_map(|it| it.positions.values());
+        let furthest: BTreeMap<u64, u64> = own.map(|position| (position.id, position.sent_bytes)).collect();
+        let is_ahead =
+            |it: &Position| furthest.get(&it.id).is_none_or(|sent_bytes| *sent_bytes < it.sent_bytes);
+        let foreign =
+            stored.foreign_positions().filter(|(.., it)| inodes.contains(&it.stamp.inode) && is_ahead(it));
+        let foreign = foreign.map(|(name, root, _)| (name.to_owned(), root.to_owned())).collect();
+        Self { name: &shipping.name, id, roots, foreign }
+    }
+
+    fn has_foreign(&self, name: &str, root: &std::path::Path) -> bool {
+        !self.foreign.is_empty() && self.foreign.contains(&(name.to_owned(), root.to_owned()))
+    }
+
+    fn includes(&self, Key { host, subject, .. }: &Key) -> bool {
+        match subject.root() {
+            Some(root) => (host == self.name && self.roots.contains(root)) || self.has_foreign(host, root),
+            None => matches!(subject, Subject::Written(id) if id == self.id),
+        }
+    }
+}
+
+/// Follows the transactions of a shipper through the batches of a partition.
+#[derive(Default)]
+struct Search {
+    from: i64,
+    /// That of the record before `from`.
+    mark: Option<Mark>,
+    producers: Vec<i64>,
+    /// The producer of the marked record, until its marker.
+    awaited: Option<i64>,
+    /// The first offset and the number of the records in the open transaction.
+    open: Option<(i64, i64)>,
+    other_bytes: usize,
+    sequel: Sequel,
+}
+
+impl Search {
+    fn pass(&mut self, batch: &BatchRef<'_>) {
+        let header = &batch.header;
+        let producer = header.producer_id.0;
+        if header.base_offset.0 < self.from {
+            let is_marked =
+                self.mark.is_some_and(|mark| mark.compare(batch.bytes) == klamm_client::Comparison::Same);
+            self.awaited = is_marked.then_some(producer);
+        } else if header.is_control() && self.awaited.take_if(|it| *it == producer).is_some() {
+            self.sequel.is_aborted = batch.is_abort_marker();
+        } else if !header.is_transactional() || !self.producers.contains(&producer) {
+            self.other_bytes += batch.bytes.len();
+        } else if !header.is_control() {
+            self.open.get_or_insert((header.base_offset.0, 0)).1 += i64::from(header.record_count);
+        } else if let Some((first, count)) =
+            self.open.take().filter(|(_, count)| *count > 0 && !batch.is_abort_marker())
+        {
+            self.sequel.lines.get_or_insert((first, 0)).1 += count;
+        }
+    }
+}

@@ -1,0 +1,269 @@
+//! `--dry-run`: shows what a run would do with each file. It reads the positions and the files, and writes nothing.
+
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow};
+use klamm_cli_base::args::Target;
+use klamm_cli_base::configs::required::has_topic;
+use klamm_cli_base::directory::open_directory;
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::format::InputRecord;
+use klamm_cli_base::format::input::Delimited;
+use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::runtime::Runtime;
+use klamm_client::shipping::History;
+use klamm_client::{ClientConfig, IsolationLevel};
+use klamm_types::{Clock as _, SystemClock, TopicName};
+use serde::Serialize;
+
+use super::agreement::Destination;
+use super::content::FileError;
+use super::ending::Ending;
+use super::held::HeldFiles;
+use super::look::{self, FamilyLook, Look};
+use super::matching::Basis;
+use super::notice::Notices;
+use super::position::Position;
+use super::reading::{Format, ReadError, Reading, give_up};
+use super::store::Stored;
+use super::{LOOKS_MAX, Shipping, topic};
+use crate::produce::Args;
+use crate::produce::error::SendError;
+use crate::produce::parser::{Place, Receiver, Syntax};
+use crate::produce::sender::SizeLimit;
+use crate::read::cursor_file::id_text;
+use crate::read::range::Range;
+use crate::read::source::{Source, Span};
+
+#[derive(Debug, Default, Serialize)]
+struct Row {
+    file: String,
+    /// How its position was found; `None` for a file without one.
+    recognized: Option<&'static str>,
+    sent_lines: u64,
+    sent_bytes: u64,
+    records_to_send: u64,
+    bytes_to_send: u64,
+    /// The lines that cannot be parsed.
+    bad_lines: u64,
+    /// At the end of the file, for the end of their record.
+    waiting_bytes: u64,
+    passed_over: Option<String>,
+}
+
+pub(in crate::produce) fn run(
+    args: &Args,
+    shipping: &Shipping,
+    syntax: &Syntax,
+    limit: SizeLimit,
+    config: ClientConfig,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let mut notices = Notices::default();
+    let stored = Runtime::new(2)?.block_on(load(args, shipping, config, &mut notices, output))?;
+    shipping.check_patterns(&stored, output)?;
+    let now_ms = SystemClock::new().now_ms();
+    let mut looks = (0..LOOKS_MAX).map(|_| look::take(shipping, &stored, &HeldFiles::default(), now_ms));
+    let Look { families, passed_over, notices: found, .. } =
+        looks.find_map(Result::transpose).unwrap_or_else(|| Err(FileError::Changed.into()))?;
+    found.into_iter().for_each(|notice| notices.report(notice, output));
+    let format = Format { syntax, schema: None, input_bytes_max: limit.input_bytes() };
+    let mut rows = Vec::new();
+    for family in &families {
+        for index in 0..family.entries.len() {
+            rows.push(row_of(family, index, shipping, format, &mut notices, output)?);
+        }
+    }
+    let row = |(path, why): (std::path::PathBuf, String)| Row {
+        file: name_of(&path),
+        passed_over: Some(why),
+        ..Row::default()
+    };
+    rows.extend(passed_over.into_iter().map(row));
+    print(&rows, args.json, output)?;
+    output.info("nothing was sent (--dry-run)");
+    Ok(notices.exit(false))
+}
+
+/// The positions as a run would find them.
+async fn load(
+    args: &Args,
+    shipping: &Shipping,
+    mut config: ClientConfig,
+    notices: &mut Notices,
+    output: &mut Output,
+) -> anyhow::Result<Stored> {
+    let id = config.producer.transactional_id.take().unwrap_or_default();
+    config.consumer.retries_forever = false;
+    let source = match args.connection.target()? {
+        Target::Cluster(list) => Source::cluster(&list, config).await?,
+        Target::Dir(dir) if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) => {
+            Source::directory(open_directory(&dir)?, IsolationLevel::ReadCommitted, SystemClock::new())
+        }
+        Target::Dir(_) => return Ok(Stored::default()),
+    };
+    let source = source.with_isolation(IsolationLevel::ReadCommitted);
+    let partition = topic::partition()?;
+    let mut history = History::default();
+    for span in spans_of(&source, &partition.topic).await? {
+        if span.has_hidden_records {
+            output.warn("a shipper's transaction is open, so later positions cannot be read yet");
+        }
+        let consumer = source.start(vec![span.assignment(span.earliest, Some(span.latest))])?;
+        let name = shipping.topic.as_str();
+        history.read(consumer, &|topic| topic == name).await.with_context(|| partition.to_string())?;
+    }
+    let (mut stored, listing) = shipping.stored(&history, shipping.starts_over)?;
+    let source = source.with_isolation(IsolationLevel::ReadUncommitted);
+    let name = TopicName::new(&shipping.topic)?;
+    let spans = spans_of(&source, &name).await?;
+    if let Some(first) = spans.first().filter(|_| !shipping.starts_over) {
+        let partitions = spans.iter().map(|span| span.partition.partition).collect();
+        let producer_id = stored.written(&id).and_then(|(written, _)| written.producer_id);
+        let destination =
+            Destination { source: &source, name, id: id_text(first.topic_id), partitions, producer_id };
+        let found = destination.reconcile(shipping, &id, &listing, &history, &mut stored).await?;
+        found.into_iter().for_each(|notice| notices.report(notice, output));
+    }
+    Ok(stored)
+}
+
+/// None if the topic does not exist.
+async fn spans_of(source: &Source, topic: &TopicName) -> anyhow::Result<Vec<Span>> {
+    let exists = match source {
+        Source::Cluster { cluster, .. } => has_topic(cluster, topic.as_str()).await?,
+        Source::Directory { directory, .. } => directory.partitions_of(topic.as_str()).is_some(),
+    };
+    if !exists {
+        return Ok(Vec::new());
+    }
+    source.stable_spans(source.partitions(std::slice::from_ref(topic), &[]).await?, &Range::default()).await
+}
+
+fn row_of(
+    family: &FamilyLook,
+    index: usize,
+    shipping: &Shipping,
+    format: Format<'_>,
+    notices: &mut Notices,
+    output: &mut Output,
+) -> anyhow::Result<Row> {
+    let entry = &family.entries[index];
+    let before = &family.family.positions[&entry.id];
+    let mut position = before.clone();
+    let ending = Ending::of(family, index, before, shipping.flush, SystemClock::new().now_ms());
+    let mut counter = Counter::default();
+    let mut passed_over = passed_over(before);
+    let mut read = || {
+        let mut reading = Reading::open(&entry.file, &position, ending, format)?;
+        while reading.step(&mut position, &mut counter)? {}
+        reading.content_warning.iter().for_each(|warning| output.warn(warning));
+        reading.notices.into_iter().for_each(|notice| notices.report(notice, output));
+        Ok(())
+    };
+    match ending.has_work(before, format.syntax.splitter.joins_lines()).then(&mut read) {
+        Some(Err(ReadError::File(error))) => {
+            notices.report(give_up(&entry.file, &mut position, ending, &error), output);
+            passed_over = Some(error.to_string());
+        }
+        Some(Err(ReadError::Send(error))) => return Err(anyhow!(anyhow::Error::from(error))),
+        Some(Ok(())) | None => {}
+    }
+    ending.waiting(&entry.file.path, &position).into_iter().for_each(|notice| notices.report(notice, output));
+    Ok(Row {
+        file: name_of(&entry.file.path),
+        recognized: Some(match entry.basis {
+            Basis::Inode => "same inode",
+            Basis::InodeOfOtherShipper => "same inode, from another shipper",
+            Basis::Time => "same content and time",
+            Basis::Rotation => "same content, rotated",
+            Basis::Name => "same content and name",
+            Basis::New => "new",
+        }),
+        sent_lines: before.sent_lines,
+        sent_bytes: if before.has_sent() { before.sent_bytes } else { 0 },
+        records_to_send: counter.records,
+        bytes_to_send: position.sent_bytes - before.sent_bytes,
+        bad_lines: counter.bad_lines,
+        waiting_bytes: position.unsent_bytes(),
+        passed_over,
+    })
+}
+
+/// Why the start of a file has not been sent.
+fn passed_over(position: &Position) -> Option<String> {
+    match position.skipped_bytes {
+        Some(_) if position.is_skipped() => Some("left out by the first run; name it to send it".to_owned()),
+        Some(bytes) => Some(format!("the first run left out its first {bytes} bytes")),
+        None if position.is_only_header => Some("only a header so far".to_owned()),
+        None => (position.sent_bytes > 0 && !position.has_sent())
+            .then(|| "a copy of lines that were sent".to_owned()),
+    }
+}
+
+/// Relative to the working directory, if it is in that.
+fn name_of(path: &Path) -> String {
+    let home = std::env::current_dir().unwrap_or_default();
+    path.strip_prefix(home).unwrap_or(path).display().to_string()
+}
+
+fn print(rows: &[Row], json: bool, output: &mut Output) -> std::io::Result<()> {
+    if json {
+        return rows.iter().try_for_each(|row| output.json(row));
+    }
+    let mut table = Table::new(["FILE", "RECOGNIZED", "SENT", "TO-SEND", "BAD", "WAITING", "PASSED-OVER"]);
+    for row in rows {
+        table.row([
+            row.file.clone(),
+            row.recognized.unwrap_or("-").to_owned(),
+            row.sent_lines.to_string(),
+            row.records_to_send.to_string(),
+            row.bad_lines.to_string(),
+            klamm_types::ByteSize(row.waiting_bytes).to_string(),
+            row.passed_over.clone().unwrap_or_else(|| "-".to_owned()),
+        ]);
+    }
+    output.table(&table)
+}
+
+/// Counts records in place of sending them.
+#[derive(Default)]
+struct Counter {
+    records: u64,
+    bad_lines: u64,
+}
+
+impl Receiver for Counter {
+    fn is_stopped(&self) -> bool {
+        false
+    }
+
+    fn admit(&mut self, _: usize) -> Result<bool, SendError> {
+        Ok(true)
+    }
+
+    fn record(&mut self, _: &mut InputRecord<'_>, _: &[u8]) -> Result<(), SendError> {
+        self.records += 1;
+        Ok(())
+    }
+
+    fn records(&mut self, _: &Delimited, _: &[u8]) -> Result<usize, SendError> {
+        Ok(0)
+    }
+
+    fn header(&mut self, _: &[u8]) -> Result<(), SendError> {
+        Ok(())
+    }
+
+    fn skip(&mut self, _: u64) {}
+
+    fn reject(&mut self, _: String, is_blank: bool) {
+        self.bad_lines += u64::from(!is_blank);
+    }
+
+    fn reject_too_large(&mut self, _: usize) {
+        self.bad_lines += 1;
+    }
+
+    fn warn(&mut self, _: Place, _: &str) {}
+}

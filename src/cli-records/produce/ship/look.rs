@@ -1,0 +1,443 @@
+//! One look at the files: lists them, gives each its position, and says what is in doubt. It changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::path::{Path, PathBuf};
+
+use klamm_types::{plural, random};
+
+use super::Shipping;
+use super::content::{FileError, Found};
+use super::held::HeldFiles;
+use super::listing::{self, Listed, Listing};
+use super::matching::{Basis, Candidate, Draft, Matcher, is_current};
+use super::new_files::{Decision, Surroundings};
+use super::notice::Notice;
+use super::position::{Family, Position};
+use super::siblings::{self, Missed};
+use super::store::Stored;
+
+/// A file that comes back within this time is not sent again.
+const MISSING_KEPT_MS: i64 = 7 * 24 * 3_600_000;
+const MISSING_KEPT_MAX: usize = 8;
+
+#[derive(Default)]
+pub(super) struct Look {
+    pub(super) families: Vec<FamilyLook>,
+    /// The files that are not sent, each with the reason.
+    pub(super) passed_over: Vec<(PathBuf, String)>,
+    pub(super) notices: Vec<Notice>,
+    /// Whether every directory could be listed.
+    pub(super) is_complete: bool,
+}
+
+pub(super) struct FamilyLook {
+    pub(super) root: PathBuf,
+    /// What is to be stored for it, in place of the families at the paths that it `replaces`.
+    pub(super) family: Family,
+    pub(super) replaces: Vec<PathBuf>,
+    /// The oldest first.
+    pub(super) entries: Vec<Entry>,
+    /// Whether its current file has got another name since the last look.
+    pub(super) has_rotated: bool,
+}
+
+/// A file that has a position.
+pub(super) struct Entry {
+    pub(super) file: Found,
+    pub(super) id: u64,
+    pub(super) basis: Basis,
+}
+
+struct Looking<'a> {
+    shipping: &'a Shipping,
+    stored: &'a Stored,
+    now_ms: i64,
+    /// The positions of files that have gone since the last look, and whose content is unlikely to occur twice.
+    vanished: Vec<&'a Position>,
+    /// Those of other shippers, with their names, by the name of their FILE.
+    foreign: HashMap<&'a std::ffi::OsStr, Vec<(&'a str, &'a Position)>>,
+    look: Look,
+}
+
+/// `None` if a file has changed its name or was truncated meanwhile, so that another look is needed.
+pub(super) fn take(
+    shipping: &Shipping,
+    stored: &Stored,
+    held: &HeldFiles,
+    now_ms: i64,
+) -> anyhow::Result<Option<Look>> {
+    let listing = listing::list(&shipping.patterns, &stored.families, shipping.is_text)?;
+    let (drafts, unlisted) = Matcher::run(&listing, stored, held, shipping.is_text).finish();
+    let unused = drafts.iter().flat_map(|draft| &draft.unused).copied();
+    let vanished = unused.filter(|it| it.missing_since_ms.is_none() && !it.is_short()).collect();
+    let mut foreign = HashMap::<_, Vec<_>>::new();
+    for (shipper, root, position) in stored.foreign_positions().filter(|(.., it)| it.has_sent()) {
+        foreign.entry(root.file_name().unwrap_or_default()).or_default().push((shipper, position));
+    }
+    let mut looking = Looking { shipping, stored, now_ms, vanished, foreign, look: Look::default() };
+    let errors: BTreeSet<&String> = listing.values().filter_map(|listed| listed.error.as_ref()).collect();
+    looking.look.is_complete = errors.is_empty();
+    looking.look.notices.extend(errors.into_iter().cloned().map(Notice::Failure));
+    let has_changed = |draft: &Draft<'_>| {
+        let is_in_place = |it: &Candidate| matches!(it.position, Some((_, Basis::Inode)));
+        !draft.candidates.iter().all(is_in_place)
+            || draft.unused.iter().any(|it| it.missing_since_ms.is_none())
+    };
+    let changed: HashSet<&Path> = drafts.iter().filter(|it| has_changed(it)).map(|it| it.root).collect();
+    for draft in drafts {
+        if !looking.add_family(draft) {
+            return Ok(None);
+        }
+    }
+    looking.add_siblings(&listing, &unlisted);
+    if changed.is_empty() {
+        return Ok(Some(looking.look));
+    }
+    let again = listing::list(&shipping.patterns, &stored.families, shipping.is_text)?;
+    let mut changed = looking.look.families.iter().filter(|it| changed.contains(it.root.as_path()));
+    let is_settled = changed.all(|family| family.is_settled(&listing[&family.root], again.get(&family.root)));
+    Ok(is_settled.then_some(looking.look))
+}
+
+impl FamilyLook {
+    /// Whether the files were not rotated between the listing and the end of the matching.
+    fn is_settled(&self, first: &Listed, again: Option<&Listed>) -> bool {
+        let identities = |listed: &Listed| -> Vec<(PathBuf, u64)> {
+            listed.files.iter().map(|file| (file.path.clone(), file.stamp.inode)).collect()
+        };
+        let current = self.entries.last().filter(|entry| !entry.file.is_rotated);
+        again.map(identities).unwrap_or_default() == identities(first)
+            && current.is_none_or(|it| it.file.still_has(&self.family.positions[&it.id]).unwrap_or(false))
+    }
+}
+
+impl<'a> Looking<'a> {
+    fn warn(&mut self, warning: String) {
+        self.look.notices.push(Notice::Warning(warning));
+    }
+
+    fn fail(&mut self, path: &Path, error: String) {
+        self.look.notices.push(Notice::Failure(format!("{}: {error}", path.display())));
+        self.look.passed_over.push((path.to_owned(), error));
+    }
+
+    /// Returns false if a file has changed while it was looked at.
+    fn add_family(&mut self, mut draft: Draft<'a>) -> bool {
+        let Draft { root, listed, .. } = draft;
+        let mut family =
+            Family { patterns: listed.patterns.clone(), links: listed.links.clone(), ..Family::default() };
+        for stored in listed.stored.iter().filter_map(|path| self.stored.families.get(path)) {
+            family.patterns.extend(stored.patterns.iter().cloned());
+            family.links.extend(stored.links.iter().cloned());
+        }
+        let has_rotated = draft.candidates.iter().any(|it| {
+            it.file.is_rotated && it.position.as_ref().is_some_and(|(position, _)| is_current(position, root))
+        });
+        let positions = self.positions_of(&mut draft);
+        let mut is_readable = listed.unreadable.is_empty();
+        let mut entries = Vec::new();
+        for (Candidate { file, position: stored, error }, position) in
+            draft.candidates.into_iter().zip(positions)
+        {
+            match error.map_or(position, Err) {
+                Ok(Some(mut position)) => {
+                    if family.positions.contains_key(&position.id) {
+                        position.id = random::seed();
+                    }
+                    entries.push(Entry {
+                        file,
+                        id: position.id,
+                        basis: stored.map_or(Basis::New, |(_, basis)| basis),
+                    });
+                    family.positions.insert(position.id, position);
+                }
+                Ok(None) => self.look.passed_over.push((file.path, "a copy of the current file".to_owned())),
+                Err(FileError::Changed) => return false,
+                Err(error) => {
+                    is_readable = false;
+                    family.positions.extend(stored.map(|(position, _)| (position.id, position)));
+                    self.fail(&file.path, error.to_string());
+                }
+            }
+        }
+        listed.unreadable.iter().for_each(|(path, error)| self.fail(path, error.clone()));
+        self.look.passed_over.extend(listed.passed_over.iter().cloned());
+        let mut look = FamilyLook {
+            root: root.to_owned(),
+            family,
+            replaces: listed.stored.clone(),
+            entries,
+            has_rotated,
+        };
+        if is_readable {
+            self.add_missing(&mut look, &draft.unused);
+        } else {
+            // They may belong to the file that cannot be read.
+            draft
+                .unused
+                .iter()
+                .for_each(|it| _ = look.family.positions.entry(it.id).or_insert_with(|| (*it).clone()));
+        }
+        self.look.families.push(look);
+        true
+    }
+
+    /// One for each candidate; `None` for a file that has to wait for its position.
+    fn positions_of(&mut self, draft: &mut Draft<'a>) -> Vec<Result<Option<Position>, FileError>> {
+        let foreign =
+            self.foreign.get(draft.root.file_name().unwrap_or_default()).cloned().unwrap_or_default();
+        let equals: Vec<Option<&str>> =
+            draft.candidates.iter_mut().map(|it| sent_by_other(it, &foreign)).collect();
+        let has_run = !draft.listed.stored.is_empty()
+            || draft.listed.patterns.iter().any(|it| self.stored.has_pattern(it))
+            || draft.has_kept_inode
+            || equals.iter().any(Option::is_some);
+        let stored = |it: &'_ Candidate| it.position.as_ref().map(|(position, _)| position.clone());
+        let stored: Vec<Option<Position>> = draft.candidates.iter().map(stored).collect();
+        let files = || draft.candidates.iter().map(|it| &it.file).zip(stored.iter().map(Option::as_ref));
+        let surroundings = Surroundings {
+            root: draft.root,
+            current: files().next_back().filter(|(file, _)| !file.is_rotated),
+            known: files().filter_map(|(file, position)| Some((file, position?))).collect(),
+            unused: &draft.unused,
+            is_first_run: !has_run,
+            follows: self.shipping.follows,
+            now_ms: self.now_ms,
+        };
+        // Its other files show that the directory was copied.
+        let is_copied = draft.candidates.iter().any(
+            |it| matches!(&it.position, Some((position, Basis::Time)) if position.name == it.file.name()),
+        );
+        let mut left_out = Vec::new();
+        let mut positions = Vec::new();
+        for (candidate, equal) in draft.candidates.iter().zip(equals) {
+            let file = &candidate.file;
+            let position = match &candidate.position {
+                _ if candidate.error.is_some() => Ok(None),
+                Some((position, basis)) => {
+                    self.continued(file, position, *basis == Basis::Name && !is_copied).map(Some)
+                }
+                None => self.begun(file, &surroundings),
+            };
+            if let Ok(Some(position)) = &position {
+                left_out.extend((candidate.position.is_none() && position.is_skipped()).then_some(file));
+                if let Some(shipper) = equal.filter(|_| !position.is_read) {
+                    self.warn(sent_by_other_warning(file, shipper));
+                }
+            }
+            positions.push(position);
+        }
+        if let Some(newest) = left_out.last() {
+            let is_shipped = self.stored.foreign_positions().any(|(_, root, _)| root == draft.root);
+            let hint = if is_shipped {
+                "; if only the host name is new, give every run '--shipper NAME'"
+            } else {
+                ""
+            };
+            self.warn(format!(
+                "this first run leaves out {}, up to {}; a pattern that names rotated files sends them too, as in \
+                 'app.log*'{hint}",
+                plural(left_out.len(), "rotated file"),
+                newest.path.display()
+            ));
+        }
+        positions
+    }
+
+    /// The position of a file that has been seen before. If it `is_replaced`, only its name and its content say so.
+    fn continued(
+        &mut self,
+        file: &Found,
+        stored: &Position,
+        is_replaced: bool,
+    ) -> Result<Position, FileError> {
+        let path = file.path.display();
+        let mut position = file.adopt(stored)?;
+        if file.is_named && stored.is_skipped() {
+            return Ok(Position { id: stored.id, ..file.start()? });
+        }
+        if let Some(bytes) = position.skipped_bytes.take_if(|_| file.is_named) {
+            self.warn(format!(
+                "{path}: the first run left out its first {bytes} bytes, and later lines have been sent; 'head -c {bytes}' \
+                 prints the rest for 'klamm produce'"
+            ));
+        }
+        let is_rewritten = !file.is_rotated
+            && file.stamp.is_same_file(stored.stamp)
+            && file.stamp.modified_ns > stored.stamp.modified_ns
+            && [file.stamp.size, stored.stamp.size] == [stored.sent_bytes; 2]
+            // An append changes the time just before the size.
+            && file.open_file()?.metadata()?.len() == stored.sent_bytes;
+        if (is_replaced || is_rewritten) && stored.has_sent() {
+            self.warn(format!(
+                "{path} was written again or copied, and begins with the {} that were sent of it, so those are not sent \
+                 again; '--start-over' sends them",
+                plural(stored.sent_bytes, "byte")
+            ));
+        }
+        if position.is_live
+            && !stored.is_live
+            && file.is_rotated
+            && !file.is_named
+            && !file.is_compressed()?
+        {
+            self.warn(format!(
+                "{path} is sent because it has the name of a rotated file, but it still grows; if another program writes \
+                 it, give it another name or directory"
+            ));
+        }
+        Ok(position)
+    }
+
+    /// The position of a file that has not been seen before.
+    fn begun(
+        &mut self,
+        file: &Found,
+        surroundings: &Surroundings<'_>,
+    ) -> Result<Option<Position>, FileError> {
+        match surroundings.decide(file)? {
+            Decision::Wait(warning) => {
+                warning.into_iter().for_each(|warning| self.warn(warning));
+                Ok(None)
+            }
+            Decision::Duplicate(warning) => {
+                warning.into_iter().for_each(|warning| self.warn(warning));
+                file.end().map(Some)
+            }
+            Decision::LeaveOut => {
+                file.end().map(|end| Some(Position { skipped_bytes: Some(end.sent_bytes), ..end }))
+            }
+            Decision::Send => {
+                for gone in surroundings.unused.iter().chain(&self.vanished).filter(|it| it.has_sent()) {
+                    if file.has(gone)? {
+                        let warning = format!(
+                            "{} is sent as a new file, although it begins with the {} that were sent of {}, which is \
+                             gone; if it is a copy, they arrive twice",
+                            file.path.display(),
+                            plural(gone.sent_bytes, "byte"),
+                            gone.name
+                        );
+                        self.look.notices.push(Notice::Warning(warning));
+                        break;
+                    }
+                }
+                file.start().map(Some)
+            }
+        }
+    }
+
+    /// Reports the files that have gone since the last look, and keeps their positions for a while.
+    fn add_missing(&mut self, look: &mut FamilyLook, unused: &[&Position]) {
+        for position in unused.iter().filter(|position| position.missing_since_ms.is_none()) {
+            self.look.notices.extend(self.gone(look, position));
+        }
+        let unused: Vec<&Position> = unused.iter().copied().filter(|position| !position.is_empty()).collect();
+        for position in unused.iter().skip(unused.len().saturating_sub(MISSING_KEPT_MAX)) {
+            let since_ms = position.missing_since_ms.unwrap_or(self.now_ms);
+            if self.now_ms - since_ms < MISSING_KEPT_MS {
+                let missing = Position { missing_since_ms: Some(since_ms), ..(*position).clone() };
+                look.family.positions.entry(position.id).or_insert(missing);
+            }
+        }
+    }
+
+    fn gone(&self, look: &FamilyLook, position: &Position) -> Option<Notice> {
+        let root = &look.root;
+        let path = root.with_file_name(&position.name);
+        let Position { sent_lines, .. } = position;
+        if position.unsent_bytes() > 0 {
+            return Some(Notice::Loss(format!(
+                "{}: at least {} after line {sent_lines} were not sent: the file was deleted or truncated, and no \
+                 rotated file beside it has them",
+                path.display(),
+                plural(position.unsent_bytes(), "byte")
+            )));
+        }
+        if position.is_empty() && look.entries.is_empty() {
+            return None;
+        }
+        // The files of a glob are expected to come and go.
+        let is_named = || {
+            self.shipping
+                .patterns
+                .iter()
+                .any(|it| look.family.patterns.contains(&it.absolute) && !it.is_glob())
+        };
+        let has_its_start = |entry: &Entry| {
+            entry.file.is_rotated
+                && entry.basis == Basis::New
+                && entry.file.head().is_ok_and(|head| position.fingerprint.begins_like(head))
+        };
+        (path == *root && (root.exists() || is_named()) && !look.entries.iter().any(has_its_start)).then(|| {
+            let what = if root.exists() { "truncated or replaced" } else { "deleted or moved away" };
+            Notice::Warning(format!(
+                "{} was {what}, and no rotated file beside it has its lines; any that were added after line \
+                 {sent_lines} are lost",
+                path.display()
+            ))
+        })
+    }
+
+    fn add_siblings(&mut self, listing: &Listing, unlisted: &HashMap<PathBuf, Vec<Found>>) {
+        let mut targets = BTreeMap::<&Path, BTreeSet<(i64, &Path)>>::new();
+        let mut renamed = Vec::new();
+        for FamilyLook { root, family, entries, .. } in &self.look.families {
+            let oldest_ns = family.positions.values().map(|position| position.stamp.modified_ns).min();
+            // Version 0.2.0 has stored only the arguments.
+            let named = family.patterns.iter().filter(|it| !it.contains(['*', '?', '['])).map(Path::new);
+            for link in family.links.iter().map(PathBuf::as_path).chain(named) {
+                targets
+                    .entry(link)
+                    .or_default()
+                    .extend(oldest_ns.map(|oldest_ns| (oldest_ns, root.as_path())));
+            }
+            let count = entries.len().saturating_sub(listing[root].files.len());
+            let found = entries[..count].iter().map(|entry| &entry.file).filter(|file| file.held.is_none());
+            renamed.extend(Some((root, found.collect::<Vec<_>>())).filter(|(_, found)| !found.is_empty()));
+        }
+        targets.retain(|_, targets| targets.len() > 1);
+        if targets.is_empty() && renamed.is_empty() {
+            return;
+        }
+        let families = self.look.families.iter().map(|it| &it.family).chain(self.stored.families.values());
+        let with_positions =
+            families.flat_map(|it| it.positions.values()).filter(|it| it.missing_since_ms.is_none());
+        let listed = listing.values().flat_map(Listed::inodes);
+        let known: HashSet<u64> = with_positions.map(|position| position.stamp.inode).chain(listed).collect();
+        let mut missed: Vec<Missed> =
+            targets.values().filter_map(|targets| siblings::of_link(targets, &known)).collect();
+        for (root, found) in renamed {
+            let beside = root.parent().and_then(|directory| unlisted.get(directory));
+            missed.extend(siblings::of_renamed(root, &found, beside.map_or(&[], Vec::as_slice), &known));
+        }
+        for Missed { paths, pattern } in missed {
+            for path in paths {
+                let reason = format!(
+                    "it looks like a rotated file, but no argument names it; add '{pattern}' to send it"
+                );
+                self.warn(format!("{} is not sent: {reason}", path.display()));
+                self.look.passed_over.push((path, reason));
+            }
+        }
+    }
+}
+
+/// The other shipper that has sent more of the same content than this one, although nothing shows that it is the same file.
+fn sent_by_other<'a>(candidate: &mut Candidate, foreign: &[(&'a str, &Position)]) -> Option<&'a str> {
+    let sent_bytes = match &candidate.position {
+        Some((_, Basis::Inode | Basis::InodeOfOtherShipper)) => return None,
+        Some((position, _)) => position.sent_bytes,
+        None => 0,
+    };
+    let found =
+        foreign.iter().find(|(_, position)| position.sent_bytes > sent_bytes && candidate.has(position));
+    found.map(|(shipper, _)| *shipper)
+}
+
+fn sent_by_other_warning(file: &Found, shipper: &str) -> String {
+    format!(
+        "{} is sent although it begins with lines that {shipper} has sent, since two hosts can write equal lines; if \
+         this is one shipper whose host name changes, give every run '--shipper NAME'",
+        file.path.display()
+    )
+}

@@ -1,0 +1,448 @@
+//! The loop that sends files from their positions.
+//!
+//! Whatever goes wrong with a transaction, the shipper aborts it, loads the committed positions and goes on from there.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use anyhow::{anyhow, bail};
+use klamm_cli_base::exit::{Exit, StdoutClosed, in_one_line};
+use klamm_cli_base::output::warn_directly;
+use klamm_client::denial::is_denial;
+use klamm_client::shipping::{Evidence, History};
+use klamm_client::{ConsumerOptions, IsolationLevel};
+use klamm_types::shipping::POSITIONS_TOPIC;
+use klamm_types::{Order as _, TopicName, random};
+
+use super::agreement::Destination;
+use super::content::FileError;
+use super::ending::Ending;
+use super::held::HeldFiles;
+use super::look::{self, FamilyLook};
+use super::notice::{Notice, Notices};
+use super::position::Family;
+use super::reading::{Format, ReadError, Reading, give_up};
+use super::store::Stored;
+use super::topic::PositionsTopic;
+use super::{LOOKS_MAX, Shipping};
+use crate::produce::error::SendError;
+use crate::produce::parser::Syntax;
+use crate::produce::sender::{SendOptions, Sender};
+use crate::produce::session::Session;
+use crate::read::cursor_file::id_text;
+use crate::read::source::Source;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// With many files, the pause is this many times as long as a look at them.
+const PAUSE_PER_LOOK: u32 = 10;
+/// `--resume` gives up after so many attempts in a row that came to nothing.
+const ATTEMPTS_MAX: u32 = 10;
+const BACKOFF_MS: u64 = 300;
+/// How long a wait for the positions goes unexplained.
+const SILENT_WAIT: Duration = Duration::from_secs(5);
+
+struct Shipper<'a> {
+    session: &'a Session<'a>,
+    shipping: &'a Shipping,
+    options: &'a SendOptions,
+    format: Format<'a>,
+    /// The transactional id.
+    id: &'a str,
+    sender: Sender<'a>,
+    notices: Notices,
+    held: HeldFiles,
+    commits: u64,
+}
+
+/// What one attempt has loaded.
+struct Positions<'a> {
+    topic: PositionsTopic<'a>,
+    stored: Stored,
+    /// That of the topic that is shipped to.
+    topic_id: Option<String>,
+}
+
+pub(in crate::produce) fn run<'a>(
+    session: &'a Session<'a>,
+    shipping: &'a Shipping,
+    syntax: &'a Syntax,
+    options: &'a SendOptions,
+    sender: Sender<'a>,
+) -> anyhow::Result<Exit> {
+    let mut shipper = Shipper {
+        session,
+        shipping,
+        options,
+        format: Format {
+            syntax,
+            schema: options.encoders.value.as_ref(),
+            input_bytes_max: sender.input_bytes_max(),
+        },
+        id: options.transaction.as_ref().map_or("", |transaction| &transaction.id),
+        sender,
+        notices: Notices::default(),
+        held: HeldFiles::default(),
+        commits: 0,
+    };
+    let outcome = shipper.attempt_until_done();
+    shipper.sender.print_summary();
+    outcome?;
+    // A follower runs until it is stopped, so for it SIGTERM is the normal end.
+    if session.interrupt.ends_input() && !(shipping.follows && session.interrupt.is_termination()) {
+        return Ok(Exit::Interrupted);
+    }
+    Ok(shipper.notices.exit(shipper.sender.has_failures()))
+}
+
+impl<'a> Shipper<'a> {
+    fn attempt_until_done(&mut self) -> anyhow::Result<()> {
+        let follows = self.shipping.follows;
+        let mut attempts = 0;
+        loop {
+            let commits = self.commits;
+            let Err(error) = self.attempt() else { return Ok(()) };
+            self.sender.roll_back();
+            attempts = if self.commits > commits { 1 } else { attempts + 1 };
+            let is_repeated = error.may_pass(follows) && (follows || attempts < ATTEMPTS_MAX);
+            let error = match error {
+                SendError::Interrupted => return Ok(()),
+                error => anyhow::Error::from(error),
+            };
+            // That error alone would end the command quietly, with exit code 0.
+            if StdoutClosed::is_in(&error) {
+                bail!("standard output was closed; the next run sends the lines that were not committed");
+            }
+            if !is_repeated {
+                return Err(error);
+            }
+            let error = in_one_line(&error);
+            self.sender.output().warn(format_args!("{error}; continuing after the last committed line"));
+            // Two shippers of one file must not keep stopping each other.
+            let pause_ms = BACKOFF_MS * u64::from(attempts.min(ATTEMPTS_MAX));
+            self.pause(Duration::from_millis(pause_ms + random::seed() % (2 * pause_ms)))?;
+            if self.sender.is_over() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn attempt(&mut self) -> Result<(), SendError> {
+        let follows = self.shipping.follows;
+        let positions = &mut self.load()?;
+        let mut unsettled = 0;
+        loop {
+            let look_time = self.round(positions)?;
+            if self.sender.is_over() || (look_time.is_some() && !follows) {
+                return self.commit(positions);
+            }
+            // A follower commits whenever it has caught up, unless `--commit-every` asks for larger transactions.
+            if !follows
+                || !self.shipping.has_commit_interval
+                || self.sender.due_in().is_none_or(|it| it.is_zero())
+            {
+                self.commit(positions)?;
+            }
+            unsettled = if look_time.is_some() { 0 } else { unsettled + 1 };
+            if unsettled > LOOKS_MAX && !follows {
+                return Err(SendError::Permanent(anyhow!("not all lines were sent: {}", FileError::Changed)));
+            }
+            let pause = look_time.map_or(POLL_INTERVAL / 10, |time| POLL_INTERVAL.max(time * PAUSE_PER_LOOK));
+            self.pause(self.sender.due_in().map_or(pause, |due_in| due_in.min(pause)))?;
+        }
+    }
+
+    /// Aborts the transaction of an earlier run, and reads what has been committed.
+    fn load(&mut self) -> Result<Positions<'a>, SendError> {
+        let Self { session: Session { cluster, .. }, shipping, id, .. } = *self;
+        let starts_over = shipping.starts_over && self.commits == 0;
+        let mut topic = self.wait_for(PositionsTopic::open(cluster, shipping))?;
+        let producer_id = self.wait_for(async {
+            match cluster.describe_transaction(id).await {
+                Ok(described) => Ok(described.map(|(it, _)| it.producer_id)),
+                // Kafka before 3.0 cannot tell, and the transaction explains a denial.
+                Err(error) if error.is_unsupported() || is_denial(error.code()) => Ok(None),
+                Err(error) => Err(error.into()),
+            }
+        })?;
+        if starts_over || producer_id.is_none() {
+            self.wait_for(topic.register(id))?;
+        }
+        self.sender.begin()?;
+        let history = self.wait_for(topic.load())?;
+        let (mut stored, listing) = shipping.stored(&history, starts_over)?;
+        if !stored.is_registered(id) {
+            return Err(SendError::Permanent(anyhow!(
+                "these files have been shipped to topic {} before, but their positions are gone from topic \
+                 {POSITIONS_TOPIC}; nothing was sent. Restore that topic, or send the files again from their \
+                 beginnings with '--start-over'",
+                shipping.topic
+            )));
+        }
+        shipping.check_patterns(&stored, self.sender.output())?;
+        self.sender.open_topic()?;
+        if let Some(warning) = self.session.runtime.block_on(topic.replica_warning(&self.options.target)) {
+            self.notices.report(Notice::Warning(warning), self.sender.output());
+        }
+        let topic_id = self.reconcile(&history, &listing, producer_id, &mut stored)?;
+        Ok(Positions { topic, stored, topic_id })
+    }
+
+    /// Returns the id of the topic that is shipped to.
+    fn reconcile(
+        &mut self,
+        history: &History,
+        listing: &super::listing::Listing,
+        producer_id: Option<i64>,
+        stored: &mut Stored,
+    ) -> Result<Option<String>, SendError> {
+        let Self { session: Session { cluster, .. }, shipping, id, .. } = *self;
+        let options = ConsumerOptions {
+            isolation: IsolationLevel::ReadUncommitted,
+            retries_forever: false,
+            ..Default::default()
+        };
+        let source = Source::Cluster { cluster: cluster.clone(), options };
+        let (topic_id, notices) = self.wait_for(async {
+            let metadata = cluster.topic(&shipping.topic, false).await?;
+            let destination = Destination {
+                source: &source,
+                name: TopicName::new(&shipping.topic).map_err(anyhow::Error::from)?,
+                id: id_text(metadata.id),
+                partitions: metadata.partitions.iter().map(|partition| partition.partition).collect(),
+                producer_id,
+            };
+            let notices = destination.reconcile(shipping, id, listing, history, stored).await?;
+            Ok((destination.id, notices))
+        })?;
+        notices.into_iter().for_each(|notice| self.notices.report(notice, self.sender.output()));
+        Ok(topic_id)
+    }
+
+    /// Waits until `work` is done or a signal arrives, and says so if a partition that it needs has no leader.
+    fn wait_for<T>(&self, work: impl Future<Output = Result<T, SendError>>) -> Result<T, SendError> {
+        let Session { runtime, clock, interrupt, .. } = self.session;
+        let mut work = pin!(work);
+        runtime.block_on(async {
+            let mut explanation = pin!(async {
+                clock.wait(SILENT_WAIT).await;
+                self.explain_wait().await;
+                std::future::pending::<()>().await;
+            });
+            tokio::select! {
+                done = &mut work => done,
+                () = interrupt.ended() => Err(SendError::Interrupted),
+                () = &mut explanation => Err(SendError::Interrupted),
+            }
+        })
+    }
+
+    async fn explain_wait(&self) {
+        let cluster = &self.session.cluster;
+        for name in [POSITIONS_TOPIC, &self.shipping.topic] {
+            cluster.forget_topic(name);
+            let Ok(topic) = cluster.topic(name, false).await else { continue };
+            if let Some(partition) = topic.partitions.iter().find(|partition| partition.leader.is_none()) {
+                let number = partition.partition;
+                return warn_directly(format_args!(
+                    "{name}-{number} has no leader; the shipper waits for it"
+                ));
+            }
+        }
+        warn_directly(format_args!(
+            "waiting for the positions in topic {POSITIONS_TOPIC}: a broker does not answer, or the transaction of another \
+             shipper is open"
+        ));
+    }
+
+    fn pause(&mut self, length: Duration) -> Result<(), SendError> {
+        self.sender.send_open()?;
+        self.sender.output().flush_all()?;
+        let Session { clock, waker, .. } = self.session;
+        let end = clock.elapsed() + length;
+        while let Some(left) = end.checked_sub(clock.elapsed()).filter(|_| !self.sender.is_over()) {
+            waker.wait(left)?;
+        }
+        Ok(())
+    }
+
+    fn report(&mut self, notices: impl IntoIterator<Item = Notice>) {
+        notices.into_iter().for_each(|notice| self.notices.report(notice, self.sender.output()));
+    }
+
+    /// Looks at the files, and sends what is new. Returns how long the look took; `None` if another is needed at once,
+    /// because a file has changed its name or was truncated meanwhile.
+    fn round(&mut self, positions: &mut Positions<'_>) -> Result<Option<Duration>, SendError> {
+        let clock = &self.session.clock;
+        let (began, now_ms) = (clock.elapsed(), clock.now_ms());
+        let Some(mut look) = look::take(self.shipping, &positions.stored, &self.held, now_ms)? else {
+            return Ok(None);
+        };
+        let look_time = clock.elapsed().saturating_sub(began);
+        self.notices.next_look();
+        self.report(look.notices);
+        if self.shipping.follows {
+            self.hold(&look.families, now_ms);
+        }
+        for FamilyLook { root, family, replaces, .. } in &mut look.families {
+            for path in replaces.iter().filter(|path| *path != root) {
+                positions.stored.set_family(path.clone(), Family::default());
+            }
+            positions.stored.set_family(root.clone(), std::mem::take(family));
+        }
+        let is_first_run =
+            self.shipping.patterns.iter().any(|it| !positions.stored.has_pattern(&it.absolute));
+        // Only then do the rotated files of the first run count as old.
+        if look.is_complete {
+            self.note_patterns(positions);
+        }
+        // Otherwise the run after a kill would be the first again, and leave out what has been rotated since.
+        if is_first_run {
+            self.commit(positions)?;
+        }
+        look.families.order_by_key(|family| family.entries.last().map(|entry| entry.file.stamp.modified_ns));
+        let mut is_settled = true;
+        for family in &look.families {
+            is_settled &= self.send_family(family, positions)?;
+        }
+        Ok(is_settled.then_some(look_time))
+    }
+
+    fn hold(&mut self, families: &[FamilyLook], now_ms: i64) {
+        let files = families
+            .iter()
+            .flat_map(|it| it.entries.iter().map(|entry| (&entry.file, &it.family.positions[&entry.id])));
+        self.held.update(files.collect(), now_ms);
+        let grown = self.held.take_grown().into_iter().map(|path| {
+            Notice::Loss(format!(
+                "{} was deleted or moved away more than a minute ago, and still gets lines, which are not sent; make its \
+                 program open its log again",
+                path.display()
+            ))
+        });
+        self.report(grown);
+    }
+
+    /// Notes that the patterns have had their first run, and for which topic.
+    fn note_patterns(&mut self, Positions { stored, topic_id, .. }: &mut Positions<'_>) {
+        let known = self.shipping.patterns.iter().find_map(|pattern| stored.topic_id(&pattern.absolute));
+        if known.zip(topic_id.as_ref()).is_some_and(|(known, found)| known != found) {
+            self.sender.output().warn(format_args!(
+                "topic {} was recreated since the last run, and gets only new lines; '--start-over' sends all",
+                self.shipping.topic
+            ));
+        }
+        for pattern in &self.shipping.patterns {
+            stored.set_pattern(&pattern.absolute, topic_id.clone());
+        }
+    }
+
+    /// Returns false if a file has changed its name or was truncated meanwhile.
+    fn send_family(&mut self, family: &FamilyLook, positions: &mut Positions<'_>) -> Result<bool, SendError> {
+        let root = &family.root;
+        for (index, entry) in family.entries.iter().enumerate() {
+            let Some(position) = positions.stored.position(root, entry.id).filter(|_| !self.sender.is_over())
+            else {
+                break;
+            };
+            let ending =
+                Ending::of(family, index, position, self.shipping.flush, self.session.clock.now_ms());
+            let was_unsent = position.sent_bytes == 0;
+            if ending.has_work(position, self.format.syntax.splitter.joins_lines()) {
+                match self.send_file(family, index, ending, positions) {
+                    Ok(()) => {}
+                    Err(ReadError::Send(error)) => return Err(error),
+                    Err(ReadError::File(FileError::Changed)) => return Ok(false),
+                    Err(ReadError::File(error)) => {
+                        self.report(
+                            positions
+                                .stored
+                                .change(root, entry.id, |it| give_up(&entry.file, it, ending, &error)),
+                        );
+                    }
+                }
+            }
+            let Some(position) = positions.stored.position(root, entry.id) else { break };
+            self.report(ending.waiting(&entry.file.path, position));
+            if was_unsent && position.csv.is_some() {
+                self.report(new_header_warning(family, index, &positions.stored));
+            }
+        }
+        Ok(true)
+    }
+
+    fn send_file(
+        &mut self,
+        family: &FamilyLook,
+        index: usize,
+        ending: Ending,
+        positions: &mut Positions<'_>,
+    ) -> Result<(), ReadError> {
+        let (root, entry) = (&family.root, &family.entries[index]);
+        let Some(position) = positions.stored.position(root, entry.id) else { return Ok(()) };
+        let mut reading = Reading::open(&entry.file, position, ending, self.format)?;
+        self.sender.begin_input(&entry.file.path.display().to_string(), position.sent_lines, false);
+        if let Some(warning) = reading.content_warning.take() {
+            self.sender.warn_of_content(warning);
+        }
+        let mut synced_bytes = position.sent_bytes;
+        loop {
+            self.sender.note_time();
+            let step = |position: &mut _| (reading.step(position, &mut self.sender), position.sent_bytes);
+            let Some((has_more, sent_bytes)) = positions.stored.change(root, entry.id, step) else {
+                return Ok(());
+            };
+            self.report(std::mem::take(&mut reading.notices));
+            self.sender.keep_up()?;
+            let is_last = !matches!(has_more, Ok(true)) || self.sender.is_over();
+            if (is_last || self.sender.is_due())
+                && std::mem::replace(&mut synced_bytes, sent_bytes) < sent_bytes
+            {
+                reading.sync();
+            }
+            has_more?;
+            if self.sender.is_due() && !self.sender.is_over() {
+                self.commit(positions)?;
+            }
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Commits the records so far with their positions, and begins the next transaction.
+    fn commit(&mut self, Positions { topic, stored, topic_id }: &mut Positions<'_>) -> Result<(), SendError> {
+        let (marks, producer_id) = self.sender.prepare_commit()?;
+        // If every line fails, a flag is probably wrong, and the next run should get the same lines.
+        if self.sender.has_only_failures() {
+            return Ok(());
+        }
+        stored.add_evidence(self.id, &Evidence { topic_id: topic_id.clone(), marks }, producer_id);
+        let changes = stored.take_changes();
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.session.runtime.block_on(topic.write(self.sender.producer()?, changes))?;
+        self.sender.commit()?;
+        self.commits += 1;
+        self.sender.begin()
+    }
+}
+
+/// A program that does not know of the rotation writes no header, so a row has been taken for one.
+fn new_header_warning(family: &FamilyLook, index: usize, stored: &Stored) -> Option<Notice> {
+    let entry = &family.entries[index];
+    let positions = &stored.families.get(&family.root)?.positions;
+    let earlier = family.entries[..index].last().and_then(|earlier| positions.get(&earlier.id));
+    let gone = || {
+        positions.values().filter(|it| it.missing_since_ms.is_some()).max_by_key(|it| it.stamp.modified_ns)
+    };
+    let is_alike =
+        earlier.or_else(gone)?.fingerprint.has_first_line_of(&positions.get(&entry.id)?.fingerprint);
+    (!is_alike).then(|| {
+        Notice::Warning(format!(
+            "{}: its first row is taken as the header, but differs from that of the file before it; each rotated file \
+             needs a header, so do not use copytruncate",
+            entry.file.path.display()
+        ))
+    })
+}

@@ -1,0 +1,136 @@
+//! Which file is which, and what is said where that is in doubt.
+
+use serde_json::json;
+
+use super::{Site, lines};
+
+#[test]
+fn a_new_file_does_not_get_the_position_of_a_deleted_one_that_it_equals() {
+    let site = Site::new();
+    for number in 1..=5 {
+        let script = format!("echo 'backup ok' > job-{number}.log; rm -f job-{}.log", number - 2);
+        assert_eq!(site.ship_after(&script, "job-*.log", 0), "");
+    }
+    assert_eq!(site.shipped(), "backup ok\n".repeat(5));
+}
+
+#[test]
+fn a_program_that_writes_the_same_after_each_rotation_has_all_its_files_sent() {
+    for copies in [false, true] {
+        let site = Site::new();
+        for _ in 0..4 {
+            // The copy of a file is older than what is written after it.
+            site.shell("[ ! -e app.log.1 ] || touch -d '-1 second' app.log.1");
+            site.append("app.log", &lines(0..200));
+            site.run("produce t --resume app.log").succeeded();
+            site.rotate(copies);
+        }
+        assert!(site.shipped() == lines(0..200).repeat(4), "{copies}");
+    }
+}
+
+#[test]
+fn a_missed_rotation_is_named_with_the_pattern_that_sends_it() {
+    for (argument, first, then, missed) in [
+        (
+            "now",
+            "echo a > cdr1.txt; ln -s cdr1.txt now",
+            "echo b > cdr2.txt; echo c > cdr3.txt; ln -sfn cdr3.txt now",
+            "cdr2.txt",
+        ),
+        (
+            "app.log",
+            ": > app.log",
+            "echo a >> app.log; mv app.log app-1.log; echo b > app-2.log; echo c > app.log",
+            "app-2.log",
+        ),
+    ] {
+        let site = Site::new();
+        site.ship_after(first, argument, 0);
+        let said = site.ship_after(then, argument, 0);
+        assert!(said.contains(&format!("{missed} is not sent")), "{said}");
+        let pattern = said.split('\'').nth(1).unwrap();
+        assert_eq!(site.ship_after(":", &format!("{argument} {pattern}"), 0), "");
+        assert_eq!(site.shipped(), "a\nc\nb\n");
+    }
+}
+
+#[test]
+fn a_named_shipper_continues_in_a_copied_volume_and_another_is_warned() {
+    let site = Site::new();
+    site.ship_after("seq 3 > a.log", "a.log", 0);
+    assert_eq!(
+        site.ship_after("mv a.log a.log.1; gzip a.log.1; seq 4 4 > a.log", "a.log --shipper web", 0),
+        ""
+    );
+    site.ship_after("cp -a a.log b; mv b a.log; seq 5 5 >> a.log", "a.log --shipper web", 0);
+    assert_eq!(site.shipped(), "1\n2\n3\n4\n5\n");
+    assert_eq!(site.ship_after("seq 6 6 >> a.log", "a.log --shipper by-inode", 0), "");
+    let said = site.ship_after("rm a.log.1.gz; cp -a a.log b; mv b a.log", "a.log --shipper other", 0);
+    assert!(said.contains("a.log is sent although") && said.contains("--shipper NAME"), "{said}");
+    assert_eq!(site.shipped(), "1\n2\n3\n4\n5\n6\n4\n5\n6\n");
+}
+
+#[test]
+fn a_copy_under_a_rotated_name_is_named_once_and_not_sent() {
+    let site = Site::new();
+    site.ship_after("seq 500 > a", "a", 0);
+    assert!(
+        site.ship_after("cp a a.20261228; seq 501 501 >> a", "a", 0)
+            .contains("a.20261228 is taken for a copy")
+    );
+    site.ship_after("touch -d '+1 second' a", "a", 0);
+    assert_eq!(site.ship_after(":", "a", 0), "");
+    site.ship_after("mv a a.1; seq 502 502 > a", "a", 0);
+    assert_eq!(site.run("count t").succeeded(), "502\n");
+}
+
+#[test]
+fn the_temporary_file_of_a_compression_is_not_sent() {
+    let site = Site::new();
+    for script in [
+        "seq 3 > 0.log",
+        "mv 0.log 0.log.20260101-1200; seq 4 4 > 0.log; : > 0.log.20260101-1200.tmp",
+        "gzip < 0.log.20260101-1200 >> 0.log.20260101-1200.tmp",
+        "mv 0.log.20260101-1200.tmp 0.log.20260101-1200.gz; rm 0.log.20260101-1200",
+    ] {
+        assert_eq!(site.ship_after(script, "*.log*", 0), "");
+    }
+    assert_eq!(site.shipped(), "1\n2\n3\n4\n");
+}
+
+#[test]
+fn a_commit_beside_thousands_of_rotated_files_has_only_what_changed() {
+    let site = Site::new();
+    (0..3_500).for_each(|hour| site.append(&format!("app.log.{}", 2_026_000_000 + hour), "x\n"));
+    site.ship_after("echo now > app.log", "app.log", 0);
+    let positions = || site.run("consume _klamm_positions -e").succeeded().len();
+    let before = positions();
+    assert_eq!(site.ship_after("echo next >> app.log", "app.log", 0), "");
+    assert_eq!(site.shipped(), "now\nnext\n");
+    assert!(positions() < before + 2_000);
+}
+
+#[test]
+fn a_dry_run_accounts_for_each_file_and_writes_nothing() {
+    let site = Site::new();
+    site.shell(r"printf 'a,b\n0,0\n' > t.csv.2; printf 'a,b\n1,2\n' > t.csv");
+    let dry_run = || site.run("produce t --resume t.csv --csv --dry-run --json").json();
+    assert_eq!(dry_run()[1]["records_to_send"], 1);
+    assert!(!site.path("data").exists());
+    site.ship_after(":", "t.csv --csv", 0);
+    site.shell(
+        r"printf '3,4\n' >> t.csv; mv t.csv t.csv.1; gzip t.csv.1; printf 'a,b\n5,6\nbad\n7,' > t.csv",
+    );
+    let fields = ["file", "recognized", "sent_lines", "records_to_send", "bad_lines", "waiting_bytes"];
+    let rows = dry_run();
+    let found: Vec<_> = rows.iter().map(|row| json!(fields.map(|field| &row[field]))).collect();
+    let expected = [
+        json!(["t.csv.2", "same inode", 0, 0, 0, 0]),
+        json!(["t.csv.1.gz", "same content, rotated", 2, 1, 0, 0]),
+        json!(["t.csv", "new", 0, 1, 1, 2]),
+    ];
+    assert_eq!(found, expected);
+    assert!(rows[0]["passed_over"].as_str().unwrap().contains("first run"));
+    assert_eq!(site.run("count t").succeeded(), "1\n");
+}
