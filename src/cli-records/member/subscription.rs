@@ -26,7 +26,7 @@ pub(crate) fn subscription(topics: &[String], excludes_internal: bool) -> anyhow
 }
 
 /// All partitions that currently match the subscription.
-pub(super) async fn partitions_of(
+pub(crate) async fn partitions_of(
     cluster: &Cluster,
     subscription: &Subscription,
 ) -> Result<Vec<TopicPartition>, ClientError> {

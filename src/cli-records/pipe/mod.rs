@@ -163,6 +163,11 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             let group = session.group.clone();
             let (producer, destination) =
                 open_destination(&cluster, &config, &args.destination, output).await?;
+            if let Some(warning) =
+                starts::repetition_warning(&group, &subscription, &args.destination, &config.consumer).await
+            {
+                output.warn(warning);
+            }
             let rack = &config.consumer.rack;
             let membership = Membership::join(
                 &group,

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::bail;
 use klamm_cli_base::transactions::hidden::HighWatermarks;
 use klamm_client::admin::LATEST;
-use klamm_client::{ConsumerOptions, Group, Topics};
+use klamm_client::{ConsumerOptions, Group, OffsetReset, Subscription, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_types::TopicPartition;
+use klamm_types::{TopicName, TopicPartition};
 
 use super::partitions::Start;
-use crate::member::offsets;
+use crate::member::{offsets, partitions_of};
 
 /// Looks up the start offsets and, with `ends`, the current end offsets. It waits while a transaction has a pending
 /// offset commit (UNSTABLE_OFFSET_COMMIT); if that producer was killed, this lasts until the transaction times out.
@@ -60,4 +60,37 @@ pub(super) async fn find(
         }
     };
     Ok(partitions.iter().map(start).collect())
+}
+
+/// The warning for a group that starts at the beginning although its destination has records. A group's offsets expire while it
+/// has no members, and nothing else shows who wrote those records.
+pub(super) async fn repetition_warning(
+    group: &Group,
+    subscription: &Subscription,
+    destination: &str,
+    options: &ConsumerOptions,
+) -> Option<String> {
+    let cluster = group.cluster();
+    let has_records = async |partitions: &[TopicPartition]| {
+        let mut bounds = cluster.bounds_of(partitions).await.into_values().flatten();
+        bounds.any(|(start, end)| end.offset > start.offset)
+    };
+    let sources = partitions_of(cluster, subscription).await.ok()?;
+    if options.offset_reset != OffsetReset::Earliest
+        || !group.committed(Some(&sources), false).await.ok()?.is_empty()
+    {
+        return None;
+    }
+    let name = TopicName::new(destination).ok()?;
+    let metadata = cluster.topic(destination, false).await.ok()?;
+    let partitions: Vec<_> =
+        metadata.partitions.iter().map(|it| TopicPartition::new(name.clone(), it.partition)).collect();
+    (has_records(&partitions).await && has_records(&sources).await).then(|| {
+        let id = group.id();
+        format!(
+            "group {id} has no offsets and starts at the beginning, but topic {destination} has records; if this pipe wrote \
+             them and its offsets have expired (offsets.retention.minutes), they are written again. 'klamm groups reset \
+             {id} TOPIC --to TIME' says where to continue"
+        )
+    })
 }

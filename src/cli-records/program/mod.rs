@@ -9,7 +9,7 @@ mod input;
 use std::ffi::OsString;
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use std::time::Duration;
 pub(crate) use delimiters::delimiters;
 pub(crate) use input::Input;
 use klamm_types::Clock;
+use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::sync::mpsc;
@@ -24,6 +25,9 @@ use tokio::sync::mpsc;
 /// The size of one read of the output, and the number of chunks that can be queued.
 const PIECE_BYTES: usize = 64 << 10;
 const WAITING_MAX: usize = 16;
+/// The default size of a pipe on Linux, and the default limit for unprivileged processes.
+const PIPE_BYTES_MIN: i32 = 64 << 10;
+const PIPE_BYTES_MAX: i32 = 1 << 20;
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(2);
 const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -53,11 +57,22 @@ impl Running {
 
     /// Starts `command`. Its output is reported only if its stdout is piped.
     pub(crate) fn spawn(command: &mut Command, input: Vec<u8>) -> io::Result<Self> {
-        let mut child = command.stdin(Stdio::piped()).process_group(0).spawn()?;
+        // What is in the pipe already reaches the command even if this process is killed at once.
+        let (reader, mut writer) = io::pipe()?;
+        let wanted = i32::try_from(input.len()).unwrap_or(i32::MAX).min(PIPE_BYTES_MAX);
+        let room = fcntl(&writer, FcntlArg::F_SETPIPE_SZ(wanted.max(PIPE_BYTES_MIN)))
+            .or_else(|_| fcntl(&writer, FcntlArg::F_GETPIPE_SZ))?;
+        let written = input.len().min(usize::try_from(room).unwrap_or(0));
+        writer.write_all(&input[..written])?;
+        let spawned = command.stdin(reader).process_group(0).spawn();
+        // With the reading end open here too, a write would not notice that the command has ended.
+        command.stdin(Stdio::null());
+        let child = spawned?;
         let group = Pid::from_raw(i32::try_from(child.id()).map_err(io::Error::other)?);
         let (sender, event) = mpsc::channel(WAITING_MAX);
-        if let Some(stdin) = child.stdin.take() {
-            thread::spawn(move || feed(stdin, &input));
+        if written < input.len() {
+            // A command need not read all its input, and only its exit code matters.
+            thread::spawn(move || writer.write_all(&input[written..]));
         }
         thread::spawn(move || listen(child, &sender));
         Ok(Self { event, group, has_ended: false })
@@ -113,11 +128,6 @@ pub(crate) fn command(words: &[OsString]) -> io::Result<Command> {
     let mut command = Command::new(program);
     command.args(arguments);
     Ok(command)
-}
-
-/// Write errors are ignored: a command need not read all its input, and only its exit code matters.
-fn feed(mut stdin: ChildStdin, input: &[u8]) {
-    let _ = stdin.write_all(input);
 }
 
 fn listen(mut child: Child, sender: &mpsc::Sender<CommandEvent>) {

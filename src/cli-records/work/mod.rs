@@ -4,6 +4,7 @@
 //! implement `-e` and its summary. `guard` prevents a mistyped command from emptying the queue.
 
 mod end;
+mod expiry;
 mod guard;
 mod job;
 mod setup;
@@ -191,9 +192,22 @@ async fn work(
 ) -> anyhow::Result<Exit> {
     let group = Group::new(cluster, &args.group);
     let mut signals = Signals::all()?;
+    let mut expiry = expiry::Expiry::new(&group, &args.topic);
+    let prepare = async {
+        let queue = setup::prepare(args, &group, output).await?;
+        expiry.check().await;
+        anyhow::Ok(queue)
+    };
     let queue = tokio::select! {
-        queue = setup::prepare(args, &group, output) => queue?,
+        queue = prepare => queue?,
         exit = signals.next() => return Ok(exit),
     };
-    Ok(Worker::new(args, input, queue, &config.consumer, output).run(signals).await)
+    let exit = tokio::select! {
+        exit = Worker::new(args, input, queue, &config.consumer, output).run(signals) => exit,
+        never = expiry.watch() => never,
+    };
+    if args.exit && exit == Exit::Done {
+        expiry.check().await;
+    }
+    Ok(exit)
 }
