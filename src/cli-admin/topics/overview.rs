@@ -154,7 +154,11 @@ pub(super) fn of_directory(directory: &Arc<Directory>, topics: &[TopicView]) -> 
         topic_defaults::are_known(&*directory.location().disk(), directory.path(), image)
     });
     let count = |count: Option<Count>, position: Position| {
-        let mut reader = PartitionReader::open(directory, assignment(position), READ_BYTES).ok()?;
+        // The read would end at an open transaction.
+        let assignment = assignment(position);
+        let end = klamm_types::Offset(assignment.end?);
+        directory.last_stable_offset(&assignment.partition, end).ok().filter(|stable| *stable >= end)?;
+        let mut reader = PartitionReader::open(directory, assignment, READ_BYTES).ok()?;
         let events = std::iter::from_fn(|| reader.read(true).transpose());
         events
             .take_while(|event| !matches!(event, Ok(ConsumerEvent::Ended(_))))
