@@ -26,6 +26,7 @@ pub mod mirror_target;
 mod notice;
 mod options;
 mod partitions;
+pub mod positions;
 pub mod producing_target;
 mod reading;
 mod report;

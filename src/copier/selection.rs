@@ -2,9 +2,12 @@
 
 use klamm_log_reader::backup::Run;
 use klamm_types::TopicName;
+use klamm_types::shipping::POSITIONS_TOPIC;
 
 /// The schema registry's log. Records that name a schema cannot be read without it.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
+/// The topics that are copied with any other.
+const COMPANIONS: [&str; 2] = [SCHEMAS_TOPIC, POSITIONS_TOPIC];
 /// Brokers and their tools use such names. They are copied only if a pattern has the prefix too.
 const RESERVED_PREFIX: &str = "__";
 
@@ -22,7 +25,7 @@ impl Selection {
         let is_selected = if self.topics.is_empty() {
             !name.starts_with(RESERVED_PREFIX)
         } else {
-            name == SCHEMAS_TOPIC || self.names(topic)
+            COMPANIONS.contains(&name) || self.names(topic)
         };
         is_selected && !topic.is_internal() && !self.excludes(topic)
     }
@@ -35,11 +38,17 @@ impl Selection {
         self.exclude.iter().any(|pattern| matches(pattern, topic.as_str()))
     }
 
-    /// These topics and no others, not even the schemas.
+    /// These topics and no others, not even the schemas and the positions.
     pub fn exactly<'a>(topics: impl Iterator<Item = &'a TopicName>) -> Self {
         let topics: Vec<String> = topics.map(ToString::to_string).collect();
-        let exclude = [SCHEMAS_TOPIC.to_owned()].into_iter().filter(|name| !topics.contains(name)).collect();
+        let exclude =
+            COMPANIONS.map(str::to_owned).into_iter().filter(|name| !topics.contains(name)).collect();
         Self { topics, exclude }
+    }
+
+    /// Whether the topic is given by its whole name.
+    pub fn spells_out(&self, topic: &str) -> bool {
+        self.topics.iter().any(|name| name == topic)
     }
 
     /// Whether one of [`Self::topics`] matches.

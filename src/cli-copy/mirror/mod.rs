@@ -2,6 +2,7 @@
 
 mod direction;
 mod fail_back;
+mod positions;
 mod promote;
 mod readiness;
 mod run;
@@ -21,6 +22,7 @@ use klamm_client::mirror::{MirrorTopic, Mirrors};
 use klamm_client::{ClientError, ClientOptions, Cluster, ConnectionError, Topics};
 use klamm_copier::cluster_source::{ClusterSource, hidden_topics};
 use klamm_copier::{Description, Selection, SkippedKind, Source as _};
+use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Order as _, TopicName};
 
 /// Copy another cluster's topics continuously, with identical offsets, and fail over to the copies.
@@ -197,6 +199,7 @@ async fn unmirrored(
     let copies = copies(target, Some(source), selection).await?;
     let mut names = source_topics(source, selection).await?;
     names.retain(|name| selection.topics.is_empty() || selection.names(name));
+    names.retain(|name| name.as_str() != POSITIONS_TOPIC);
     names.retain(|name| copies.binary_search_by(|(copied, _)| copied.cmp(name)).is_err());
     let reversed = mirrors_in_source(target, source).await;
     names.retain(|name| !reversed.contains(name.as_str()));

@@ -368,6 +368,7 @@ impl<'a> Promotion<'a> {
             }
             None => {}
         }
+        self.copy_positions().await;
         self.ensure_starts_are_kept(output).await?;
         let mirrors = Mirrors::new(self.target.clone());
         let outcomes = concurrently(&self.topics, |(name, topic)| {
@@ -406,6 +407,18 @@ impl<'a> Promotion<'a> {
             exit = Exit::Failed;
         }
         Ok(exit)
+    }
+
+    /// A forced promotion does not wait long for the source.
+    async fn copy_positions(&self) {
+        let Some((source, mirrors)) = self.source_cluster.as_ref().zip(mirrors_of(&self.topics)) else {
+            return;
+        };
+        let mut mirror = klamm_copier::positions::Mirror::new(source, &self.target, mirrors);
+        tokio::select! {
+            () = super::positions::copy_once(&mut mirror) => {}
+            () = self.target.clock().wait(FORCED_PATIENCE), if self.args.force => {}
+        }
     }
 
     async fn copy(

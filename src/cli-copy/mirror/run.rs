@@ -9,16 +9,16 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_client::{Cluster, Topics};
-use klamm_copier::Options;
 use klamm_copier::cluster_source::{ClusterSource, is_unused};
 use klamm_copier::cluster_target::TargetOptions;
 use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::mirror_target::MirrorTarget;
+use klamm_copier::positions::Mirror;
+use klamm_copier::{Options, Report, Selection};
 use klamm_types::parse_duration;
 
-use super::direction;
 use super::fail_back::FailBackPlan;
-use super::{Clusters, mirrors_in_source};
+use super::{Clusters, direction, mirrors_in_source, positions};
 use crate::copying::{self, AccessArgs, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
 
 pub(super) const SAVE_TO: &str = "klamm-cut";
@@ -111,6 +111,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let target = target.await?;
         let source =
             args.clusters.source(&target, output).await?.ok_or_else(|| usage("'--from' is required"))?;
+        let copies_positions = positions::take_out_of(&mut selection, &target).await?;
         if is_unused(&source, &*source.metadata(Topics::All).await?, &selection).await {
             let message = "the source has no topics to copy; '--from' is the source, and '-b' the target";
             if args.once {
@@ -141,6 +142,32 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                 target.bootstrap()
             );
         }
+        let positions = copies_positions.then(|| Mirror::new(&source, &target, selection.clone()));
+        let copy = Copy { source, target, selection, scope, fail_back, positions };
+        let report = copy.run(args, metrics, output).await?;
+        print_report(&report, args.copy.json, output)?;
+        Ok(exit_of(&report, !args.once))
+    })
+}
+
+/// A mirror that has passed its checks.
+struct Copy {
+    source: Cluster,
+    target: Cluster,
+    selection: Selection,
+    scope: Scope,
+    fail_back: FailBackPlan,
+    positions: Option<Mirror>,
+}
+
+impl Copy {
+    async fn run(
+        self,
+        args: &Args,
+        metrics: Option<Arc<Metrics>>,
+        output: &mut Output,
+    ) -> anyhow::Result<Report> {
+        let Self { source, target, selection, scope, fail_back, positions } = self;
         let options = Options {
             bytes_per_second_max: args.copy.bytes_per_second_max(),
             follow: (!args.once).then_some(args.interval),
@@ -148,16 +175,23 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             ..options(source.options().api_timeout)
         };
         let target_options = target_options(&target, &source, args.replication_factor, scope).await;
-        let mut target =
-            MirrorTarget::new(target, target_options, args.save_to.clone(), warn_directly).await?;
-        target.fail_back(fail_back.changes);
+        let mut mirror =
+            MirrorTarget::new(target.clone(), target_options, args.save_to.clone(), warn_directly).await?;
+        mirror.fail_back(fail_back.changes);
         let source = ClusterSource::new(source, selection).empty_while_unused();
         let source = if scope == Scope::Nothing { source.without_access() } else { source };
-        let report =
-            copying::copy(Arc::new(source), &mut target, &options, args.copy.json, metrics, output).await?;
-        print_report(&report, args.copy.json, output)?;
-        Ok(exit_of(&report, !args.once))
-    })
+        let copy = copying::copy(Arc::new(source), &mut mirror, &options, args.copy.json, metrics, output);
+        let Some(mut positions) = positions else { return copy.await };
+        if args.once {
+            let report = copy.await?;
+            positions::copy_once(&mut positions).await;
+            return Ok(report);
+        }
+        tokio::select! {
+            report = copy => report,
+            never = positions::follow(&mut positions, &target) => never,
+        }
+    }
 }
 
 pub(super) async fn target_options(

@@ -87,8 +87,8 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
 
 /// Makes the checks of a restore into a cluster.
 fn require_whole(args: &Args, source: &Location, output: &mut Output) -> anyhow::Result<()> {
-    let choice =
-        Choice { selection: &args.selection.selection(), run: None, until_ms: None, is_partial: false };
+    let selection = args.selection.selection();
+    let choice = Choice::whole(&selection);
     let contents = contents::read(Directory::open(source, findings())?.without_tier()?, choice)?;
     contents.warnings.iter().for_each(|warning| output.warn(warning));
     match contents.defects.first() {

@@ -1,5 +1,5 @@
-//! Carries out a plan: records first, then groups, ACLs and quotas, and last the step that marks a topic as finished.
-//! Whatever a kill interrupts is therefore done by the next run.
+//! Carries out a plan: records first, then groups, ACLs, quotas and shippers' positions, and last the step that marks a topic
+//! as finished. Whatever a kill interrupts is therefore done by the next run.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,10 +12,11 @@ use klamm_client::mirror::Mirrors;
 use klamm_copier::cluster_target::ClusterTarget;
 use klamm_copier::cluster_target::access::Access;
 use klamm_copier::cluster_target::groups::{self, Existing};
-use klamm_copier::directory_source::{DirectorySource, StoredTopic, merged_groups};
+use klamm_copier::directory_source::{DirectorySource, StoredLog, StoredTopic, merged_groups};
+use klamm_copier::positions::{self, CopiedTopic};
 use klamm_copier::producing_target::{Meter, Produced, ProducingTarget};
 use klamm_copier::{CopyError, Group, Options, SkippedItem, SkippedKind};
-use klamm_types::{TopicName, Uuid};
+use klamm_types::{Offset, ProducerId, TopicName, TopicPartition, Uuid};
 use serde::Serialize;
 
 use super::Args;
@@ -121,6 +122,33 @@ impl<'a> Execution<'a> {
         Ok(())
     }
 
+    /// `open` has the transactions that are left out of each topic, whose lines no position may cover.
+    async fn store_positions(&mut self, topics: Vec<(&StoredTopic, &[(i32, ProducerId, Offset)])>) {
+        let Plan { cluster, positions, .. } = self.plan;
+        let mut copied = Vec::new();
+        for (stored, open) in topics {
+            let name = stored.name().as_str();
+            if positions.versions(stored.source_name.as_str()).next().is_none() {
+                continue;
+            }
+            let end = |(partition, log): (TopicPartition, &StoredLog)| {
+                let firsts = open.iter().filter(|it| it.0 == partition.partition).map(|it| it.2);
+                firsts.fold(log.offsets.end, Offset::min).0
+            };
+            copied.push(CopiedTopic {
+                source_name: stored.source_name.to_string(),
+                source_id: stored.topic.id,
+                name: name.to_owned(),
+                id: cluster.topic(name, false).await.map(|topic| topic.id).unwrap_or_default(),
+                ends: stored.partitions().map(end).collect(),
+                keeps_offsets: self.plan.produce_reason.is_none(),
+            });
+        }
+        if let Err(error) = positions::Writer::new(cluster).write(positions, &copied).await {
+            self.skip(vec![error.skipped()]);
+        }
+    }
+
     /// Keeps a topic unfinished while one of its groups, an ACL or a quota is missing. The next run then stores them, and
     /// until then the topic is not in use.
     fn may_finish(&mut self, stored: &StoredTopic) -> bool {
@@ -147,6 +175,7 @@ impl<'a> Execution<'a> {
         )
         .await?;
 
+        self.store_positions(copied.iter().map(|(stored, _)| (*stored, &[][..])).collect()).await;
         copied.retain(|(stored, _)| self.may_finish(stored));
         let stopping = self.steps(|action| action == Action::Promote);
         let topics =
@@ -237,11 +266,14 @@ impl<'a> Execution<'a> {
         self.store_groups_and_access(written, finished).await?;
 
         let steps = self.steps(Action::writes_records);
-        produced.retain(|(name, _)| {
-            let step =
-                steps.binary_search_by(|step| step.stored.name().cmp(name)).ok().and_then(|at| steps.get(at));
-            step.is_none_or(|step| self.may_finish(&step.stored))
-        });
+        let stored = |name: &TopicName| {
+            steps.binary_search_by(|step| step.stored.name().cmp(name)).ok().map(|at| &*steps[at].stored)
+        };
+        self.store_positions(
+            produced.iter().filter_map(|(name, it)| Some((stored(name)?, &it.open[..]))).collect(),
+        )
+        .await;
+        produced.retain(|(name, _)| stored(name).is_none_or(|stored| self.may_finish(stored)));
         let ends = concurrently(produced, |(name, produced)| {
             let target = target.clone();
             async move { (target.finish(&name, &produced).await, name, produced) }

@@ -51,6 +51,10 @@ pub struct Args {
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_until)]
     until: Option<Until>,
 
+    /// With --until, give groups their offsets from the last run before that time, so that they skip no record
+    #[arg(long, requires = "until", conflicts_with = "no_groups")]
+    earlier_offsets: bool,
+
     /// Restore what this run of the backup had [default: all that the backup has]
     #[arg(long, value_name = "NUMBER")]
     run: Option<u64>,
@@ -155,6 +159,7 @@ async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         run: args.run,
         until_ms: args.until.map(|until| until.time_ms),
         is_partial: args.partial,
+        takes_earlier_offsets: args.earlier_offsets,
     };
     let contents = contents::read(open_directory(&args.directory)?, choice)?;
     // Unlike a short command, a restore waits for an election, and for a broker that restarts while it writes.

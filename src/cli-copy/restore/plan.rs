@@ -6,19 +6,22 @@ use std::sync::Arc;
 use klamm_client::Cluster;
 use klamm_client::admin::concurrently;
 use klamm_client::mirror::{Mirrors, RestorePoint};
+use klamm_client::shipping::History;
 use klamm_copier::cluster_target::access::{Access, Scope, acls_of_topic};
 use klamm_copier::cluster_target::replication::Replication;
 use klamm_copier::cluster_target::settings::{self, Settings};
 use klamm_copier::cluster_target::{ClusterTarget, Mode, TargetOptions};
 use klamm_copier::directory_source::StoredTopic;
+use klamm_copier::positions;
 use klamm_copier::producing_target::{Inspection, ProducingTarget};
 use klamm_copier::{Acl, Group, SCHEMAS_TOPIC};
+use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Order as _, Uuid, plural};
 use serde::Serialize;
 
 use super::target_state::{Present, TargetSnapshot};
 use super::{Args, Until, retention};
-use klamm_directory::contents::Contents;
+use klamm_directory::contents::{Contents, GroupChoice};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -79,6 +82,9 @@ pub(super) struct Plan {
     pub(super) access: Access,
     /// The groups that have only settings.
     pub(super) idle_groups: Vec<Group>,
+    pub(super) group_choices: Vec<GroupChoice>,
+    /// The positions of shippers, unless their whole topic is restored.
+    pub(super) positions: History,
     /// What is the same in every restore of this backup, and no loss.
     pub(super) notes: Vec<String>,
     pub(super) warnings: Vec<String>,
@@ -122,12 +128,16 @@ impl Plan {
             } else {
                 std::mem::take(&mut contents.idle_groups)
             },
+            group_choices: Vec::new(),
+            positions: History::default(),
             notes: std::mem::take(&mut contents.notes),
             warnings: std::mem::take(&mut contents.warnings),
             rejections: Vec::new(),
         };
         plan.choose_actions(topics).await?;
         plan.skip_foreign_schemas(args);
+        plan.choose_positions(args)?;
+        plan.note_group_choices(args, std::mem::take(&mut contents.group_choices));
         let keeps_offsets = plan.produce_reason.is_none();
         plan.warnings
             .extend(plan.steps.iter().filter_map(|step| retention::deleted_since(step, keeps_offsets)));
@@ -190,6 +200,48 @@ impl Plan {
             step.action = Action::Skip;
             self.warnings.push(format!(
                 "{SCHEMAS_TOPIC} is left as it is in the target, whose schema IDs may differ from those in the backup"
+            ));
+        }
+    }
+
+    /// The positions of shippers are copied by key, unless the target can get their topic as it is, with all others.
+    fn choose_positions(&mut self, args: &Args) -> anyhow::Result<()> {
+        let selection = args.selection.selection();
+        let found = self.steps.iter().position(|step| step.stored.name().as_str() == POSITIONS_TOPIC);
+        let Some(at) = found.filter(|_| !selection.spells_out(POSITIONS_TOPIC)) else { return Ok(()) };
+        let step = &self.steps[at];
+        let is_whole = selection.topics.is_empty()
+            && self.until.is_none()
+            && self.produce_reason.is_none()
+            && step.action != Action::Reject;
+        if !is_whole || step.action == Action::None {
+            self.positions = positions::stored(&step.stored, self.until.map(|until| until.time_ms))?;
+        }
+        if !is_whole {
+            self.steps.remove(at);
+        }
+        Ok(())
+    }
+
+    fn note_group_choices(&mut self, args: &Args, choices: Vec<GroupChoice>) {
+        self.group_choices = if args.no_groups { Vec::new() } else { choices };
+        for choice in &self.group_choices {
+            let GroupChoice { group, topic, partition, earlier_run, earlier_offset, later_offset, .. } =
+                choice;
+            let earlier = earlier_offset.map_or("no offset".to_owned(), |offset| format!("offset {offset}"));
+            let from = earlier_offset.unwrap_or(choice.first_offset);
+            let records = plural(later_offset.abs_diff(from), "record");
+            let (of_earlier, of_later) =
+                if from < *later_offset { ("repeat", "skip") } else { ("skip", "repeat") };
+            let chosen = if args.earlier_offsets {
+                "It gets the earlier"
+            } else {
+                "It gets the later; '--earlier-offsets' takes the other"
+            };
+            self.warnings.push(format!(
+                "group {group} had {earlier} in {topic}-{partition} in run {earlier_run}, before the time of '--until', \
+                 and has offset {later_offset} after it: the earlier may {of_earlier} {records}, and the later may \
+                 {of_later} them. {chosen}"
             ));
         }
     }

@@ -155,6 +155,7 @@ fn json_of(plan: &Plan, outcome: Option<&Outcome>) -> Value {
         "until_ms": plan.until.map(|until| until.time_ms),
         "topics": plan.steps.iter().map(topic).collect::<Vec<_>>(),
         "groups": group_names(plan),
+        "group_choices": plan.group_choices,
         "acls": plan.access.acls.len(),
         "quotas": plan.access.quotas.len(),
         "records": outcome.map_or(0, |outcome| outcome.records),

@@ -12,6 +12,7 @@ use klamm_client::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
 use klamm_log_reader::backup::Catalog;
 use klamm_protocol::ErrorCode;
+use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Boxed, TopicName, TopicPartition};
 use parking_lot::Mutex;
 
@@ -39,7 +40,8 @@ impl BackupSource {
         let names = current.filter_map(|(name, _)| TopicName::new(name).ok());
         let known = Mutex::new(names.filter(|name| selection.includes(name)).collect());
         Self {
-            source: ClusterSource::new(cluster.clone(), selection.clone()),
+            source: ClusterSource::new(cluster.clone(), selection.clone())
+                .keeping_positions(catalog.topics.contains_key(POSITIONS_TOPIC)),
             cluster,
             known,
             has_topics: AtomicBool::new(!catalog.topics.is_empty()),

@@ -22,6 +22,9 @@ pub(crate) use self::groups::read_offsets as read_group_offsets;
 pub use self::hidden::hidden_topics;
 pub(crate) use self::topics::add_bounds;
 use crate::batch_search::has_schemas;
+use klamm_types::shipping::POSITIONS_TOPIC;
+
+use crate::positions::{self, PositionsError};
 use crate::{
     CopyError, Cursor, Description, PartitionError, Read, ReadLimits, SCHEMAS_TOPIC, Selection, SkippedItem,
     Source,
@@ -46,14 +49,27 @@ pub struct ClusterSource {
     hidden_topics: OnceCell<Option<SkippedItem>>,
     /// The names of the groups in the last description.
     groups: Mutex<Vec<String>>,
+    positions: tokio::sync::Mutex<Positions>,
+    has_copy_of_positions: bool,
+}
+
+/// Whether the topic with the positions of shippers is copied although it is not named.
+enum Positions {
+    /// Not as long as none of the selected topics is shipped to.
+    Unused(positions::Reader),
+    Copied,
+    /// It is asked for only once, because brokers log each denial.
+    Denied(SkippedItem),
 }
 
 impl ClusterSource {
     pub fn new(cluster: Cluster, selection: Selection) -> Self {
         let cluster_id = cluster.latest().cluster_id.clone();
         Self {
+            positions: Positions::Unused(positions::Reader::new(&cluster)).into(),
             cluster,
             selection,
+            has_copy_of_positions: false,
             reads_access: true,
             is_empty_while_unused: false,
             cluster_id,
@@ -76,6 +92,12 @@ impl ClusterSource {
         Self { is_empty_while_unused: true, ..self }
     }
 
+    /// Copies the positions of shippers even if none of the selected topics is shipped to.
+    #[must_use]
+    pub(crate) fn keeping_positions(self, has_copy_of_positions: bool) -> Self {
+        Self { has_copy_of_positions, ..self }
+    }
+
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
@@ -91,6 +113,9 @@ impl ClusterSource {
         }
         let mut skipped = Vec::new();
         let mut selected = topics::select(&self.cluster, &metadata, &self.selection, &mut skipped).await?;
+        if !self.copies_positions(&metadata, &mut skipped).await {
+            selected.retain(|(name, _)| name.as_str() != POSITIONS_TOPIC);
+        }
         if self.is_empty_while_unused && is_unused(&self.cluster, &metadata, &self.selection).await {
             selected.clear();
         }
@@ -117,6 +142,30 @@ impl ClusterSource {
             quotas,
             skipped,
         })
+    }
+
+    async fn copies_positions(&self, metadata: &ClusterMetadata, skipped: &mut Vec<SkippedItem>) -> bool {
+        let selection = &self.selection;
+        let is_selected = |name: &str| TopicName::new(name).is_ok_and(|name| selection.includes(&name));
+        let is_whole = selection.topics.is_empty();
+        // For all topics, there is a warning of those that are hidden.
+        let is_hidden = is_whole && !metadata.topics.contains_key(POSITIONS_TOPIC);
+        if selection.spells_out(POSITIONS_TOPIC) || !is_selected(POSITIONS_TOPIC) || is_hidden {
+            return true;
+        }
+        let mut state = self.positions.lock().await;
+        if let Positions::Unused(reader) = &mut *state {
+            match reader.read(&is_selected).await {
+                Err(error @ PositionsError::Denied(_)) => *state = Positions::Denied(error.skipped()),
+                Ok(_) if !(is_whole || self.has_copy_of_positions || reader.has_any()) => {}
+                // The copy of the topic reports any other error.
+                _ => *state = Positions::Copied,
+            }
+        }
+        if let Positions::Denied(item) = &*state {
+            skipped.push(item.clone());
+        }
+        matches!(*state, Positions::Copied)
     }
 
     /// Streams names its internal topics after its group, and purges them up to the group's committed offsets. Those are

@@ -185,6 +185,23 @@ impl StoredLog {
         count
     }
 
+    /// Whether compaction has removed records from `offset` on. Damage ends the search.
+    pub fn is_compacted_from(&self, offset: Offset) -> bool {
+        let mut next = offset.max(self.offsets.start);
+        let mut batches = self.read_from(next);
+        loop {
+            match batches.next_batch() {
+                Ok(Some(batch)) if batch.header.base_offset > next => return true,
+                Ok(Some(batch)) if batch.header.record_count <= batch.header.last_offset_delta => {
+                    return true;
+                }
+                Ok(Some(batch)) => next = batch.header.next_offset(),
+                Ok(None) => return next < self.offsets.end,
+                Err(_) => return false,
+            }
+        }
+    }
+
     /// The log as it was before its records from `offset` on were moved to `superseded`, cut at `until_ms`.
     pub fn before_move(
         &self,

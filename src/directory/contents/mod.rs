@@ -13,7 +13,9 @@ use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Sel
 use klamm_log_reader::backup::{Backup, Run};
 use klamm_storage::StorageError;
 use klamm_storage::backup::Stage;
-use klamm_types::{Order as _, TopicName, Uuid, plural};
+use klamm_types::shipping::POSITIONS_TOPIC;
+use klamm_types::{Offset, Order as _, TopicName, Uuid, plural};
+use serde::Serialize;
 
 pub use crate::findings::time_text;
 use crate::reader::Directory;
@@ -26,16 +28,25 @@ pub struct Choice<'a> {
     pub until_ms: Option<i64>,
     /// Whether what a bucket has lost is left out, and does not end the restore.
     pub is_partial: bool,
+    /// Whether groups get their offsets from the last run before `until_ms`.
+    pub takes_earlier_offsets: bool,
 }
 
-impl Choice<'_> {
-    fn is_named(&self, topic: &TopicName) -> bool {
-        self.selection.topics.iter().any(|name| name == topic.as_str())
+impl<'a> Choice<'a> {
+    /// All that the directory has of these topics.
+    pub fn whole(selection: &'a Selection) -> Self {
+        Self { selection, run: None, until_ms: None, is_partial: false, takes_earlier_offsets: false }
     }
 
-    /// Schemas are not cut unless they are named: a record's timestamp can be older than its schema.
+    fn is_named(&self, topic: &TopicName) -> bool {
+        self.selection.spells_out(topic.as_str())
+    }
+
+    /// Schemas are not cut unless they are named: a record's timestamp can be older than its schema. Nor are the
+    /// positions of shippers, which are chosen by the lines that remain.
     fn until_ms_of(&self, topic: &TopicName) -> Option<i64> {
-        self.until_ms.filter(|_| topic.as_str() != SCHEMAS_TOPIC || self.is_named(topic))
+        self.until_ms
+            .filter(|_| ![SCHEMAS_TOPIC, POSITIONS_TOPIC].contains(&topic.as_str()) || self.is_named(topic))
     }
 }
 
@@ -59,6 +70,24 @@ pub struct Contents {
     pub warnings: Vec<String>,
     /// Why topics would be restored without records or groups that a backup should have.
     pub defects: Vec<String>,
+    /// The offsets of groups that changed between the runs around the time of `--until`.
+    pub group_choices: Vec<GroupChoice>,
+    /// By topic and partition, what the last run before that time had copied.
+    earlier_ends: BTreeMap<TopicName, Vec<Offset>>,
+}
+
+/// The group was somewhere between these two offsets at the chosen time.
+#[derive(Debug, Clone, Serialize)]
+pub struct GroupChoice {
+    pub group: String,
+    pub topic: String,
+    pub partition: i32,
+    pub earlier_run: u64,
+    /// `None` if the group had no offset in that run.
+    pub earlier_offset: Option<i64>,
+    pub later_offset: i64,
+    /// That of the partition.
+    pub first_offset: i64,
 }
 
 pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents> {
@@ -77,6 +106,9 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
         (Some(backup), run) if run.is_some() || backup.marker.stage == Stage::Backup => {
             backup::read(&directory, &backup, choice)?
         }
+        (_, None) if choice.takes_earlier_offsets => {
+            bail!("{} is not a backup, so it has no runs; leave out '--earlier-offsets'", dir.display())
+        }
         (backup, None) => plain::read(directory, backup.as_ref(), choice)?,
         (_, Some(_)) => bail!("{} is not a backup, so it has no runs; leave out '--run'", dir.display()),
     };
@@ -84,7 +116,7 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
     let is_there = |pattern: &String| {
         let only = Selection { topics: vec![pattern.clone()], exclude: Vec::new() };
         let mut names = contents.topics.iter().map(|stored| &stored.topic.name);
-        names.any(|name| only.includes(name) && (name.as_str() != SCHEMAS_TOPIC || pattern == SCHEMAS_TOPIC))
+        names.any(|name| only.names(name) && (name.as_str() != SCHEMAS_TOPIC || pattern == SCHEMAS_TOPIC))
     };
     if let Some(missing) = choice.selection.topics.iter().find(|pattern| !is_there(pattern)) {
         let dir = dir.display();
@@ -106,6 +138,8 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
             ));
         }
         contents.warnings.extend(earlier_records_cut_off(stored));
+        let ends = contents.earlier_ends.get(stored.name()).map(Vec::as_slice).unwrap_or_default();
+        contents.warnings.extend(unknown_state(stored, ends));
     }
     Ok(contents)
 }
@@ -121,6 +155,22 @@ fn earlier_records_cut_off(stored: &StoredTopic) -> impl Iterator<Item = String>
             plural(count, "record")
         ))
     })
+}
+
+/// A warning for each partition in which later records may have replaced those of the chosen time before they were copied.
+/// `copied` has the ends of what had been copied by that time.
+fn unknown_state(stored: &StoredTopic, copied: &[Offset]) -> Vec<String> {
+    let cut =
+        stored.partitions().enumerate().filter(|(_, (_, log))| stored.topic.is_compacted() && log.is_cut());
+    let compacted =
+        cut.filter(|(at, (_, log))| log.is_compacted_from(copied.get(*at).copied().unwrap_or_default()));
+    let warning = |(_, (partition, _))| {
+        format!(
+            "{partition} was compacted before it was copied, so its state at the time of '--until' is not known: a key \
+             that was written again later may have an older value, or none"
+        )
+    };
+    compacted.map(warning).collect()
 }
 
 /// Records or groups that a bucket should have are lost, as the findings say.

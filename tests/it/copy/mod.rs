@@ -5,6 +5,7 @@ mod buckets;
 mod going_back;
 mod mirror;
 mod mirror_topics;
+mod positions;
 mod restore;
 mod verify_against;
 mod whole;

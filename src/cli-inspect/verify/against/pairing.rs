@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use klamm_cli_base::output::Output;
+use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{TopicName, TopicPartition};
 
 use crate::verify::against::Options;
@@ -54,6 +55,11 @@ pub(super) async fn pair(
         let Some(has) = found.iter().position(Option::is_some) else {
             bail!("topic {} does not exist in {} or in {}", names[0], sides[0].name, sides[1].name);
         };
+        // Restores and mirrors copy the positions of shippers by key, into a topic that belongs to their target.
+        let is_same_topic = found[0].zip(found[1]).is_some_and(|(one, other)| one.id == other.id);
+        if named.is_empty() && names[0].as_str() == POSITIONS_TOPIC && !is_same_topic {
+            continue;
+        }
         let [Some(one), Some(other)] = found else {
             if named.is_empty() && found[has].is_some_and(|topic| topic.is_superseded) {
                 continue;

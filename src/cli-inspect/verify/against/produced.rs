@@ -35,10 +35,7 @@ pub(super) fn contents_of<'a>(
     dir: &Directory,
     names: impl Iterator<Item = &'a TopicName>,
 ) -> anyhow::Result<Contents> {
-    contents::read(
-        dir.reopen()?,
-        Choice { selection: &Selection::exactly(names), run: None, until_ms: None, is_partial: false },
-    )
+    contents::read(dir.reopen()?, Choice::whole(&Selection::exactly(names)))
 }
 
 /// Returns the directory's groups with the offsets that they should have in the cluster, by the directory's topics.

@@ -1,6 +1,7 @@
 //! The topics and groups of a backup: all that it has now, or what one of its runs had.
 
 mod tiered;
+mod until;
 
 use std::collections::BTreeMap;
 
@@ -56,14 +57,13 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     let mut contents = Contents {
         cluster_id: Some(backup.marker.source_cluster_id.clone()),
         run: (run.number > 0).then_some((run.number, run.time_ms)),
-        topics: Vec::new(),
         acls: catalog.acls.clone(),
         quotas: catalog.quotas.clone(),
         backup_id: files.meta_properties()?.and_then(|meta| meta.directory_id).unwrap_or_default(),
-        defects: Vec::new(),
         idle_groups: idle_groups_of(run),
         notes,
         warnings,
+        ..Contents::default()
     };
     if run.number == 0 {
         let defect = "no run of the backup has ended, so it has no groups and may lack records";
@@ -97,6 +97,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
             contents.topics.push(stored);
         }
     }
+    reader.compare_with_earlier_run(&mut contents)?;
     Ok(contents)
 }
 
@@ -173,6 +174,24 @@ fn lacking_state(
 }
 
 impl Reader<'_> {
+    fn compare_with_earlier_run(&self, contents: &mut Contents) -> anyhow::Result<()> {
+        let before =
+            self.choice.until_ms.map(|until_ms| until::run_before(self.backup, until_ms)).transpose()?;
+        let Some(before) = before.flatten().filter(|before| before.number <= self.run.number) else {
+            if self.choice.takes_earlier_offsets && self.run.time_ms > self.choice.until_ms.unwrap_or(0) {
+                bail!("the backup has no run from before that time; leave out '--earlier-offsets'");
+            }
+            return Ok(());
+        };
+        let mut topics = std::mem::take(&mut contents.topics);
+        for stored in &mut topics {
+            contents.earlier_ends.insert(stored.name().clone(), until::ends_in(&before, stored));
+            until::compare_groups(stored, &before, self.choice.takes_earlier_offsets, contents);
+        }
+        contents.topics = topics;
+        Ok(())
+    }
+
     /// The topic that had this name at the chosen time. If it was recreated since, that is a superseded log.
     fn topic_at_time(&self, mut stored: StoredTopic, contents: &mut Contents) -> anyhow::Result<StoredTopic> {
         let Contents { warnings, defects, .. } = contents;

@@ -1,0 +1,338 @@
+//! Copies the positions of shippers with the topics that they ship to.
+//!
+//! All shippers of a cluster share one topic. A restore and a mirror therefore copy its records by key, and the target's own
+//! shippers keep theirs. A backup copies the whole topic, so that it can be served.
+
+use std::collections::BTreeMap;
+
+use klamm_client::admin::{EARLIEST, LATEST};
+use klamm_client::denial::{is_denial, not_authorized_message};
+use klamm_client::mirror::{MirrorState, Mirrors};
+use klamm_client::shipping::{self, Evidence, History, Values};
+use klamm_client::{
+    Assignment, ClientError, Cluster, ConsumeError, Consumer, ConsumerOptions, IsolationLevel, NewRecord,
+    Producer, ProducerOptions,
+};
+use klamm_protocol::ErrorCode;
+use klamm_types::shipping::POSITIONS_TOPIC;
+use klamm_types::{Boxed, TopicName, TopicPartition, Uuid};
+use serde_json::Value;
+use thiserror::Error;
+
+use crate::batch_search::offsets_of;
+use crate::directory_source::{CommittedRecords, StoredTopic};
+use crate::{PartitionError, ReadError, Selection, SkippedItem, SkippedKind};
+
+/// The keys that say only that something has run. They stay in a target, where their absence would look like a loss.
+const KEPT_KINDS: [&str; 2] = ["pattern", "shipper"];
+
+#[derive(Debug, Error)]
+pub enum PositionsError {
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    #[error("{0}")]
+    Denied(String),
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl PositionsError {
+    /// The copy of the lines is still good, so this is only a warning.
+    pub fn skipped(&self) -> SkippedItem {
+        let why =
+            format!("{self}; a shipper of 'klamm produce --resume' would send its files to the copy again");
+        SkippedItem::warning(SkippedKind::Topic, POSITIONS_TOPIC, why)
+    }
+}
+
+fn failed(error: impl ToString) -> PositionsError {
+    PositionsError::Failed(error.to_string())
+}
+
+/// The positions in a cluster, as far as they have been read.
+pub(crate) struct Reader {
+    cluster: Cluster,
+    history: History,
+    /// The ID of the positions topic, and the offset up to which it has been read.
+    read_to: Option<(Uuid, i64)>,
+}
+
+impl Reader {
+    pub(crate) fn new(cluster: &Cluster) -> Self {
+        Self { cluster: cluster.clone(), history: History::default(), read_to: None }
+    }
+
+    /// Whether any topic that was wanted is shipped to.
+    pub(crate) fn has_any(&self) -> bool {
+        self.history.topics().next().is_some()
+    }
+
+    /// Reads what has been committed since the last call. Returns whether there was anything.
+    pub(crate) async fn read(
+        &mut self,
+        is_wanted: &(dyn Fn(&str) -> bool + Sync),
+    ) -> Result<bool, PositionsError> {
+        let cluster = &self.cluster;
+        let denied = || {
+            PositionsError::Denied(not_authorized_message(
+                cluster.options(),
+                "read",
+                &format!("topic:{POSITIONS_TOPIC}"),
+            ))
+        };
+        let topic_id = match cluster.topic(POSITIONS_TOPIC, false).await {
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => return Ok(false),
+            Err(error) if is_denial(error.code()) => return Err(denied()),
+            topic => topic?.id,
+        };
+        let partition = TopicPartition::new(TopicName::new(POSITIONS_TOPIC).map_err(failed)?, 0);
+        let offset = async |point| {
+            let mut found = cluster
+                .offsets_at(std::slice::from_ref(&partition), point, IsolationLevel::ReadCommitted)
+                .await;
+            let found = found.remove(&partition).transpose()?;
+            Ok::<_, ClientError>(found.and_then(|found| found.offset).map_or(0, |offset| offset.0))
+        };
+        let end = offset(LATEST).await?;
+        let start = match self.read_to.filter(|(id, read_to)| *id == topic_id && *read_to <= end) {
+            Some((_, read_to)) => read_to,
+            None => offset(EARLIEST).await?,
+        };
+        if start >= end {
+            return Ok(false);
+        }
+        let assignment = Assignment { partition, topic_id, start, start_epoch: None, end: Some(end) };
+        let options = ConsumerOptions {
+            isolation: IsolationLevel::ReadCommitted,
+            retries_forever: false,
+            ..Default::default()
+        };
+        match self.history.read(Consumer::start(cluster, &options, vec![assignment]), is_wanted).await {
+            Err(ConsumeError::Rejected(ErrorCode::TopicAuthorizationFailed)) => return Err(denied()),
+            Err(ConsumeError::Client(error)) => return Err(error.into()),
+            read => read.map_err(failed)?,
+        }
+        self.read_to = Some((topic_id, end));
+        Ok(true)
+    }
+}
+
+/// The positions in a backup. Those without evidence count only up to `until_ms`.
+pub fn stored(topic: &StoredTopic, until_ms: Option<i64>) -> Result<History, ReadError> {
+    let mut history = History::default();
+    for log in &topic.logs {
+        let mut records = CommittedRecords::new(log, Default::default());
+        while let Some(record) = records.peek()? {
+            let value = record.value.as_deref();
+            let has_evidence = || value.is_some_and(|value| !shipping::evidence_of(value).is_empty());
+            if until_ms.is_none_or(|until_ms| record.timestamp_ms <= until_ms) || has_evidence() {
+                history.push(record.key.as_deref().unwrap_or_default(), value, &|_| true);
+            }
+            records.advance();
+        }
+    }
+    Ok(history)
+}
+
+/// A topic, and what its copy has of it.
+#[derive(Debug, Clone)]
+pub struct CopiedTopic {
+    pub source_name: String,
+    pub source_id: Option<Uuid>,
+    pub name: String,
+    pub id: Uuid,
+    /// By partition, in the source's offsets.
+    pub ends: Vec<i64>,
+    pub keeps_offsets: bool,
+}
+
+impl CopiedTopic {
+    /// For each key, the last position whose lines the copy has.
+    fn chosen<'a>(&self, history: &'a History) -> Values<'a> {
+        let source_id = self.source_id.map(|id| id.to_string());
+        let holds = |_: &[u8], evidence: &Evidence| {
+            let end =
+                |partition: i32| usize::try_from(partition).ok().and_then(|at| self.ends.get(at)).copied();
+            evidence.topic_id != source_id
+                || evidence.marks.iter().all(|(number, mark)| Some(mark.offset) < end(*number))
+        };
+        history.latest_that(&self.source_name, &holds)
+    }
+
+    fn adapt_key(&self, key: &[u8]) -> Vec<u8> {
+        match serde_json::from_slice::<Value>(key) {
+            Ok(mut key) if self.name != self.source_name => {
+                key["topic"] = self.name.clone().into();
+                key.to_string().into_bytes()
+            }
+            _ => key.to_vec(),
+        }
+    }
+
+    fn adapt_value(&self, value: &[u8]) -> Vec<u8> {
+        let Ok(Value::Object(mut fields)) = serde_json::from_slice(value) else { return value.to_vec() };
+        if !self.keeps_offsets {
+            fields.retain(|name, _| name != "evidence" && name != "written");
+        }
+        let mut value = Value::Object(fields);
+        let source_id = Value::from(self.source_id.map(|id| id.to_string()));
+        for place in ["/topic_id", "/evidence/topic_id", "/written/topic_id"] {
+            if let Some(id) = value.pointer_mut(place).filter(|id| **id == source_id) {
+                *id = (!self.id.is_zero()).then(|| self.id.to_string()).into();
+            }
+        }
+        value.to_string().into_bytes()
+    }
+}
+
+/// Writes positions into a cluster.
+pub struct Writer {
+    present: Reader,
+}
+
+impl Writer {
+    pub fn new(target: &Cluster) -> Self {
+        Self { present: Reader::new(target) }
+    }
+
+    /// Gives each topic that has positions in `history` those in place of its own. Returns whether they were the latest.
+    pub fn write<'a>(
+        &'a mut self,
+        history: &'a History,
+        topics: &'a [CopiedTopic],
+    ) -> Boxed<'a, Result<bool, PositionsError>> {
+        Box::pin(async move {
+            let shipped =
+                || topics.iter().filter(|topic| history.versions(&topic.source_name).next().is_some());
+            if shipped().next().is_none() {
+                return Ok(true);
+            }
+            self.present.read(&|_| true).await?;
+            let mut changes = Vec::new();
+            let mut are_latest = true;
+            for topic in shipped() {
+                let chosen = topic.chosen(history);
+                are_latest &= chosen == history.latest(&topic.source_name);
+                self.present.history.compact(&topic.name);
+                changes.extend(differences(topic, &chosen, &self.present.history.latest(&topic.name)));
+            }
+            self.send(changes).await.map(|()| are_latest)
+        })
+    }
+
+    async fn send(&self, changes: Vec<(Vec<u8>, Option<Vec<u8>>)>) -> Result<(), PositionsError> {
+        let cluster = &self.present.cluster;
+        if changes.is_empty() {
+            return Ok(());
+        }
+        if self.present.read_to.is_none() {
+            shipping::create_topic(cluster).await?;
+        }
+        let (mut producer, mut deliveries) =
+            Producer::start(cluster.clone(), ProducerOptions::default()).map_err(failed)?;
+        let topic = producer.open_topic(POSITIONS_TOPIC).await?;
+        let timestamp_ms = cluster.clock().now_ms();
+        for (key, value) in &changes {
+            let record =
+                NewRecord { partition: Some(0), timestamp_ms, key: Some(key), value: value.as_deref() };
+            producer.append(topic, record, &[], 0).map_err(failed)?;
+        }
+        producer.flush().await;
+        std::iter::from_fn(|| deliveries.try_recv().ok())
+            .try_for_each(|it| it.outcome.map(drop).map_err(failed))
+    }
+}
+
+/// The records that turn `present` into `chosen`, the deletions last.
+fn differences(
+    topic: &CopiedTopic,
+    chosen: &Values<'_>,
+    present: &Values<'_>,
+) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
+    let mut wanted = BTreeMap::new();
+    wanted.extend(
+        chosen.iter().filter_map(|(key, value)| Some((topic.adapt_key(key), topic.adapt_value((*value)?)))),
+    );
+    let is_kept = |key: &[u8]| {
+        serde_json::from_slice::<Value>(key)
+            .is_ok_and(|key| KEPT_KINDS.iter().any(|kind| key.get(kind).is_some()))
+    };
+    let obsolete =
+        present.iter().filter(|(key, value)| value.is_some() && !wanted.contains_key(**key) && !is_kept(key));
+    let deletions: Vec<_> = obsolete.map(|(key, _)| (key.to_vec(), None)).collect();
+    wanted.retain(|key, value| present.get(key.as_slice()) != Some(&Some(value.as_slice())));
+    wanted.into_iter().map(|(key, value)| (key, Some(value))).chain(deletions).collect()
+}
+
+/// Keeps the positions of mirrored topics up to date in their target.
+pub struct Mirror {
+    source: Reader,
+    writer: Writer,
+    selection: Selection,
+    /// Whether the target lacks positions that have been read, because it does not have their lines yet.
+    is_behind: bool,
+}
+
+impl Mirror {
+    pub fn new(source: &Cluster, target: &Cluster, selection: Selection) -> Self {
+        Self { source: Reader::new(source), writer: Writer::new(target), selection, is_behind: false }
+    }
+
+    pub fn copy(&mut self) -> Boxed<'_, Result<(), PositionsError>> {
+        Box::pin(async move {
+            let selection = &self.selection;
+            let is_selected = |name: &str| TopicName::new(name).is_ok_and(|name| selection.includes(&name));
+            self.is_behind |= self.source.read(&is_selected).await? && self.source.has_any();
+            if !self.is_behind {
+                return Ok(());
+            }
+            let (topics, are_all) = self.mirrored_topics().await?;
+            if self.writer.write(&self.source.history, &topics).await? {
+                self.is_behind = !are_all;
+                let names: Vec<String> = self.source.history.topics().map(str::to_owned).collect();
+                names.iter().for_each(|name| self.source.history.compact(name));
+            }
+            Ok(())
+        })
+    }
+
+    /// Those that are shipped to and not promoted, and whether the target has all that are shipped to.
+    async fn mirrored_topics(&self) -> Result<(Vec<CopiedTopic>, bool), PositionsError> {
+        let (source, target) = (&self.source.cluster, &self.writer.present.cluster);
+        let names: Vec<&str> = self.source.history.topics().chain([POSITIONS_TOPIC]).collect();
+        let described = Mirrors::new(target.clone()).describe(Some(&names)).await?;
+        let source_id = source.latest().cluster_id.clone().unwrap_or_default();
+        let mirrors = || {
+            described.iter().filter(|it| it.state == MirrorState::Mirror && it.source.cluster_id == source_id)
+        };
+        // Version 0.2.0 has made the whole topic a mirror.
+        if mirrors().any(|mirror| mirror.name == POSITIONS_TOPIC) {
+            return Ok((Vec::new(), true));
+        }
+        let mut topics = Vec::new();
+        let mut are_all = true;
+        for name in self.source.history.topics() {
+            let original = match source.topic(name, false).await {
+                Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => continue,
+                original => original?,
+            };
+            are_all &= described.iter().any(|topic| topic.name == name);
+            let Some(mirror) = mirrors().find(|mirror| mirror.name == name) else { continue };
+            let offsets =
+                offsets_of(target, &TopicName::new(name).map_err(failed)?, mirror.partitions.len()).await;
+            topics.push(CopiedTopic {
+                source_name: name.to_owned(),
+                source_id: Some(original.id).filter(|id| !id.is_zero()),
+                name: name.to_owned(),
+                id: mirror.id,
+                ends: offsets
+                    .map_err(|error: PartitionError| failed(error))?
+                    .into_iter()
+                    .map(|(_, it)| it.end)
+                    .collect(),
+                keeps_offsets: true,
+            });
+        }
+        Ok((topics, are_all))
+    }
+}

@@ -1,0 +1,182 @@
+//! Stored positions where a restore, a failover or a repair changes the records of a topic and keeps its ID.
+
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::support::{CommandOutput, KLAMM, Process, Server, eventually_blocking, run};
+
+const SHIP: &str = "klamm produce t --resume app.log";
+
+/// A directory in which shell lines run. `$A` and `$B` are the `-b` flags of its brokers.
+struct Site {
+    home: TempDir,
+    brokers: Vec<Server>,
+}
+
+impl Site {
+    fn with_brokers(count: usize) -> Self {
+        let start = |_| Server::start(&["--set", "group.initial.rebalance.delay.ms=0"]);
+        Self { home: tempfile::tempdir().unwrap(), brokers: (0..count).map(start).collect() }
+    }
+
+    fn command(&self, script: &str) -> Command {
+        let mut command = Command::new("sh");
+        command
+            .args(["-ec", &format!("klamm() {{ {KLAMM} \"$@\"; }}; {script}")])
+            .current_dir(self.home.path());
+        for (name, broker) in ["A", "B"].into_iter().zip(&self.brokers) {
+            command
+                .env(name, format!("-b {}", broker.address()))
+                .env(format!("FROM_{name}"), format!("--from {}", broker.address()));
+        }
+        command
+    }
+
+    fn run(&self, script: &str) -> CommandOutput {
+        run(&mut self.command(script))
+    }
+
+    #[track_caller]
+    fn must(&self, script: &str) -> String {
+        self.run(script).succeeded()
+    }
+
+    /// Waits for the markers of the last transaction.
+    #[track_caller]
+    fn await_lines(&self, target: &str, count: usize) {
+        let expected: String = (1..=count).map(|number| format!("{number}\n")).collect();
+        let read = || self.must(&format!("klamm consume t -e {target} | sort -n"));
+        eventually_blocking("the shipped lines", || read().len() >= expected.len());
+        assert_eq!(read(), expected);
+    }
+}
+
+#[test]
+fn a_cursor_refuses_a_copy_that_differs_only_in_its_values() {
+    let site = Site::with_brokers(0);
+    let produce = "klamm produce t --timestamp 2026-01-01T00:00Z";
+    site.must(&format!(
+        "seq 3 | {produce} -d a; cp -a a b; seq 4 5 | {produce} -d a; klamm consume t -e --cursor c -d a"
+    ));
+    let consume = "klamm consume t -e --cursor c -d b";
+    assert!(site.run(consume).failed(3).contains("ends at 3"));
+    site.must(&format!("seq 6 7 | {produce} -d b; echo 8 | {produce} -d b"));
+    assert!(site.run(consume).failed(3).contains("another record at offset 4"));
+    assert_eq!(site.must(&format!(r#"sed -i 's/"offset":5/"offset":3/' c; {consume}"#)), "6\n7\n8\n");
+}
+
+#[test]
+fn a_following_reader_stops_when_its_directory_goes_back() {
+    let site = Site::with_brokers(0);
+    site.must("seq 3 | klamm produce t -d a; cp -a a b; seq 4 5 | klamm produce t -d a");
+    site.must("seq 6 7 | klamm produce t -d b; echo 8 | klamm produce t -d b");
+    let mut reader = Process::start(&mut site.command(&format!("exec {KLAMM} consume t -u -d a")));
+    assert_eq!(reader.lines(5).concat(), "12345");
+    reader.suspend(nix::sys::signal::Signal::SIGSTOP);
+    site.must("rm -r a; mv b a");
+    reader.signal(nix::sys::signal::Signal::SIGCONT);
+    let output = reader.wait();
+    assert!(output.code == Some(3) && output.err.contains("offset 4"), "{output:?}");
+}
+
+#[test]
+fn a_cursor_reports_the_gap_of_a_backup_once() {
+    let site = Site::with_brokers(1);
+    let consume = "klamm consume t -e --cursor c -d safe";
+    site.must(&format!("seq 5 | klamm produce t $A; klamm backup safe $A; {consume}"));
+    site.must(
+        "seq 6 8 | klamm produce t $A; seq 9 10 | klamm produce t $A; klamm offsets trim t=8 --execute $A",
+    );
+    site.run("klamm backup safe $A").failed(3);
+    let output = site.run(consume);
+    assert!(output.code == Some(3) && output.out == "9\n10\n" && output.err.contains("5 to 7"), "{output:?}");
+    assert_eq!(site.must(consume), "");
+    assert!(site.run("klamm consume t -o 5:8 -d safe").err.contains("5 to 7"));
+}
+
+#[test]
+fn a_closed_stdout_moves_no_position() {
+    let site = Site::with_brokers(0);
+    site.must("seq 3 | klamm produce t -d a");
+    for position in ["--cursor c", "-g g"] {
+        assert!(site.run(&format!("klamm consume t -e {position} -d a >&-")).failed(1).contains("closed"));
+        assert_eq!(site.must(&format!("klamm consume t -e {position} -d a")), "1\n2\n3\n");
+    }
+}
+
+#[test]
+fn lines_that_a_restore_without_their_positions_has_lost_are_sent_again() {
+    let site = Site::with_brokers(1);
+    site.must(&format!("seq 10 > app.log; {SHIP} $A"));
+    site.await_lines("$A", 10);
+    site.must(&format!("klamm backup safe t --exclude _klamm_positions $A; seq 11 15 >> app.log; {SHIP} $A"));
+    site.must("klamm topics delete t --execute $A; klamm restore safe t --execute $A; seq 16 17 >> app.log");
+    assert!(site.run(&format!("{SHIP} --dry-run $A")).err.contains("sent again"));
+    assert!(site.run(&format!("{SHIP} $A")).failed(3).contains("sent again"));
+    assert_eq!(site.run(&format!("{SHIP} $A")).err, "");
+    site.await_lines("$A", 17);
+}
+
+#[test]
+fn positions_that_are_older_than_the_lines_are_pointed_out() {
+    let site = Site::with_brokers(0);
+    site.must(&format!("seq 10 > app.log; {SHIP} -d a; klamm consume _klamm_positions -e -K ' ' -d a > old"));
+    site.must(&format!("seq 11 15 >> app.log; {SHIP} -d a; klamm produce _klamm_positions old -K ' ' -d a"));
+    let output = site.run(&format!("{SHIP} -d a"));
+    assert!(output.code == Some(0) && output.err.contains("5 shipped records from offset 11"), "{output:?}");
+    assert_eq!(site.run(&format!("{SHIP} -d a")).err, "");
+}
+
+#[test]
+fn a_standby_has_its_own_shippers_and_the_positions_of_its_mirrors() {
+    let site = Site::with_brokers(2);
+    let own = "klamm produce own --resume own.log $B";
+    site.must(&format!("echo 1 > own.log; {own}; seq 10 > app.log; {SHIP} $A"));
+    let mut mirror = Process::start(&mut site.command(&format!("exec {KLAMM} mirror run $FROM_A $B")));
+    site.must(&format!("seq 11 15 >> app.log; {SHIP} $A"));
+    eventually_blocking("the positions", || {
+        site.run(&format!("{SHIP} --dry-run --json $B")).out.contains(r#""sent_lines":15"#)
+    });
+    site.must(&format!("echo 2 >> own.log; {own}; klamm mirror promote $FROM_A $B --execute"));
+    mirror.wait().succeeded();
+    assert_eq!(site.run(&format!("seq 16 17 >> app.log; {SHIP} $B")).err, "");
+    site.await_lines("$B", 17);
+    assert_eq!(site.must("klamm consume own -e $B"), "1\n2\n");
+}
+
+#[test]
+fn until_names_the_groups_and_the_keys_that_it_cannot_know() {
+    let site = Site::with_brokers(2);
+    let compacted =
+        "--config cleanup.policy=compact --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+    site.must(&format!(
+        "klamm topics create k {compacted} $A; klamm configs set broker log.cleaner.backoff.ms=50 $A"
+    ));
+    site.must("seq 10 | klamm produce t $A; klamm consume t -g g -c 4 $A; klamm backup safe $A");
+    let time = site.must("echo anna:Bonn | klamm produce k -K : $A; date +%s%3N");
+    site.must("klamm consume t -g g -e $A; echo anna:Graz | klamm produce k -K : $A");
+    eventually_blocking("compaction", || {
+        !site.must("echo b:c | klamm produce k -K : $A; klamm consume k -e $A").contains("Bonn")
+    });
+    site.must("klamm backup safe $A");
+    let restore = format!("klamm restore safe --until {} $B", time.trim());
+    let plan = site.run(&format!("{restore} --json"));
+    let choice = &plan.json()[0]["group_choices"][0];
+    assert_eq!((&choice["earlier_offset"], &choice["later_offset"]), (&4.into(), &10.into()));
+    assert!(plan.err.contains("may repeat 6 records") && plan.err.contains("k-0 was compacted"), "{plan:?}");
+    site.must(&format!("{restore} --earlier-offsets --execute"));
+    assert_eq!(site.must("klamm consume t -g g -c 1 $B"), "5\n");
+}
+
+#[test]
+fn a_worker_and_a_pipe_say_what_their_groups_have_lost() {
+    let site = Site::with_brokers(0);
+    site.must("seq 10 | klamm produce t -d a; klamm work t -g w -c 2 -d a -- true");
+    let pipe = "klamm pipe t out -g p -e -d a -- cat";
+    assert!(!site.run(pipe).err.contains("warning"));
+    site.must("klamm groups delete p --execute -d a");
+    assert!(site.run(pipe).err.contains("they are written again"));
+    site.must("klamm offsets trim t=10 --execute -d a");
+    assert!(site.run("klamm work t -g w -e -d a -- true").err.contains("from 2 to 9"));
+}
