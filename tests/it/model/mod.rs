@@ -5,6 +5,8 @@ mod check;
 mod copies;
 mod damage;
 mod disasters;
+mod log_files;
+mod positions;
 mod readers;
 mod segments;
 mod shell;
@@ -211,4 +213,26 @@ fn disasters_cost_only_what_they_destroy_in_a_sample_of_histories() {
 #[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
 fn disasters_cost_only_what_they_destroy_in_a_long_run() {
     run_long::<disasters::Plan>(disasters::run);
+}
+
+#[test]
+fn each_line_of_a_log_file_arrives_once_in_a_sample_of_histories() {
+    run_sample::<log_files::Plan>(log_files::run, &Vec::from_iter(1..=60), 6);
+}
+
+#[test]
+#[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
+fn each_line_of_a_log_file_arrives_once_in_a_long_run() {
+    run_long::<log_files::Plan>(log_files::run);
+}
+
+#[test]
+fn positions_survive_restores_and_failovers_in_a_sample_of_histories() {
+    run_sample::<positions::Plan>(positions::run, &Vec::from_iter(1..=8), 1);
+}
+
+#[test]
+#[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
+fn positions_survive_restores_and_failovers_in_a_long_run() {
+    run_long::<positions::Plan>(positions::run);
 }

@@ -112,7 +112,17 @@ impl Shell {
 
     /// Starts a broker with the shell variables `NAME` and `NAME_address`, and the log `NAME.log`.
     pub fn start_broker(&mut self, name: &str, directory: &str, flags: &str) -> Result<(), Violation> {
-        let command = format!("klamm serve -d {directory} --listen 127.0.0.1:0 {flags}");
+        self.start_broker_at(name, directory, "127.0.0.1:0", flags)
+    }
+
+    pub fn start_broker_at(
+        &mut self,
+        name: &str,
+        directory: &str,
+        address: &str,
+        flags: &str,
+    ) -> Result<(), Violation> {
+        let command = format!("klamm serve -d {directory} --listen {address} {flags}");
         self.run(&format!("rm -f ready; {BACKGROUND} {command} > ready 2> {name}.log & {name}=$!"))?;
         let ready = format!("await ${name} '[ -s ready ]' && {name}_address=$(sed 's/.*listener=//' ready)");
         let output = self.run(&ready)?;

@@ -1,0 +1,120 @@
+//! The habits of programs that write log files, and the generator of histories.
+
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest_state_machine::ReferenceStateMachine;
+
+/// How a program names its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scheme {
+    Numbers,
+    /// From the second number on, with gzip, which keeps the time.
+    NumbersCompressed,
+    /// As Docker does it, which loses the time.
+    NumbersStreamed,
+    /// As the kubelet does it: dates, and a temporary file.
+    DatesStreamed,
+    CopyTruncate,
+    /// Each file is filled with zeros first, and sometimes cut to size in the end.
+    Preallocated,
+    /// A file for each job, which a pattern matches.
+    Jobs,
+    /// A link to the day's file.
+    Link,
+    /// A link to the directory of the current release.
+    Release,
+    /// Names that the shipper does not know: `app-1.log`, `@1.s`, `DATE-app.log`.
+    Log4j,
+    Svlogd,
+    DateFirst,
+    /// The file has the name of a rotated one of another program's file.
+    SecondProgram,
+}
+
+/// What a program writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Voice {
+    Unique,
+    /// Each file begins with the same so many lines.
+    Banner(usize),
+    /// Line N of each file is the same.
+    Repeating,
+}
+
+#[derive(Clone, Debug)]
+pub enum Step {
+    /// Only as the first step.
+    Program(Scheme, Voice),
+    /// With `is_cut`, the last line lacks its end until the next write.
+    Write {
+        lines: usize,
+        is_cut: bool,
+    },
+    /// Also deletes the oldest files beyond three, if they have been shipped.
+    Rotate {
+        cuts_to_size: bool,
+    },
+    Ship,
+    NewHost,
+    /// From here on, the shipper has a name.
+    NameShipper,
+    CopyVolume {
+        keeps_times: bool,
+    },
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Plan {
+    is_started: bool,
+    has_written: bool,
+}
+
+impl ReferenceStateMachine for Plan {
+    type State = Self;
+    type Transition = Step;
+
+    fn init_state() -> BoxedStrategy<Self> {
+        Just(Self::default()).boxed()
+    }
+
+    fn transitions(plan: &Self) -> BoxedStrategy<Step> {
+        use Scheme::*;
+        if !plan.is_started {
+            let schemes = vec![
+                Numbers,
+                NumbersCompressed,
+                NumbersStreamed,
+                DatesStreamed,
+                CopyTruncate,
+                Preallocated,
+                Jobs,
+                Link,
+                Release,
+                Log4j,
+                Svlogd,
+                DateFirst,
+                SecondProgram,
+            ];
+            let voices = vec![Voice::Unique, Voice::Banner(1), Voice::Banner(100), Voice::Repeating];
+            return (select(schemes), select(voices))
+                .prop_map(|(scheme, voice)| Step::Program(scheme, voice))
+                .boxed();
+        }
+        let write = (select(&[1, 1, 3, 100][..]), prop::bool::weighted(0.25));
+        prop_oneof![
+            if plan.has_written { 4 } else { 30 } => write.prop_map(|(lines, is_cut)| Step::Write { lines, is_cut }),
+            if plan.has_written { 14 } else { 1 } => any::<bool>().prop_map(|cuts_to_size| Step::Rotate { cuts_to_size }),
+            10 => Just(Step::Ship),
+            1 => Just(Step::NewHost),
+            1 => Just(Step::NameShipper),
+            1 => any::<bool>().prop_map(|keeps_times| Step::CopyVolume { keeps_times }),
+        ]
+        .boxed()
+    }
+
+    fn apply(plan: Self, step: &Step) -> Self {
+        let has_written =
+            matches!(step, Step::Write { .. }) || (plan.has_written && !matches!(step, Step::Rotate { .. }));
+        Self { is_started: true, has_written }
+    }
+}

@@ -1,0 +1,298 @@
+//! Plays the program, runs the shipper, and knows every line that was written.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::steps::{Scheme, Step, Voice};
+use crate::model::check::Violation;
+use crate::model::shell::{Output, Shell};
+
+const KEPT_FILES: usize = 3;
+/// Without the right to change its host name, the shipper stays on this one.
+const AS_HOST: &str = r#"as() { if unshare -ru true 2> /dev/null; then unshare -ru sh -c 'hostname $0; exec "$@"' "$@"; else shift; "$@"; fi; }"#;
+/// A file's time is that of the clock's last tick. Rotations that follow each other faster are not realistic.
+const NEXT_TICK: &str = "touch tick; until touch tock; [ tock -nt tick ]; do :; done";
+
+type Checked = Result<(), Violation>;
+
+/// What one file has got, under whichever name.
+#[derive(Default)]
+struct LogFile {
+    /// `None` once it is deleted.
+    path: Option<String>,
+    lines: Vec<String>,
+    bytes: usize,
+    /// Whether a run has followed its rotation.
+    is_shipped: bool,
+    /// How many runs have named it.
+    named: usize,
+}
+
+pub struct World {
+    pub shell: Shell,
+    scheme: Scheme,
+    voice: Voice,
+    /// The last is being written.
+    files: Vec<LogFile>,
+    /// The rest of a line that has been cut.
+    unwritten: Option<String>,
+    arguments: String,
+    host: usize,
+    is_named: bool,
+    /// Whether something has happened that the shipper cannot be sure about. Until then, a warning excuses nothing.
+    is_in_doubt: bool,
+    /// Whether the host or the volume has changed since the last run.
+    has_moved: bool,
+}
+
+impl World {
+    pub fn new(binary: &Path, scheme: Scheme, voice: Voice) -> Self {
+        let argument = match scheme {
+            Scheme::DatesStreamed => "'l/*.log*'",
+            Scheme::Jobs => "'l/job-*.log'",
+            Scheme::Link => "l/now",
+            Scheme::Release => "l/now/app.log",
+            Scheme::Svlogd => "l/current",
+            Scheme::SecondProgram => "'l/app*.log'",
+            _ => "l/app.log",
+        };
+        Self {
+            shell: Shell::start(binary),
+            scheme,
+            voice,
+            files: Vec::new(),
+            unwritten: None,
+            arguments: argument.to_owned(),
+            host: 0,
+            is_named: false,
+            // A file that is truncated and begins as before looks like one that is still to be truncated, and equal files that
+            // have all been replaced look like a copied volume.
+            is_in_doubt: matches!(scheme, Scheme::CopyTruncate | Scheme::NumbersStreamed)
+                && voice != Voice::Unique,
+            has_moved: false,
+        }
+    }
+
+    pub fn start(&mut self) -> Checked {
+        self.shell.must(&format!("mkdir l; {AS_HOST}"))?;
+        if self.scheme == Scheme::SecondProgram {
+            self.shell.must("echo other > l/app.log")?;
+            let path = Some("l/app.log".to_owned());
+            self.files.push(LogFile { path, lines: vec!["other".to_owned()], ..LogFile::default() });
+        }
+        self.begin_file()?;
+        self.ship()
+    }
+
+    pub fn step(&mut self, step: &Step) -> Checked {
+        // With both a new host and new inodes, nothing leads to a file that the arguments no longer name.
+        let names_all = !matches!(
+            self.scheme,
+            Scheme::Link | Scheme::Release | Scheme::Log4j | Scheme::Svlogd | Scheme::DateFirst
+        );
+        if matches!(step, Step::NewHost | Step::CopyVolume { .. })
+            && std::mem::replace(&mut self.has_moved, true)
+            && !names_all
+        {
+            return Ok(());
+        }
+        match *step {
+            Step::Program(..) => Ok(()),
+            Step::Write { lines, is_cut } => self.write(lines, is_cut),
+            Step::Rotate { cuts_to_size } => self.rotate(cuts_to_size),
+            Step::Ship => self.ship(),
+            Step::NewHost => {
+                self.host += 1;
+                self.is_in_doubt |= !self.is_named;
+                Ok(())
+            }
+            Step::NameShipper => {
+                // It takes over the positions of its host.
+                self.ship()?;
+                self.is_named = true;
+                self.ship()
+            }
+            // With the times, it would lose the only sign that the line is not finished.
+            Step::CopyVolume { keeps_times: false }
+                if self.scheme == Scheme::SecondProgram && self.unwritten.is_some() =>
+            {
+                Ok(())
+            }
+            Step::CopyVolume { keeps_times } => {
+                self.is_in_doubt = true;
+                let flags = if keeps_times { "-a" } else { "-rP" };
+                self.shell.must(&format!("{NEXT_TICK}; cp {flags} l copy; rm -r l; mv copy l")).map(drop)
+            }
+        }
+    }
+
+    pub fn finish(&mut self) -> Checked {
+        self.write(1, false)?;
+        self.ship()
+    }
+
+    fn current(&mut self) -> &mut LogFile {
+        self.files.last_mut().unwrap()
+    }
+
+    fn begin_file(&mut self) -> Checked {
+        let number = self.files.len() + 10;
+        let (path, then) = match self.scheme {
+            Scheme::Jobs => (format!("l/job-{number}.log"), String::new()),
+            Scheme::Link => {
+                (format!("l/cdr202601{number}.txt"), format!("; ln -sfn cdr202601{number}.txt l/now"))
+            }
+            Scheme::Release => (format!("l/v{number}/app.log"), format!("; ln -sfn v{number} l/now")),
+            Scheme::Svlogd => ("l/current".to_owned(), String::new()),
+            Scheme::SecondProgram => ("l/app.2.log".to_owned(), String::new()),
+            Scheme::Preallocated => ("l/app.log".to_owned(), "; truncate -s 64K l/app.log".to_owned()),
+            _ => ("l/app.log".to_owned(), String::new()),
+        };
+        self.shell.must(&format!("{NEXT_TICK}; mkdir -p $(dirname {path}); : > {path}{then}"))?;
+        self.files.push(LogFile { path: Some(path), ..LogFile::default() });
+        Ok(())
+    }
+
+    fn write(&mut self, count: usize, is_cut: bool) -> Checked {
+        let (number, voice) = (self.files.len(), self.voice);
+        let mut text = self.unwritten.take().unwrap_or_default();
+        let file = self.current();
+        let banner = if let (Voice::Banner(banner), []) = (voice, &file.lines[..]) { banner - 1 } else { 0 };
+        for index in file.lines.len()..file.lines.len() + banner + count {
+            let is_common =
+                voice == Voice::Repeating || matches!(voice, Voice::Banner(banner) if index < banner);
+            let line = format!(
+                "{} line {index}",
+                if is_common { "common".to_owned() } else { format!("file{number}") }
+            );
+            text += &format!("{line}\n");
+            file.lines.push(line);
+        }
+        self.unwritten = is_cut.then(|| text.split_off(text.len() - 4));
+        self.append(&text)
+    }
+
+    fn append(&mut self, text: &str) -> Checked {
+        let is_second = self.scheme == Scheme::SecondProgram;
+        let file = self.current();
+        let (path, offset) = (file.path.clone().unwrap(), file.bytes);
+        file.bytes += text.len();
+        let text = text.replace('\n', r"\n");
+        self.shell.must(&format!(
+            "printf '{text}' | dd of={path} seek={offset} oflag=seek_bytes conv=notrunc status=none"
+        ))?;
+        if is_second {
+            self.files[0].lines.push("other".to_owned());
+            self.shell.must(&format!("{NEXT_TICK}; echo other >> l/app.log"))?;
+        }
+        Ok(())
+    }
+
+    fn rotate(&mut self, cuts_to_size: bool) -> Checked {
+        if let Some(rest) = self.unwritten.take() {
+            self.append(&rest)?;
+        }
+        let count = self.files.len();
+        if self.scheme == Scheme::SecondProgram || self.current().lines.is_empty() {
+            return Ok(());
+        }
+        if self.scheme == Scheme::Preallocated && cuts_to_size {
+            let bytes = self.current().bytes;
+            self.shell.must(&format!("truncate -s {bytes} l/app.log"))?;
+        }
+        for index in 0..count {
+            let Some(old) = self.files[index].path.take() else { continue };
+            if count - index > KEPT_FILES && self.files[index].is_shipped {
+                self.shell.must(&format!("rm {old}"))?;
+                continue;
+            }
+            let new = self.rotated_name(index, count - index).unwrap_or_else(|| old.clone());
+            self.rename(&old, &new, count - index)?;
+            self.files[index].path = Some(new);
+        }
+        self.begin_file()
+    }
+
+    /// The name of the file at `index` after it has been rotated so many `times`; `None` if it keeps its name.
+    fn rotated_name(&self, index: usize, times: usize) -> Option<String> {
+        let gz = if times > 1 { ".gz" } else { "" };
+        Some(match self.scheme {
+            Scheme::Numbers | Scheme::CopyTruncate | Scheme::Preallocated => format!("l/app.log.{times}"),
+            Scheme::NumbersCompressed | Scheme::NumbersStreamed => format!("l/app.log.{times}{gz}"),
+            Scheme::DatesStreamed => format!("l/app.log.20260101-{}{gz}", 100_000 + index),
+            Scheme::Log4j => format!("l/app-{times}.log"),
+            Scheme::Svlogd => format!("l/@4000000{}.s", 10 + index),
+            Scheme::DateFirst => format!("l/2026-01-{}-app.log", 10 + index),
+            Scheme::Jobs | Scheme::Link | Scheme::Release | Scheme::SecondProgram => return None,
+        })
+    }
+
+    fn rename(&mut self, old: &str, new: &str, times: usize) -> Checked {
+        let line = match (self.scheme, new.strip_suffix(".gz").filter(|_| !old.ends_with(".gz"))) {
+            _ if old == new => return Ok(()),
+            (Scheme::CopyTruncate, _) if times == 1 => format!("cp {old} {new}"),
+            (Scheme::NumbersCompressed, Some(plain)) => format!("mv {old} {plain}; gzip {plain}"),
+            (_, Some(plain)) => format!("gzip < {old} > {plain}.tmp; mv {plain}.tmp {new}; rm {old}"),
+            (_, None) => format!("mv {old} {new}"),
+        };
+        self.shell.must(&line).map(drop)
+    }
+
+    /// Runs the shipper, and again with each pattern that it suggests.
+    fn ship(&mut self) -> Checked {
+        let name = if self.is_named { " --shipper web" } else { "" };
+        let line = format!("as host{} klamm produce t --resume {}{name} -d data", self.host, self.arguments);
+        let output = self.shell.run(&line)?;
+        self.has_moved = false;
+        if output.code != 0 && !(output.code == 3 && self.is_in_doubt) {
+            return Err(Violation::new("the shipper fails without a reason", &output));
+        }
+        let count = self.files.len();
+        for (index, file) in self.files.iter_mut().enumerate() {
+            let is_named = |path: &String| {
+                [" ", ":", ";"].iter().any(|end| output.stderr.contains(&format!("{path}{end}")))
+            };
+            // A file that cannot be found is named as it was last seen, and a first run names only its newest.
+            let is_missed = !file.is_shipped
+                && ["are lost", "were not sent", "leaves out"].iter().any(|it| output.stderr.contains(it));
+            file.named += usize::from(is_missed || file.path.as_ref().is_some_and(is_named));
+            file.is_shipped = index + 1 < count;
+        }
+        let suggested = output.stderr.split("; add '").nth(1).and_then(|rest| rest.split('\'').next());
+        if let Some(pattern) = suggested.filter(|pattern| !self.arguments.contains(pattern)) {
+            self.arguments += &format!(" '{pattern}'");
+            return self.ship();
+        }
+        self.check(&output)
+    }
+
+    fn check(&mut self, run: &Output) -> Checked {
+        let read = self.shell.query("klamm consume t -e -d data")?;
+        let mut bounds = BTreeMap::<&str, (usize, usize)>::new();
+        for (index, file) in self.files.iter().enumerate() {
+            let is_cut = self.unwritten.is_some() && index + 1 == self.files.len();
+            let excuses = if self.is_in_doubt { file.named } else { 0 };
+            for line in &file.lines[..file.lines.len() - usize::from(is_cut)] {
+                let (least, most) = bounds.entry(line).or_default();
+                *least += usize::from(excuses == 0);
+                *most += 1 + excuses;
+            }
+        }
+        let mut counts = BTreeMap::<&str, usize>::new();
+        read.stdout.lines().for_each(|line| *counts.entry(line).or_default() += 1);
+        for line in counts.keys().chain(bounds.keys()) {
+            let (count, (least, most)) =
+                (counts.get(line).copied().unwrap_or(0), bounds.get(line).copied().unwrap_or_default());
+            let kind = match count {
+                _ if (least..=most).contains(&count) => continue,
+                _ if most == 0 => "a line arrives that was not written",
+                _ if count < least => "a line is missing",
+                _ => "a line arrives twice",
+            };
+            return Err(
+                Violation::new(kind, run).with(&format!("{line:?}: {count} times, not {least} to {most}"))
+            );
+        }
+        Ok(())
+    }
+}
