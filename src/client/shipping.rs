@@ -59,6 +59,24 @@ pub struct History(BTreeMap<String, Vec<Version>>);
 struct Version {
     key: Vec<u8>,
     value: Option<Vec<u8>>,
+    /// Stands in for the evidence of a value that has none.
+    bound: Option<Evidence>,
+}
+
+impl Version {
+    fn new(key: &[u8], value: Option<&[u8]>) -> Self {
+        Self { key: key.to_vec(), value: value.map(<[u8]>::to_vec), bound: None }
+    }
+
+    /// Whether it covers lines, and nothing says which.
+    fn is_unbounded(&self) -> bool {
+        let has_sent = |value: serde_json::Value| {
+            let mut files = value["family"]["files"].as_array().into_iter().flatten();
+            value.get("evidence").is_none() && files.any(|file| file["sent_lines"].as_u64() > Some(0))
+        };
+        self.bound.is_none()
+            && self.value.as_ref().is_some_and(|it| serde_json::from_slice(it).is_ok_and(has_sent))
+    }
 }
 
 impl History {
@@ -96,10 +114,7 @@ impl History {
         }
         if let Some(Key { topic }) = serde_json::from_slice::<Key>(key).ok().filter(|it| is_wanted(&it.topic))
         {
-            self.0
-                .entry(topic)
-                .or_default()
-                .push(Version { key: key.to_vec(), value: value.map(<[u8]>::to_vec) });
+            self.0.entry(topic).or_default().push(Version::new(key, value));
         }
     }
 
@@ -122,9 +137,11 @@ impl History {
     pub fn latest_that(&self, topic: &str, holds: &dyn Fn(&[u8], &Evidence) -> bool) -> Values<'_> {
         let mut values = Values::new();
         let mut has_passed_any = false;
-        for (key, value) in self.versions(topic) {
+        for Version { key, value, bound } in self.0.get(topic).into_iter().flatten() {
+            let value = value.as_deref();
+            let evidence = |value| bound.clone().unwrap_or_else(|| evidence_of(value));
             // A position is deleted when another takes its place, and that one may not hold.
-            let counts = value.map_or(!has_passed_any, |value| holds(key, &evidence_of(value)));
+            let counts = value.map_or(!has_passed_any, |value| holds(key, &evidence(value)));
             has_passed_any |= !counts;
             let latest = values.entry(key).or_default();
             *latest = if counts { value } else { *latest };
@@ -132,12 +149,26 @@ impl History {
         values
     }
 
+    /// Whether a position for `topic` covers lines without evidence, as those of version 0.2.0 do.
+    pub fn has_unbounded(&self, topic: &str) -> bool {
+        self.0.get(topic).into_iter().flatten().any(Version::is_unbounded)
+    }
+
+    /// Takes such positions to cover everything below `ends`, which are by partition.
+    pub fn bound(&mut self, topic: &str, topic_id: Option<String>, ends: &[i64]) {
+        let mark = |end: &i64| Mark { offset: end - 1, leader_epoch: None, timestamp_ms: 0, checksum: 0 };
+        let evidence = Evidence { topic_id, marks: (0..).zip(ends.iter().map(mark)).collect() };
+        for version in self.0.get_mut(topic).into_iter().flatten().filter(|it| it.is_unbounded()) {
+            version.bound = Some(evidence.clone());
+        }
+    }
+
     /// Forgets the versions of `topic` that a later one has replaced.
     pub fn compact(&mut self, topic: &str) {
-        let latest = self.latest(topic).into_iter();
-        let latest =
-            latest.map(|(key, value)| Version { key: key.to_vec(), value: value.map(<[u8]>::to_vec) });
-        self.0.insert(topic.to_owned(), latest.collect());
+        let versions = self.0.entry(topic.to_owned()).or_default();
+        let mut latest = BTreeMap::new();
+        latest.extend(versions.drain(..).map(|version| (version.key.clone(), version)));
+        versions.extend(latest.into_values());
     }
 }
 
@@ -204,7 +235,7 @@ mod tests {
             ("new", value(8)),
             ("moved", None),
         ];
-        let versions = records.map(|(key, value)| Version { key: key.into(), value });
+        let versions = records.map(|(key, value)| Version { key: key.into(), value, bound: None });
         let history = History([("t".to_owned(), versions.into())].into());
         let chosen = history.latest_that("t", &|_, evidence| evidence.marks[&0].offset < 5);
         let offsets: Vec<_> =

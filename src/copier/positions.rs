@@ -21,7 +21,7 @@ use thiserror::Error;
 
 use crate::batch_search::offsets_of;
 use crate::directory_source::{CommittedRecords, StoredTopic};
-use crate::{PartitionError, ReadError, Selection, SkippedItem, SkippedKind};
+use crate::{ReadError, Selection, SkippedItem, SkippedKind};
 
 /// The keys that say only that something has run. They stay in a target, where their absence would look like a loss.
 const KEPT_KINDS: [&str; 2] = ["pattern", "shipper"];
@@ -45,7 +45,7 @@ impl PositionsError {
     }
 }
 
-fn failed(error: impl ToString) -> PositionsError {
+fn failed(error: impl std::fmt::Display) -> PositionsError {
     PositionsError::Failed(error.to_string())
 }
 
@@ -159,6 +159,20 @@ impl CopiedTopic {
         history.latest_that(&self.source_name, &holds)
     }
 
+    /// Whether a shipper had run when the copy ends, but compaction has left only its later positions.
+    pub fn lacks_positions(&self, history: &History) -> bool {
+        let has = |values: &Values<'_>, kind| {
+            values.iter().any(|(key, value)| value.is_some() && is_of_kind(key, kind))
+        };
+        let (chosen, latest) = (self.chosen(history), history.latest(&self.source_name));
+        // Version 0.2.0 has written only the second kind.
+        let needed = if has(&latest, "written") { "written" } else { "file" };
+        self.ends.iter().any(|end| *end > 0)
+            && KEPT_KINDS.iter().any(|kind| has(&chosen, kind))
+            && has(&latest, needed)
+            && !has(&chosen, needed)
+    }
+
     fn adapt_key(&self, key: &[u8]) -> Vec<u8> {
         match serde_json::from_slice::<Value>(key) {
             Ok(mut key) if self.name != self.source_name => {
@@ -174,6 +188,8 @@ impl CopiedTopic {
         if !self.keeps_offsets {
             fields.retain(|name, _| name != "evidence" && name != "written");
         }
+        // A shipper that is still running must not take this for a record of its own.
+        fields.insert("writer".to_owned(), "copy".into());
         let mut value = Value::Object(fields);
         let source_id = Value::from(self.source_id.map(|id| id.to_string()));
         for place in ["/topic_id", "/evidence/topic_id", "/written/topic_id"] {
@@ -188,11 +204,12 @@ impl CopiedTopic {
 /// Writes positions into a cluster.
 pub struct Writer {
     present: Reader,
+    is_mirror: bool,
 }
 
 impl Writer {
     pub fn new(target: &Cluster) -> Self {
-        Self { present: Reader::new(target) }
+        Self { present: Reader::new(target), is_mirror: false }
     }
 
     /// Gives each topic that has positions in `history` those in place of its own. Returns whether they were the latest.
@@ -212,9 +229,17 @@ impl Writer {
             let mut are_latest = true;
             for topic in shipped() {
                 let chosen = topic.chosen(history);
-                are_latest &= chosen == history.latest(&topic.source_name);
+                let latest = history.latest(&topic.source_name);
+                are_latest &= chosen == latest;
+                // The source of a mirror that lags may have compacted the versions that the target has.
+                let awaited = if self.is_mirror { latest } else { Values::new() };
                 self.present.history.compact(&topic.name);
-                changes.extend(differences(topic, &chosen, &self.present.history.latest(&topic.name)));
+                changes.extend(differences(
+                    topic,
+                    &chosen,
+                    &self.present.history.latest(&topic.name),
+                    &awaited,
+                ));
             }
             self.send(changes).await.map(|()| are_latest)
         })
@@ -243,20 +268,31 @@ impl Writer {
     }
 }
 
+fn is_of_kind(key: &[u8], kind: &str) -> bool {
+    serde_json::from_slice::<Value>(key).is_ok_and(|key| key.get(kind).is_some())
+}
+
 /// The records that turn `present` into `chosen`, the deletions last.
+///
+/// A mirror that lags waits for the `awaited` values. What its target has may be a version that the source has compacted, or
+/// that has no evidence, so only a version with evidence replaces it meanwhile.
 fn differences(
     topic: &CopiedTopic,
     chosen: &Values<'_>,
     present: &Values<'_>,
+    awaited: &Values<'_>,
 ) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
-    let mut wanted = BTreeMap::new();
-    wanted.extend(
-        chosen.iter().filter_map(|(key, value)| Some((topic.adapt_key(key), topic.adapt_value((*value)?)))),
-    );
-    let is_kept = |key: &[u8]| {
-        serde_json::from_slice::<Value>(key)
-            .is_ok_and(|key| KEPT_KINDS.iter().any(|kind| key.get(kind).is_some()))
+    let stays = |key: &[u8]| {
+        let (chosen, awaited) = (chosen.get(key).copied().flatten(), awaited.get(key).copied().flatten());
+        present.get(key).is_some_and(Option::is_some)
+            && awaited.is_some_and(|awaited| chosen != Some(awaited))
+            && chosen.is_none_or(|chosen| shipping::evidence_of(chosen).is_empty())
     };
+    let mut wanted = BTreeMap::new();
+    for (key, value) in chosen.iter().filter(|(key, _)| !stays(key)) {
+        wanted.extend(value.map(|value| (topic.adapt_key(key), topic.adapt_value(value))));
+    }
+    let is_kept = |key: &[u8]| KEPT_KINDS.iter().any(|kind| is_of_kind(key, kind)) || stays(key);
     let obsolete =
         present.iter().filter(|(key, value)| value.is_some() && !wanted.contains_key(**key) && !is_kept(key));
     let deletions: Vec<_> = obsolete.map(|(key, _)| (key.to_vec(), None)).collect();
@@ -275,7 +311,8 @@ pub struct Mirror {
 
 impl Mirror {
     pub fn new(source: &Cluster, target: &Cluster, selection: Selection) -> Self {
-        Self { source: Reader::new(source), writer: Writer::new(target), selection, is_behind: false }
+        let writer = Writer { is_mirror: true, ..Writer::new(target) };
+        Self { source: Reader::new(source), writer, selection, is_behind: false }
     }
 
     pub fn copy(&mut self) -> Boxed<'_, Result<(), PositionsError>> {
@@ -287,6 +324,7 @@ impl Mirror {
                 return Ok(());
             }
             let (topics, are_all) = self.mirrored_topics().await?;
+            self.bound_unmarked(&topics).await?;
             if self.writer.write(&self.source.history, &topics).await? {
                 self.is_behind = !are_all;
                 let names: Vec<String> = self.source.history.topics().map(str::to_owned).collect();
@@ -294,6 +332,18 @@ impl Mirror {
             }
             Ok(())
         })
+    }
+
+    /// A position of version 0.2.0 may cover any line that the source has after it was read.
+    async fn bound_unmarked(&mut self, topics: &[CopiedTopic]) -> Result<(), PositionsError> {
+        let Reader { cluster, history, .. } = &mut self.source;
+        for topic in topics {
+            if history.has_unbounded(&topic.source_name) {
+                let ends = ends_of(cluster, &topic.source_name, topic.ends.len()).await?;
+                history.bound(&topic.source_name, topic.source_id.map(|id| id.to_string()), &ends);
+            }
+        }
+        Ok(())
     }
 
     /// Those that are shipped to and not promoted, and whether the target has all that are shipped to.
@@ -318,21 +368,20 @@ impl Mirror {
             };
             are_all &= described.iter().any(|topic| topic.name == name);
             let Some(mirror) = mirrors().find(|mirror| mirror.name == name) else { continue };
-            let offsets =
-                offsets_of(target, &TopicName::new(name).map_err(failed)?, mirror.partitions.len()).await;
             topics.push(CopiedTopic {
                 source_name: name.to_owned(),
                 source_id: Some(original.id).filter(|id| !id.is_zero()),
                 name: name.to_owned(),
                 id: mirror.id,
-                ends: offsets
-                    .map_err(|error: PartitionError| failed(error))?
-                    .into_iter()
-                    .map(|(_, it)| it.end)
-                    .collect(),
+                ends: ends_of(target, name, mirror.partitions.len()).await?,
                 keeps_offsets: true,
             });
         }
         Ok((topics, are_all))
     }
+}
+
+async fn ends_of(cluster: &Cluster, topic: &str, partitions: usize) -> Result<Vec<i64>, PositionsError> {
+    let offsets = offsets_of(cluster, &TopicName::new(topic).map_err(failed)?, partitions).await;
+    Ok(offsets.map_err(failed)?.into_iter().map(|(_, offsets)| offsets.end).collect())
 }

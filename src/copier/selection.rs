@@ -51,6 +51,11 @@ impl Selection {
         self.topics.iter().any(|name| name == topic)
     }
 
+    /// Whether the positions are wanted as a topic, and not only for the topics that are shipped to.
+    pub fn asks_for_positions(&self) -> bool {
+        self.topics.iter().any(|pattern| pattern.starts_with('_') && matches(pattern, POSITIONS_TOPIC))
+    }
+
     /// Whether one of [`Self::topics`] matches.
     pub fn names(&self, topic: &TopicName) -> bool {
         let is_reserved = topic.as_str().starts_with(RESERVED_PREFIX);

@@ -20,7 +20,7 @@ pub(super) async fn take_out_of(selection: &mut Selection, target: &Cluster) -> 
         return Ok(false);
     }
     let described = Mirrors::new(target.clone()).describe(Some(&[POSITIONS_TOPIC])).await?;
-    if !selection.spells_out(POSITIONS_TOPIC) && !described.iter().any(|it| it.state == MirrorState::Mirror) {
+    if !selection.asks_for_positions() && !described.iter().any(|it| it.state == MirrorState::Mirror) {
         selection.exclude.push(POSITIONS_TOPIC.to_owned());
     }
     Ok(true)

@@ -16,12 +16,16 @@ use klamm_copier::directory_source::{DirectorySource, StoredLog, StoredTopic, me
 use klamm_copier::positions::{self, CopiedTopic};
 use klamm_copier::producing_target::{Meter, Produced, ProducingTarget};
 use klamm_copier::{CopyError, Group, Options, SkippedItem, SkippedKind};
+use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Offset, ProducerId, TopicName, TopicPartition, Uuid};
 use serde::Serialize;
 
 use super::Args;
 use super::plan::{Action, Plan, Step};
 use crate::copying;
+
+/// Each with its partition and its first offset.
+type OpenTransactions = [(i32, ProducerId, Offset)];
 
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
@@ -123,7 +127,7 @@ impl<'a> Execution<'a> {
     }
 
     /// `open` has the transactions that are left out of each topic, whose lines no position may cover.
-    async fn store_positions(&mut self, topics: Vec<(&StoredTopic, &[(i32, ProducerId, Offset)])>) {
+    async fn store_positions(&mut self, topics: Vec<(&StoredTopic, &OpenTransactions)>) {
         let Plan { cluster, positions, .. } = self.plan;
         let mut copied = Vec::new();
         for (stored, open) in topics {
@@ -144,6 +148,15 @@ impl<'a> Execution<'a> {
                 keeps_offsets: self.plan.produce_reason.is_none(),
             });
         }
+        let lacking = copied.iter().filter(|topic| topic.lacks_positions(positions)).map(|topic| {
+            let why = format!(
+                "compaction has left only later positions for topic {}, so 'klamm produce --resume' will send lines \
+                 again that it has",
+                topic.name
+            );
+            SkippedItem::warning(SkippedKind::Topic, POSITIONS_TOPIC, why)
+        });
+        self.skip(lacking.collect());
         if let Err(error) = positions::Writer::new(cluster).write(positions, &copied).await {
             self.skip(vec![error.skipped()]);
         }

@@ -208,7 +208,7 @@ impl Plan {
     fn choose_positions(&mut self, args: &Args) -> anyhow::Result<()> {
         let selection = args.selection.selection();
         let found = self.steps.iter().position(|step| step.stored.name().as_str() == POSITIONS_TOPIC);
-        let Some(at) = found.filter(|_| !selection.spells_out(POSITIONS_TOPIC)) else { return Ok(()) };
+        let Some(at) = found.filter(|_| !selection.asks_for_positions()) else { return Ok(()) };
         let step = &self.steps[at];
         let is_whole = selection.topics.is_empty()
             && self.until.is_none()
@@ -229,6 +229,7 @@ impl Plan {
             let GroupChoice { group, topic, partition, earlier_run, earlier_offset, later_offset, .. } =
                 choice;
             let earlier = earlier_offset.map_or("no offset".to_owned(), |offset| format!("offset {offset}"));
+            let run = earlier_run.map_or("any run".to_owned(), |number| format!("run {number},"));
             let from = earlier_offset.unwrap_or(choice.first_offset);
             let records = plural(later_offset.abs_diff(from), "record");
             let (of_earlier, of_later) =
@@ -239,7 +240,7 @@ impl Plan {
                 "It gets the later; '--earlier-offsets' takes the other"
             };
             self.warnings.push(format!(
-                "group {group} had {earlier} in {topic}-{partition} in run {earlier_run}, before the time of '--until', \
+                "group {group} had {earlier} in {topic}-{partition} in {run} before the time of '--until', \
                  and has offset {later_offset} after it: the earlier may {of_earlier} {records}, and the later may \
                  {of_later} them. {chosen}"
             ));

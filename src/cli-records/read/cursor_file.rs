@@ -121,9 +121,11 @@ impl CursorFile {
                 ));
                 continue;
             }
+            let earliest =
+                spans.iter().find(|span| span.partition == *partition).map_or(0, |span| span.earliest);
             output.error(format_args!(
                 "{partition}: {mismatch}, {CAUSES}. Nothing is read from it, because the cursor would pass records; \
-                 remove its line from {} to read it from the beginning, or set a lower offset there",
+                 lower its offset in {}, where {earliest} reads it from the beginning",
                 self.path.display()
             ));
             notices.note_loss();

@@ -192,7 +192,8 @@ async fn work(
 ) -> anyhow::Result<Exit> {
     let group = Group::new(cluster, &args.group);
     let mut signals = Signals::all()?;
-    let mut expiry = expiry::Expiry::new(&group, &args.topic);
+    let received = expiry::Received::default();
+    let mut expiry = expiry::Expiry::new(&group, &args.topic, &received);
     let prepare = async {
         let queue = setup::prepare(args, &group, output).await?;
         expiry.check().await;
@@ -203,7 +204,7 @@ async fn work(
         exit = signals.next() => return Ok(exit),
     };
     let exit = tokio::select! {
-        exit = Worker::new(args, input, queue, &config.consumer, output).run(signals) => exit,
+        exit = Worker::new(args, input, queue, &config.consumer, &received, output).run(signals) => exit,
         never = expiry.watch() => never,
     };
     if args.exit && exit == Exit::Done {

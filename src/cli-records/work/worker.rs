@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 
 use super::Args;
 use super::end::{self, Unfinished};
+use super::expiry::Received;
 use super::guard::{Decision, Guard, Verdict};
 use super::job::{self, Delivery, Outcome};
 use super::setup::Queue;
@@ -51,6 +52,7 @@ pub(super) struct Worker<'a> {
     queue: Queue,
     consumer: ShareConsumer,
     clock: Arc<dyn Clock>,
+    offsets: &'a Received,
     output: &'a mut Output,
     /// Records that are not acknowledged yet. If a new leader redelivers one meanwhile, it is not started twice.
     unacknowledged: BTreeSet<OffsetRange>,
@@ -82,6 +84,7 @@ impl<'a> Worker<'a> {
         input: Input,
         queue: Queue,
         options: &ConsumerOptions,
+        offsets: &'a Received,
         output: &'a mut Output,
     ) -> Self {
         let topics = std::slice::from_ref(&args.topic);
@@ -96,6 +99,7 @@ impl<'a> Worker<'a> {
             consumer: ShareConsumer::new(&queue.group, topics, options, AcquireMode::RecordLimit),
             clock: Arc::clone(queue.group.cluster().clock()),
             queue,
+            offsets,
             output,
             unacknowledged: BTreeSet::new(),
             ready: VecDeque::new(),
@@ -208,6 +212,7 @@ impl<'a> Worker<'a> {
     }
 
     fn take(&mut self, acquired: &Acquired) -> anyhow::Result<()> {
+        self.offsets.add(&acquired.fetched);
         let mut format_error = None;
         let read = self.consumer.read(acquired, &mut |batch, record, span, count| {
             if !self.unacknowledged.insert(span) {

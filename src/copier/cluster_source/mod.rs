@@ -150,7 +150,7 @@ impl ClusterSource {
         let is_whole = selection.topics.is_empty();
         // For all topics, there is a warning of those that are hidden.
         let is_hidden = is_whole && !metadata.topics.contains_key(POSITIONS_TOPIC);
-        if selection.spells_out(POSITIONS_TOPIC) || !is_selected(POSITIONS_TOPIC) || is_hidden {
+        if selection.asks_for_positions() || !is_selected(POSITIONS_TOPIC) || is_hidden {
             return true;
         }
         let mut state = self.positions.lock().await;

@@ -82,7 +82,8 @@ pub struct GroupChoice {
     pub group: String,
     pub topic: String,
     pub partition: i32,
-    pub earlier_run: u64,
+    /// `None` if the backup has no run from before that time.
+    pub earlier_run: Option<u64>,
     /// `None` if the group had no offset in that run.
     pub earlier_offset: Option<i64>,
     pub later_offset: i64,

@@ -119,6 +119,70 @@ fn lines_that_a_restore_without_their_positions_has_lost_are_sent_again() {
 }
 
 #[test]
+fn a_follower_notices_that_its_topic_was_restored_while_it_was_idle() {
+    for backup in ["klamm backup safe t $A", "klamm backup safe t --exclude _klamm_positions $A"] {
+        let site = Site::with_brokers(1);
+        site.must(&format!("seq 10 > app.log; {SHIP} $A"));
+        site.await_lines("$A", 10);
+        site.must(&format!("{backup}; seq 11 15 >> app.log"));
+        let _shipper =
+            Process::start(&mut site.command(&format!("exec {KLAMM} produce t --follow app.log $A")));
+        site.await_lines("$A", 15);
+        site.must(
+            "klamm topics delete t --execute $A; klamm restore safe t --execute $A; seq 16 17 >> app.log",
+        );
+        site.await_lines("$A", 17);
+    }
+}
+
+#[test]
+fn a_copy_that_has_no_positions_is_pointed_out() {
+    let site = Site::with_brokers(2);
+    site.must(&format!("seq 10 > app.log; {SHIP} $A"));
+    site.await_lines("$A", 10);
+    site.must("klamm backup safe t --exclude _klamm_positions $A; klamm restore safe --execute $B");
+    assert!(site.run(&format!("{SHIP} $B")).err.contains("but no positions"));
+}
+
+#[test]
+fn a_mirror_keeps_positions_without_evidence_back_until_it_has_their_lines() {
+    let site = Site::with_brokers(2);
+    // Leaves what version 0.2.0 does.
+    let ship = |lines: &str| {
+        site.must(&format!(
+            "seq {lines} | tee -a app.log | klamm produce t -X batch.size=1000 $A; {SHIP} -d a"
+        ));
+        site.must("klamm consume _klamm_positions -e -K ' ' --grep inode -d a | tail -2 > last");
+        site.must(r#"sed 's/,"evidence":.*/}/' last | klamm produce _klamm_positions -K ' ' $A"#);
+    };
+    let positions = || site.must("klamm consume _klamm_positions -e -K ' ' $B");
+    ship("10");
+    site.must("klamm mirror run t --once $FROM_A $B");
+    assert!(positions().contains(r#""sent_lines":10,"#));
+    ship("11 30000");
+    site.must(
+        r#"echo '{"topic":"t","host":"h","shipper":"later"} {}' | klamm produce _klamm_positions -K ' ' $A"#,
+    );
+    let _mirror =
+        Process::start(&mut site.command(&format!("exec {KLAMM} mirror run t --throttle 1KiB $FROM_A $B")));
+    eventually_blocking("a later record", || positions().contains("later"));
+    let copied = positions();
+    assert!(
+        copied.lines().rfind(|it| it.contains(r#""file":"#)).unwrap().contains(r#""sent_lines":10,"#),
+        "{copied}"
+    );
+}
+
+#[test]
+fn until_before_the_first_run_names_the_groups_too() {
+    let site = Site::with_brokers(2);
+    let time = site.must("seq 10 | klamm produce t $A; date +%s%3N");
+    site.must("klamm consume t -g g -e $A; klamm backup safe $A");
+    let plan = site.run(&format!("klamm restore safe --until {} $B", time.trim()));
+    assert!(plan.err.contains("group g had no offset") && plan.err.contains("may repeat 10"), "{plan:?}");
+}
+
+#[test]
 fn positions_that_are_older_than_the_lines_are_pointed_out() {
     let site = Site::with_brokers(0);
     site.must(&format!("seq 10 > app.log; {SHIP} -d a; klamm consume _klamm_positions -e -K ' ' -d a > old"));

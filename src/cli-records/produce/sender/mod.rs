@@ -252,12 +252,12 @@ impl<'a> Sender<'a> {
 
     pub(super) fn report_deliveries(&mut self) -> Result<(), SendError> {
         while let Ok(delivery) = self.deliveries.try_recv() {
-            self.report_delivery(delivery)?;
+            self.report_delivery(&delivery)?;
         }
         Ok(())
     }
 
-    fn report_delivery(&mut self, delivery: Delivery) -> Result<(), SendError> {
+    fn report_delivery(&mut self, delivery: &Delivery) -> Result<(), SendError> {
         if delivery.tags.iter().next() == Some(UNTAGGED) {
             return Ok(());
         }
@@ -265,14 +265,14 @@ impl<'a> Sender<'a> {
             match &delivery.outcome {
                 Err(error) if is_transient(error) => {
                     self.failure.get_or_insert_with(|| SendError::Spoiled(error.to_string()));
-                    self.reporter.add_repeated(&delivery);
+                    self.reporter.add_repeated(delivery);
                     return Ok(());
                 }
                 Err(_) => self.failure = Some(SendError::Rejected),
                 Ok(_) => drop(self.last_batches.insert(delivery.partition, delivery.clone())),
             }
         }
-        Ok(self.reporter.delivery(&delivery, self.session.clock.now_ms(), self.output)?)
+        Ok(self.reporter.delivery(delivery, self.session.clock.now_ms(), self.output)?)
     }
 
     /// Waits for all acknowledgements. A second signal ends the wait; in a transaction, which can be aborted, the first
@@ -291,7 +291,7 @@ impl<'a> Sender<'a> {
         // After a flush, every delivery report has been sent, but some may still be in the forwarding task.
         while !is_abandoned && self.reporter.unacknowledged() > 0 {
             let Ok(delivery) = self.deliveries.recv() else { break };
-            self.report_delivery(delivery)?;
+            self.report_delivery(&delivery)?;
         }
         self.report_deliveries()?;
         Ok(self.output.flush_all()?)

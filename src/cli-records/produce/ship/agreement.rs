@@ -6,9 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use klamm_client::denial::is_denial;
 use klamm_client::shipping::{Evidence, History};
-use klamm_client::{Assignment, ConsumerEvent, Mark};
+use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Mark};
 use klamm_record::{BatchRef, batches};
+use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{TopicName, TopicPartition, Uuid, plural};
 
 use super::Shipping;
@@ -41,6 +43,8 @@ struct Sequel {
     is_aborted: bool,
     /// The first offset and the number of its committed lines.
     lines: Option<(i64, i64)>,
+    /// Whether this client may not read the topic.
+    is_denied: bool,
 }
 
 impl Destination<'_> {
@@ -64,6 +68,17 @@ impl Destination<'_> {
     ) -> anyhow::Result<Vec<Notice>> {
         let partitions: Vec<_> = self.partitions.iter().map(|number| self.partition(*number)).collect();
         let ends = self.source.log_ends(&partitions).await?;
+        let mut notices = Vec::new();
+        if stored.is_empty()
+            && !shipping.starts_over
+            && self.source.has_transaction_before(ends.clone()).await?
+        {
+            notices.push(Notice::Warning(format!(
+                "topic {} has records from transactions, but no positions; if they were shipped from these files, as \
+                 before a restore without topic {POSITIONS_TOPIC}, they are sent twice",
+                self.name
+            )));
+        }
         let ends: BTreeMap<i32, i64> = ends.into_iter().map(|(it, end)| (it.partition, end)).collect();
         let scope = Scope::of(shipping, id, listing, stored);
         let mut sequels = self.sequels(stored.written(id), &ends).await?;
@@ -72,7 +87,13 @@ impl Destination<'_> {
             let offset = stored.written(id).map_or(0, |(written, _)| written.ends[number] - 1);
             mismatches.entry(*number).or_insert(Mismatch::Differs { offset });
         }
-        let mut notices = Vec::new();
+        if self.producer_id.is_none() && sequels.values().any(|sequel| sequel.is_denied) {
+            notices.push(Notice::Warning(format!(
+                "the positions are from another cluster, or from long ago, and cannot be compared with topic {} without \
+                 the permission to read it; lines may be missing or arrive twice",
+                self.name
+            )));
+        }
         if let Some((number, mismatch)) = mismatches.first_key_value() {
             let is_exact = self.go_back(&scope, &mismatches, history, stored).await?;
             let twice = if is_exact { "" } else { ", and some that it has kept may arrive twice" };
@@ -193,7 +214,7 @@ impl Destination<'_> {
         Ok(sequels)
     }
 
-    /// What cannot be read, as without the permission, shows nothing.
+    /// What cannot be read shows nothing.
     async fn search(&self, number: i32, mut search: Search, end: i64) -> anyhow::Result<Sequel> {
         let start = search.mark.map_or(search.from, |mark| mark.offset);
         let partition = self.partition(number);
@@ -206,6 +227,9 @@ impl Destination<'_> {
                     batches(&fetched.batches).map_while(Result::ok).for_each(|batch| search.pass(&batch));
                 }
                 ConsumerEvent::Delayed(..) => break,
+                ConsumerEvent::Failed(_, ConsumeError::Rejected(code)) => {
+                    search.sequel.is_denied = is_denial(Some(code));
+                }
                 _ => {}
             }
             if self.producer_id.is_some() && search.other_bytes > SEARCHED_BYTES_MAX {

@@ -5,7 +5,7 @@
 use std::cell::OnceCell;
 use std::fs::File;
 use std::io::{self, Seek as _, SeekFrom};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -78,6 +78,10 @@ impl Found {
 
     pub(super) fn name(&self) -> &str {
         self.path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+    }
+
+    pub(super) fn is_deleted(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| held.metadata().is_ok_and(|it| it.nlink() == 0))
     }
 
     pub(super) fn open_file(&self) -> Result<File, FileError> {
@@ -188,6 +192,7 @@ impl Found {
             fingerprint: Fingerprint::of(head, &[]),
             skipped_bytes: None,
             missing_since_ms: None,
+            waiting_since_ms: None,
             was_current: !self.is_rotated,
             is_live: false,
             is_only_header: false,

@@ -151,7 +151,7 @@ fn row_of(
     let entry = &family.entries[index];
     let before = &family.family.positions[&entry.id];
     let mut position = before.clone();
-    let ending = Ending::of(family, index, before, shipping.flush, SystemClock::new().now_ms());
+    let ending = Ending::of(family, index, before, shipping, SystemClock::new().now_ms());
     let mut counter = Counter::default();
     let mut passed_over = passed_over(before);
     let mut read = || {

@@ -1,10 +1,9 @@
 //! Decides whether a file will get more, which is what a last line without a line ending waits for.
 
-use std::time::Duration;
-
 use klamm_cli_base::format::input::RECORD_IDLE;
 use klamm_types::plural;
 
+use super::Shipping;
 use super::look::FamilyLook;
 use super::matching::Basis;
 use super::names;
@@ -24,6 +23,12 @@ pub(super) struct Ending {
     /// Whether a newer file has content.
     pub(super) has_successor: bool,
     pub(super) idle_ms: i64,
+    /// How long its unsent bytes have waited. That is longer than it has been idle if it grows behind an open quote.
+    waited_ms: i64,
+    /// Where they begin.
+    sent_bytes: u64,
+    /// Whether the command looks again by itself.
+    pub(super) follows: bool,
 }
 
 impl Ending {
@@ -32,15 +37,21 @@ impl Ending {
         look: &FamilyLook,
         index: usize,
         position: &Position,
-        flush: Option<Duration>,
+        shipping: &Shipping,
         now_ms: i64,
     ) -> Self {
         let idle_ms = look.entries[index].file.stamp.idle_ms(now_ms).max(0);
+        let waited_ms = position.waiting_since_ms.map_or(0, |since_ms| now_ms - since_ms).max(idle_ms);
         Self {
             is_finished: is_finished(look, index, position, idle_ms >= IDLE_MS),
-            is_flushed: flush.is_some_and(|flush| u128::from(idle_ms.unsigned_abs()) >= flush.as_millis()),
+            is_flushed: shipping
+                .flush
+                .is_some_and(|flush| u128::from(waited_ms.unsigned_abs()) >= flush.as_millis()),
             has_successor: look.entries[index + 1..].iter().any(|it| it.file.stamp.size > 0),
             idle_ms,
+            waited_ms,
+            sent_bytes: position.sent_bytes,
+            follows: shipping.follows,
         }
     }
 
@@ -61,7 +72,10 @@ impl Ending {
 
     /// The warning for bytes that have waited long, after the file has been read.
     pub(super) fn waiting(self, path: &std::path::Path, position: &Position) -> Option<Notice> {
-        (position.is_read && position.unsent_bytes() > 0 && self.idle_ms >= IDLE_MS).then(|| {
+        // The bytes that waited before this reading may have been sent by it.
+        let has_waited =
+            self.idle_ms >= IDLE_MS || (self.waited_ms >= IDLE_MS && position.sent_bytes == self.sent_bytes);
+        (position.is_read && position.unsent_bytes() > 0 && has_waited).then(|| {
             Notice::Warning(format!(
                 "{}: the {} after line {} are not sent: they have waited for more than a minute for the end of their \
                  record; '--flush' sends them",
@@ -93,7 +107,10 @@ fn is_finished(look: &FamilyLook, index: usize, position: &Position, is_idle: bo
         Some(next) if position.was_current || look.has_rotated => stamp.modified_ns <= next.modified_ns,
         Some(next) => {
             let is_earlier = stamp.modified_ns < next.modified_ns;
-            let is_left = entry.basis == Basis::New && stamp.precedes(next) && !stamp.has_kept_time();
+            let is_left = entry.basis == Basis::New
+                && stamp.precedes(next)
+                && !stamp.has_kept_time()
+                && !names::may_be_second_program(entry.file.name(), &look.root);
             is_left || (is_earlier && (is_idle || next.created_ns.is_none()))
         }
     }

@@ -249,14 +249,17 @@ fn root_of(path: &Path, is_known: &dyn Fn(&Path) -> bool) -> PathBuf {
 /// A file that is still being compressed exists twice.
 fn pass_over_unfinished(listed: &mut Listed, patterns: &[Pattern]) {
     let with_content = listed.files.iter().filter(|file| file.stamp.size > 0);
-    let created: HashMap<String, Option<u64>> =
-        with_content.map(|file| (file.name().to_owned(), file.stamp.created_ns)).collect();
+    let originals: HashMap<String, Found> =
+        with_content.map(|file| (file.name().to_owned(), file.clone())).collect();
+    // A newer file of that name was created after the compressed one, or has been truncated and written again.
+    let is_made_of = |file: &Found, original: &Found| {
+        let begins_alike =
+            || file.head().ok().zip(original.head().ok()).is_none_or(|(it, all)| all.starts_with(it));
+        original.stamp.created_ns <= file.stamp.created_ns && (original.is_rotated || begins_alike())
+    };
     let reason = |file: &Found| {
         let plain = names::uncompressed(file.name());
-        // A newer file of that name was created after the compressed one.
-        if plain != file.name()
-            && created.get(plain).is_some_and(|plain_ns| *plain_ns <= file.stamp.created_ns)
-        {
+        if plain != file.name() && originals.get(plain).is_some_and(|original| is_made_of(file, original)) {
             return Some(format!("the compressed form of {plain}, which is read in its place"));
         }
         let is_given = || patterns.iter().any(|it| !it.is_glob() && it.text.ends_with(file.name()));

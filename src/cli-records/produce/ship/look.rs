@@ -9,10 +9,11 @@ use super::Shipping;
 use super::content::{FileError, Found};
 use super::held::HeldFiles;
 use super::listing::{self, Listed, Listing};
-use super::matching::{Basis, Candidate, Draft, Matcher, is_current};
+use super::matching::{Basis, Candidate, Draft, Matcher, is_current, unlisted_files};
 use super::new_files::{Decision, Surroundings};
 use super::notice::Notice;
-use super::position::{Family, Position};
+use super::position::{Family, Position, Stamp};
+use super::resemblance::{self, Vanished};
 use super::siblings::{self, Missed};
 use super::store::Stored;
 
@@ -52,9 +53,10 @@ struct Looking<'a> {
     shipping: &'a Shipping,
     stored: &'a Stored,
     now_ms: i64,
-    /// The positions of files that have gone since the last look, and whose content is unlikely to occur twice.
-    vanished: Vec<&'a Position>,
-    /// Those of other shippers, with their names, by the name of their FILE.
+    vanished: Vanished<'a>,
+    /// The FILEs that may have been rotated to an unknown name, each with the time of its last known change.
+    unaccounted: Vec<(&'a Path, Stamp)>,
+    /// The positions of other shippers, with their names, by the name of their FILE.
     foreign: HashMap<&'a std::ffi::OsStr, Vec<(&'a str, &'a Position)>>,
     look: Look,
 }
@@ -67,14 +69,21 @@ pub(super) fn take(
     now_ms: i64,
 ) -> anyhow::Result<Option<Look>> {
     let listing = listing::list(&shipping.patterns, &stored.families, shipping.is_text)?;
-    let (drafts, unlisted) = Matcher::run(&listing, stored, held, shipping.is_text).finish();
-    let unused = drafts.iter().flat_map(|draft| &draft.unused).copied();
-    let vanished = unused.filter(|it| it.missing_since_ms.is_none() && !it.is_short()).collect();
+    let (drafts, mut unlisted) = Matcher::run(&listing, stored, held, shipping.is_text).finish();
+    let vanished = Vanished::new(drafts.iter().flat_map(|draft| &draft.unused).copied());
     let mut foreign = HashMap::<_, Vec<_>>::new();
     for (shipper, root, position) in stored.foreign_positions().filter(|(.., it)| it.has_sent()) {
         foreign.entry(root.file_name().unwrap_or_default()).or_default().push((shipper, position));
     }
-    let mut looking = Looking { shipping, stored, now_ms, vanished, foreign, look: Look::default() };
+    let mut looking = Looking {
+        shipping,
+        stored,
+        now_ms,
+        vanished,
+        unaccounted: Vec::new(),
+        foreign,
+        look: Look::default(),
+    };
     let errors: BTreeSet<&String> = listing.values().filter_map(|listed| listed.error.as_ref()).collect();
     looking.look.is_complete = errors.is_empty();
     looking.look.notices.extend(errors.into_iter().cloned().map(Notice::Failure));
@@ -89,7 +98,7 @@ pub(super) fn take(
             return Ok(None);
         }
     }
-    looking.add_siblings(&listing, &unlisted);
+    looking.add_siblings(&listing, &mut unlisted);
     if changed.is_empty() {
         return Ok(Some(looking.look));
     }
@@ -133,6 +142,7 @@ impl<'a> Looking<'a> {
         let has_rotated = draft.candidates.iter().any(|it| {
             it.file.is_rotated && it.position.as_ref().is_some_and(|(position, _)| is_current(position, root))
         });
+        self.unaccounted.extend(draft.last_sign_of_lost_file().map(|stamp| (root, stamp)));
         let positions = self.positions_of(&mut draft);
         let mut is_readable = listed.unreadable.is_empty();
         let mut entries = Vec::new();
@@ -274,6 +284,10 @@ impl<'a> Looking<'a> {
                  again; '--start-over' sends them",
                 plural(stored.sent_bytes, "byte")
             ));
+        } else if is_replaced {
+            self.warn(format!(
+                "{path} was copied or replaced; if it was replaced, any lines that it got before are lost"
+            ));
         }
         if position.is_live
             && !stored.is_live
@@ -307,21 +321,16 @@ impl<'a> Looking<'a> {
             Decision::LeaveOut => {
                 file.end().map(|end| Some(Position { skipped_bytes: Some(end.sent_bytes), ..end }))
             }
+            Decision::SendEqual(original) => {
+                let start = file.start()?;
+                self.warn(resemblance::warning(file, start.known_bytes, &original));
+                Ok(Some(start))
+            }
             Decision::Send => {
-                for gone in surroundings.unused.iter().chain(&self.vanished).filter(|it| it.has_sent()) {
-                    if file.has(gone)? {
-                        let warning = format!(
-                            "{} is sent as a new file, although it begins with the {} that were sent of {}, which is \
-                             gone; if it is a copy, they arrive twice",
-                            file.path.display(),
-                            plural(gone.sent_bytes, "byte"),
-                            gone.name
-                        );
-                        self.look.notices.push(Notice::Warning(warning));
-                        break;
-                    }
-                }
-                file.start().map(Some)
+                let start = file.start()?;
+                let warning = self.vanished.warning(file, &start, &surroundings.related())?;
+                warning.into_iter().for_each(|warning| self.warn(warning));
+                Ok(Some(start))
             }
         }
     }
@@ -331,7 +340,8 @@ impl<'a> Looking<'a> {
         for position in unused.iter().filter(|position| position.missing_since_ms.is_none()) {
             self.look.notices.extend(self.gone(look, position));
         }
-        let unused: Vec<&Position> = unused.iter().copied().filter(|position| !position.is_empty()).collect();
+        let unused: Vec<&Position> =
+            unused.iter().copied().filter(|it| !it.is_empty() && !it.is_beside_copy()).collect();
         for position in unused.iter().skip(unused.len().saturating_sub(MISSING_KEPT_MAX)) {
             let since_ms = position.missing_since_ms.unwrap_or(self.now_ms);
             if self.now_ms - since_ms < MISSING_KEPT_MS {
@@ -378,7 +388,7 @@ impl<'a> Looking<'a> {
         })
     }
 
-    fn add_siblings(&mut self, listing: &Listing, unlisted: &HashMap<PathBuf, Vec<Found>>) {
+    fn add_siblings(&mut self, listing: &Listing, unlisted: &mut HashMap<PathBuf, Vec<Found>>) {
         let mut targets = BTreeMap::<&Path, BTreeSet<(i64, &Path)>>::new();
         let mut renamed = Vec::new();
         for FamilyLook { root, family, entries, .. } in &self.look.families {
@@ -391,12 +401,13 @@ impl<'a> Looking<'a> {
                     .or_default()
                     .extend(oldest_ns.map(|oldest_ns| (oldest_ns, root.as_path())));
             }
-            let count = entries.len().saturating_sub(listing[root].files.len());
-            let found = entries[..count].iter().map(|entry| &entry.file).filter(|file| file.held.is_none());
+            let listed: HashSet<u64> = listing[root].inodes().collect();
+            let files = entries.iter().map(|entry| &entry.file);
+            let found = files.filter(|file| file.held.is_none() && !listed.contains(&file.stamp.inode));
             renamed.extend(Some((root, found.collect::<Vec<_>>())).filter(|(_, found)| !found.is_empty()));
         }
         targets.retain(|_, targets| targets.len() > 1);
-        if targets.is_empty() && renamed.is_empty() {
+        if targets.is_empty() && renamed.is_empty() && self.unaccounted.is_empty() {
             return;
         }
         let families = self.look.families.iter().map(|it| &it.family).chain(self.stored.families.values());
@@ -410,8 +421,15 @@ impl<'a> Looking<'a> {
             let beside = root.parent().and_then(|directory| unlisted.get(directory));
             missed.extend(siblings::of_renamed(root, &found, beside.map_or(&[], Vec::as_slice), &known));
         }
+        for (root, last_seen) in &self.unaccounted {
+            let Some(directory) = root.parent() else { continue };
+            let beside = unlisted.entry(directory.to_owned());
+            let beside = beside.or_insert_with(|| unlisted_files(directory, &known, self.shipping.is_text));
+            missed.extend(siblings::of_lost(root, *last_seen, beside, &known));
+        }
+        let mut named = HashSet::new();
         for Missed { paths, pattern } in missed {
-            for path in paths {
+            for path in paths.into_iter().filter(|path| named.insert(path.clone())) {
                 let reason = format!(
                     "it looks like a rotated file, but no argument names it; add '{pattern}' to send it"
                 );

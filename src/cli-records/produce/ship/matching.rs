@@ -8,6 +8,8 @@
 //! 3. The name is one that rotation has made of the old one: `copytruncate`, or compression that loses the time.
 //! 4. The same name, which gets a warning.
 //!
+//! A deleted file that is still open comes last, since a compression or an editor may have replaced it with a copy.
+//!
 //! [`super::new_files`] decides about the files that remain.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -119,6 +121,7 @@ impl<'a> Matcher<'a> {
         matcher.by_derived_name();
         matcher.by_search(false);
         matcher.drafts.iter_mut().for_each(|draft| draft.by_name(false));
+        matcher.by_deleted_file();
         matcher
     }
 
@@ -184,10 +187,17 @@ impl<'a> Matcher<'a> {
             let mut unused = std::mem::take(&mut self.drafts[own].unused);
             unused.retain(|position| {
                 let times = position.stamp.kept_times();
-                let mut places: Vec<_> =
-                    times.iter().filter_map(|time| free.get(time)).flatten().copied().collect();
                 let name =
                     |(family, index): (usize, usize)| self.drafts[family].candidates[index].file.name();
+                // Equal files that are unpacked or written together have equal times too.
+                let is_distinct = !position.is_short() && times[0] != times[1];
+                let is_related = |place: &(usize, usize)| {
+                    let is_compression =
+                        |name| names::is_compressed(name) && names::is_derived(name, &position.name);
+                    is_distinct || place.0 == own || is_compression(name(*place))
+                };
+                let places = times.iter().filter_map(|time| free.get(time)).flatten().copied();
+                let mut places: Vec<_> = places.filter(is_related).collect();
                 places.order_by_key(|place| (place.0 != own, name(*place) != position.name));
                 let offer = |(family, index): (usize, usize)| {
                     self.drafts[family].candidates[index].offer(position, Basis::Time)
@@ -206,8 +216,8 @@ impl<'a> Matcher<'a> {
             let mut unused = std::mem::take(&mut self.drafts[own].unused);
             unused.retain(|position| {
                 let is_rotation = |file: &Found| {
-                    names::is_derived(file.name(), &position.name)
-                        && (is_replaced || names::is_compressed(file.name()))
+                    (is_replaced || names::is_compressed(file.name()))
+                        && names::is_derived(file.name(), &position.name)
                 };
                 let others =
                     self.drafts.iter_mut().filter(|draft| draft.root.file_name() != root.file_name());
@@ -235,7 +245,11 @@ impl<'a> Matcher<'a> {
                 let unlisted = self.unlisted.entry(directory.to_owned());
                 let unlisted =
                     unlisted.or_insert_with(|| unlisted_files(directory, &self.listed, self.is_text));
-                let open = self.held.file(position, directory, self.is_text).filter(|_| by_inode);
+                let open = self.held.file(position, directory, self.is_text);
+                let open = open.filter(|file| by_inode && !file.is_deleted());
+                let current = draft.candidates.last().filter(|it| it.is_free() && !it.file.is_rotated);
+                let is_backup =
+                    |file: &Found| current.is_some_and(|it| is_backup_of(file, &it.file, position));
                 let basis = |file: &Found| match by_inode {
                     true => is_same_file(file, position, true).then_some(Basis::Inode),
                     false => copy_basis(file, position, draft.root),
@@ -244,7 +258,9 @@ impl<'a> Matcher<'a> {
                     unlisted.iter().chain(&open).filter(|file| !self.listed.contains(&file.stamp.inode));
                 let mut related = free.filter_map(|file| Some((file, basis(file)?)));
                 let has = |file: &Found| file.is_unchanged(position) || file.has(position).unwrap_or(false);
-                let Some((file, basis)) = related.find(|(file, _)| has(file)) else { return true };
+                let Some((file, basis)) = related.find(|(file, _)| has(file) && !is_backup(file)) else {
+                    return true;
+                };
                 self.listed.insert(file.stamp.inode);
                 found.push(Candidate {
                     position: Some(((*position).clone(), basis)),
@@ -255,9 +271,64 @@ impl<'a> Matcher<'a> {
             draft.candidates.splice(..0, found);
         }
     }
+
+    fn by_deleted_file(&mut self) {
+        for own in 0..self.drafts.len() {
+            let Draft { root, listed, .. } = self.drafts[own];
+            let families = listed.stored.iter().filter_map(|path| self.stored.families.get(path));
+            for position in families.flat_map(|family| family.positions.values()) {
+                let open =
+                    root.parent().and_then(|directory| self.held.file(position, directory, self.is_text));
+                let is_its = |file: &Found| {
+                    !self.listed.contains(&file.stamp.inode)
+                        && position.missing_since_ms.is_none()
+                        && is_same_file(file, position, true)
+                        && (file.is_unchanged(position) || file.has(position).unwrap_or(false))
+                };
+                if let Some(file) = open.filter(is_its) {
+                    self.listed.insert(file.stamp.inode);
+                    self.add_deleted(own, file, position);
+                }
+            }
+        }
+    }
+
+    /// A program may still write to a deleted file of which a copy is sent, so it gets a position after the copy's lines.
+    fn add_deleted(&mut self, own: usize, file: Found, position: &Position) {
+        let is_copy = |family: usize, it: &Candidate| match &it.position {
+            Some((taken, _)) => taken.id == position.id,
+            None => family == own && position.is_empty() && is_unseen_copy(&it.file, &file).unwrap_or(false),
+        };
+        let copy = self.drafts.iter().enumerate().find_map(|(family, draft)| {
+            let index = draft.candidates.iter().position(|it| is_copy(family, it))?;
+            let copy = &draft.candidates[index].file;
+            Some((copy.clone(), if family == own { index + usize::from(copy.is_rotated) } else { 0 }))
+        });
+        let mut candidate = Candidate::new(file);
+        let mut taken = position.clone();
+        if let Some((copy, _)) = &copy {
+            let common = candidate.attempt(|file| common_end(file, copy)).flatten();
+            taken = position.beside_copy(common.as_ref());
+            candidate.file.path.set_file_name(&taken.name);
+        }
+        candidate.position = Some((taken, Basis::Inode));
+        let draft = &mut self.drafts[own];
+        draft.unused.retain(|it| it.id != position.id);
+        draft.candidates.insert(copy.map_or(0, |(_, index)| index), candidate);
+    }
 }
 
 impl Draft<'_> {
+    /// The stamp that its current file had at the last look, if that file is gone, or was empty and may have been truncated.
+    pub(super) fn last_sign_of_lost_file(&self) -> Option<Stamp> {
+        let gone = self.unused.iter().copied().filter(|it| it.missing_since_ms.is_none());
+        let changed = self.candidates.last().and_then(|current| {
+            let (position, _) = current.position.as_ref()?;
+            (position.is_empty() && position.stamp != current.file.stamp).then_some(position)
+        });
+        gone.chain(changed).find(|it| is_current(it, self.root)).map(|position| position.stamp)
+    }
+
     /// After `copytruncate`, a program may write the same again. The position then belongs to the copy.
     fn notice_truncation(&mut self) {
         let Some((current, rotated)) = self.candidates.split_last_mut() else { return };
@@ -284,12 +355,14 @@ impl Draft<'_> {
         let original = root.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let mut free: Vec<usize> =
             (0..candidates.len()).filter(|index| candidates[*index].is_free()).collect();
+        let rivals = unused.clone();
         unused.retain(|position| {
-            // A rotated file stays older than the one that followed it.
+            // A rotated file stays older than the one that followed it, but the time of a compression says nothing of that.
             let is_newer = |it: &Candidate| {
-                it.position
-                    .as_ref()
-                    .is_some_and(|(newer, _)| newer.stamp.modified_ns > position.stamp.modified_ns)
+                it.position.as_ref().is_some_and(|(newer, _)| {
+                    newer.stamp.modified_ns > position.stamp.modified_ns
+                        && (!names::is_compressed(&newer.name) || newer.stamp.has_kept_time())
+                })
             };
             let end = if is_current(position, root) || free.is_empty() {
                 None
@@ -310,14 +383,26 @@ impl Draft<'_> {
                 }
                 (is_recompressed || (is_next && is_compression)) && !has_other_time(candidate, position)
             };
-            let mut earlier = free
+            let earlier = free
                 .iter()
                 .take_while(|index| position.known_bytes > 0 && end.is_none_or(|end| **index < end));
-            let found = earlier.position(|index| {
+            for (at, index) in earlier.enumerate() {
                 let candidate = &mut candidates[*index];
-                is_rotation(candidate) && candidate.offer(position, Basis::Rotation)
-            });
-            found.map(|at| free.remove(at)).is_none()
+                if !is_rotation(candidate) || !candidate.has(position) {
+                    continue;
+                }
+                match rivals.iter().find(|rival| fits_better(rival, position, candidate, root)) {
+                    // The later files are newer than the current one was.
+                    Some(rival) if is_current(rival, root) => break,
+                    Some(_) => {}
+                    None => {
+                        candidate.position = Some(((*position).clone(), Basis::Rotation));
+                        free.remove(at);
+                        return false;
+                    }
+                }
+            }
+            true
         });
     }
 
@@ -327,12 +412,18 @@ impl Draft<'_> {
         if self.has_kept_inode || self.candidates.iter().any(|it| it.position.is_some()) {
             return;
         }
+        let sought: Vec<&Position> = self.unused.iter().copied().filter(|it| is_sought(it)).collect();
+        // With `rotate 1`, a program that says the same each day leaves that too.
+        if matches!(sought[..], [only] if only.is_short()) {
+            return;
+        }
         let mut by_name: BTreeMap<String, &mut Candidate> =
             self.candidates.iter_mut().map(|it| (it.file.name().to_owned(), it)).collect();
-        let is_in_place = |position: &&Position| {
-            by_name.get_mut(&position.name).is_some_and(|it| it.is_free() && it.has(position))
+        let is_in_place = |position: &Position| {
+            let candidate = by_name.get_mut(&position.name);
+            candidate.is_some_and(|it| it.is_free() && it.has(position) && !has_other_time(it, position))
         };
-        if self.unused.iter().filter(|it| is_sought(it)).all(is_in_place) {
+        if sought.into_iter().all(is_in_place) {
             self.by_name(true);
         }
     }
@@ -363,12 +454,47 @@ fn is_same_file(file: &Found, position: &Position, is_of_family: bool) -> bool {
 
 /// Whether the file was there at the last look, and had content.
 fn is_sought(position: &Position) -> bool {
-    position.missing_since_ms.is_none() && position.known_bytes > 0
+    position.missing_since_ms.is_none() && position.known_bytes > 0 && !position.is_beside_copy()
+}
+
+/// Whether an editor has kept `file` as it was, and has written `current` in its place.
+fn is_backup_of(file: &Found, current: &Found, position: &Position) -> bool {
+    names::is_backup(file.name(), current.name())
+        && position.name == current.name()
+        && (!position.is_short() || current.stamp.size > position.sent_bytes)
+        && file.end().and_then(|end| current.has(&end)).unwrap_or(false)
+}
+
+/// Whether `file` was made of `deleted`, which was empty at the last look.
+fn is_unseen_copy(file: &Found, deleted: &Found) -> Result<bool, FileError> {
+    let is_later = file.stamp.created_ns >= deleted.stamp.created_ns;
+    let is_distinct = |end: Position| end.sent_bytes > 0 && (file.is_rotated || !end.is_short());
+    Ok(is_later && common_end(deleted, file)?.is_some_and(is_distinct))
+}
+
+/// The end of the shorter of two files, if the other begins with all of it.
+fn common_end(one: &Found, other: &Found) -> Result<Option<Position>, FileError> {
+    for (shorter, longer) in [(one, other), (other, one)] {
+        let end = shorter.end()?;
+        if longer.has(&end)? {
+            return Ok(Some(end));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether the file had the name of its FILE at the last look.
 pub(super) fn is_current(position: &Position, root: &Path) -> bool {
     root.file_name().is_some_and(|name| *name == *position.name)
+}
+
+/// Where files begin alike, several positions fit. A later one counts if the file is as long, or may have grown from it.
+fn fits_better(rival: &Position, position: &Position, candidate: &mut Candidate, root: &Path) -> bool {
+    is_sought(rival)
+        && rival.sent_bytes > position.sent_bytes
+        && (candidate.file.stamp.size == rival.stamp.size
+            || (is_current(rival, root) && candidate.file.stamp.has_kept_time()))
+        && candidate.has(rival)
 }
 
 /// Whether the file was compressed from one that has the same length, but was written at another time.

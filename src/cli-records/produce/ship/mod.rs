@@ -18,6 +18,7 @@ mod notice;
 mod position;
 mod reading;
 mod records;
+mod resemblance;
 mod shipper;
 mod siblings;
 mod store;

@@ -9,6 +9,7 @@ use klamm_types::Order as _;
 
 const COMPRESSED: [&str; 6] = [".gz", ".zst", ".xz", ".bz2", ".lz4", ".zip"];
 const TEMPORARY: [&str; 3] = [".tmp", ".temp", ".part"];
+const BACKUP: [&str; 5] = ["~", ".bak", ".backup", ".orig", ".save"];
 /// A longer number is a date or a time.
 const COUNTER_DIGITS_MAX: usize = 5;
 const DATE_DIGITS_MIN: usize = 8;
@@ -25,6 +26,11 @@ pub(super) fn is_compressed(name: &str) -> bool {
 /// The name that a file will have, if this is one that programs use while they write it.
 pub(super) fn without_temporary(name: &str) -> Option<&str> {
     TEMPORARY.iter().find_map(|suffix| name.strip_suffix(suffix))
+}
+
+/// Whether `name` is one under which an editor keeps `original` as it was.
+pub(super) fn is_backup(name: &str, original: &str) -> bool {
+    name.strip_prefix(original).is_some_and(|suffix| BACKUP.contains(&suffix))
 }
 
 /// Whether `name` was made from `original` in some way, as `2026-app.log` from `app.log`.
@@ -77,6 +83,12 @@ fn numbers(name: &str) -> Vec<u128> {
 /// Whether rotation has added one small number to `original`.
 pub(super) fn is_counted(name: &str, original: &str) -> bool {
     matches!(numbers(name).get(numbers(original).len()..), Some([only]) if *only < 10_u128.pow(COUNTER_DIGITS_MAX as u32))
+}
+
+/// Whether a rotated name of `root` has its number before the extension, as the files of several workers do.
+pub(super) fn may_be_second_program(name: &str, root: &std::path::Path) -> bool {
+    let original = root.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    !name.starts_with(original) && is_counted(name, original)
 }
 
 /// Whether dates that begin with this number sort by time. So do seconds since 1970.

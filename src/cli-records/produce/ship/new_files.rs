@@ -28,6 +28,8 @@ pub(super) struct Surroundings<'a> {
 
 pub(super) enum Decision {
     Send,
+    /// It is sent, although it has the content and the time of the file with this name.
+    SendEqual(String),
     /// The first run does not send old rotated files.
     LeaveOut,
     /// Its lines have been sent from another file. With a warning if that is not certain.
@@ -59,6 +61,13 @@ impl Surroundings<'_> {
             return Ok(Decision::Duplicate(None));
         }
         self.duplicate(file)
+    }
+
+    /// The positions whose lines a new file may have: those without a file, and a long one that was current.
+    pub(super) fn related(&self) -> Vec<&Position> {
+        let known = self.known.iter().map(|(_, position)| *position);
+        let moved = known.filter(|it| is_current(it, self.root) && !it.is_short());
+        self.unused.iter().copied().chain(moved).collect()
     }
 
     /// Whether `copytruncate` may be between its two steps: `file` was copied from `current`, which still has those lines.
@@ -110,10 +119,14 @@ impl Surroundings<'_> {
     fn duplicate(&self, file: &Found) -> Result<Decision, FileError> {
         let mut end = None;
         for (sibling, position) in &self.known {
-            let is_twin = file.stamp.modified_ns == position.stamp.modified_ns
-                || names::uncompressed(file.name()) == names::uncompressed(sibling.name());
+            let has_its_name = names::uncompressed(file.name()) == names::uncompressed(sibling.name());
+            let is_twin = has_its_name || file.stamp.modified_ns == position.stamp.modified_ns;
+            // After `copytruncate`, it may be a file of its own that only began alike.
+            let was_there = names::is_compressed(sibling.name())
+                && file.stamp.created_ns.is_some()
+                && file.stamp.is_no_later_than(position.stamp);
             let is_earlier_copy = is_current(position, self.root)
-                && sibling.stamp.is_same_file(position.stamp)
+                && (was_there || sibling.stamp.is_same_file(position.stamp))
                 && file.stamp.created_ns >= position.stamp.created_ns
                 && file.stamp.is_no_later_than(sibling.stamp);
             if !(is_twin || is_earlier_copy) || !position.fingerprint.begins_like(file.head()?) {
@@ -127,7 +140,10 @@ impl Surroundings<'_> {
                 continue;
             }
             if is_twin && end.sent_bytes == position.known_bytes {
-                return Ok(Decision::Duplicate(None));
+                // Two programs can write the same few lines at the same moment.
+                let is_certain = has_its_name || !position.is_short() || names::is_compressed(file.name());
+                let equal = || Decision::SendEqual(sibling.name().to_owned());
+                return Ok(if is_certain { Decision::Duplicate(None) } else { equal() });
             }
             if is_earlier_copy && end.sent_bytes < sibling.last_tail()?.end {
                 return Ok(Decision::Duplicate(Some(taken_for_copy(file, sibling))));

@@ -16,6 +16,10 @@ use crate::produce::parser::Layout;
 /// How much of a file's start, and of what precedes its position, identifies it.
 pub(super) const WINDOW_BYTES: usize = 1 << 10;
 const SECOND_NS: i64 = 1_000_000_000;
+/// The length of a preallocated file is usually a multiple of this.
+const SECTOR_BYTES: u64 = 512;
+/// Ends the name of a deleted file whose first position has gone to a copy.
+const DELETED: &str = " (deleted)";
 
 /// What `stat` says. Device numbers are left out, because they can change with a reboot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,6 +98,9 @@ pub(super) struct Position {
     /// Since when the file cannot be found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) missing_since_ms: Option<i64>,
+    /// When the file had changed last as the first of its unsent bytes were read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) waiting_since_ms: Option<i64>,
     /// Whether the file has been seen under the name of its FILE, so that it is known to be a rotated one.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) was_current: bool,
@@ -115,6 +122,34 @@ fn is_false(flag: &bool) -> bool {
 }
 
 impl Position {
+    /// Version 0.2.0 took every file for a rotated one that had such a name, and counted zeros at its end as content.
+    pub(super) fn upgrade(&mut self) {
+        self.was_current = true;
+        if self.is_read && self.unsent_bytes() > 0 && self.known_bytes.is_multiple_of(SECTOR_BYTES) {
+            self.known_bytes = self.sent_bytes;
+            self.is_read = false;
+        }
+    }
+
+    /// A second position in its deleted file, at the end of what that has in `common` with the copy that has taken this one.
+    pub(super) fn beside_copy(&self, common: Option<&Self>) -> Self {
+        let Self { sent_bytes, fingerprint, .. } = *common.unwrap_or(self);
+        Self {
+            id: random::seed(),
+            name: format!("{}{DELETED}", self.name),
+            sent_bytes,
+            known_bytes: sent_bytes,
+            fingerprint,
+            is_read: false,
+            waiting_since_ms: None,
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn is_beside_copy(&self) -> bool {
+        self.name.ends_with(DELETED)
+    }
+
     pub(super) fn unsent_bytes(&self) -> u64 {
         if self.is_only_header { 0 } else { self.known_bytes.saturating_sub(self.sent_bytes) }
     }
@@ -136,16 +171,15 @@ impl Position {
 
     /// Whether `head` begins with what identifies the file.
     pub(super) fn has_head(&self, head: &[u8]) -> bool {
-        // Version 0.2.0 took the zeros at the end of a preallocated file for content.
+        // Version 0.2.0 took the zeros after the text of a preallocated file for content, and stored no evidence.
         let with_zeros = |length: usize| {
-            let mut padded = head[..length.min(head.len())].to_vec();
+            let mut padded = head[..length].to_vec();
             padded.resize(WINDOW_BYTES, 0);
             self.fingerprint.has_head(&padded)
         };
-        let sent = usize::try_from(self.sent_bytes)
-            .ok()
-            .filter(|sent| (1..self.fingerprint.head_bytes).contains(sent));
-        self.fingerprint.has_head(head) || sent.is_some_and(|sent| with_zeros(sent) || with_zeros(head.len()))
+        let sent = usize::try_from(self.sent_bytes).unwrap_or(usize::MAX);
+        let mut lengths = sent..self.fingerprint.head_bytes.min(head.len() + 1);
+        self.fingerprint.has_head(head) || (self.evidence.is_empty() && lengths.any(with_zeros))
     }
 
     /// Whether `tail` is what precedes this position.
@@ -185,6 +219,11 @@ impl Fingerprint {
 
     fn has_head(&self, head: &[u8]) -> bool {
         head.get(..self.head_bytes).is_some_and(|head| XxHash3_64::oneshot(head) == self.head)
+    }
+
+    /// Equal for two files that have the same first kibibyte, or the same shorter content.
+    pub(super) fn head_hash(&self) -> u64 {
+        self.head
     }
 
     pub(super) fn has_first_line_of(&self, other: &Self) -> bool {

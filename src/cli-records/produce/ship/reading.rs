@@ -110,19 +110,21 @@ impl<'a> Reading<'a> {
     fn continue_flushed_line(&mut self, position: &Position) -> Result<(), FileError> {
         let ending = self.format.syntax.splitter.terminator().unwrap_or_default();
         let window = &self.content.tail.window;
-        let is_whole = window.ends_with(ending)
-            || matches!(without_mark(window).last(), None | Some(b'\0' | b'\r' | b'\n'));
+        let is_whole =
+            window.ends_with(ending) || matches!(without_mark(window).last(), None | Some(b'\0' | b'\n'));
         if is_whole || position.is_skipped() {
             return Ok(());
         }
-        if self.content.source.bytes().0.len() < ending.len() {
+        let has_return = window.ends_with(b"\r");
+        if self.content.source.bytes().0.len() <= ending.len() {
             self.content.fill(0)?;
         }
         let (rest, _) = self.content.source.bytes();
-        if rest.starts_with(ending) {
+        let endings = [ending, if ending == b"\n" { b"\r\n" } else { ending }];
+        if let Some(ending) = endings.into_iter().find(|ending| rest.starts_with(ending)) {
             self.passed_lines = line_count(ending);
             self.content.consume(ending.len());
-        } else if !rest.is_empty() {
+        } else if !rest.is_empty() && !has_return {
             self.notices.push(Notice::Warning(format!(
                 "{}: line {} was sent before it was complete, and its rest is sent as another record",
                 self.content.source.name,
@@ -161,6 +163,7 @@ impl<'a> Reading<'a> {
             lines
         };
         position.sent_lines += lines;
+        position.waiting_since_ms.take_if(|_| position.sent_bytes < self.content.tail.end);
         position.sent_bytes = self.content.tail.end;
         position.known_bytes = position.known_bytes.max(length);
         position.fingerprint = Fingerprint::of(head, &self.content.tail.window);
@@ -236,6 +239,7 @@ impl<'a> Reading<'a> {
     fn skip_record(&mut self, receiver: &mut dyn Receiver) -> Result<Option<u64>, FileError> {
         let content = &mut self.content;
         let start = content.tail.end;
+        let buffered = content.source.bytes().0.len();
         let mut lines = 0;
         loop {
             let (bytes, is_at_end) = content.source.bytes();
@@ -254,7 +258,12 @@ impl<'a> Reading<'a> {
             lines += line_count(&bytes[..count]);
             content.consume(count);
             if is_whole {
-                receiver.reject_too_large(usize::try_from(content.tail.end - start).unwrap_or(usize::MAX));
+                let length = usize::try_from(content.tail.end - start).unwrap_or(usize::MAX);
+                if self.parser.layout().is_some() && length < buffered {
+                    receiver.reject("a quote is never closed".to_owned(), false);
+                } else {
+                    receiver.reject_too_large(length);
+                }
                 receiver.skip(lines.saturating_sub(1));
                 return Ok(Some(lines));
             }
@@ -280,6 +289,19 @@ impl<'a> Reading<'a> {
         let (rest, _) = self.content.source.bytes();
         position.is_only_header = self.parser.lacks_header() && line_end(rest) == Some(rest.len());
         position.is_read = true;
+        if position.unsent_bytes() == 0 {
+            return Ok(());
+        }
+        position.waiting_since_ms.get_or_insert(self.file.stamp.modified_ns / 1_000_000);
+        // A follower often meets a cell of several lines that is half written.
+        if position.csv.is_some() && line_count(rest) > 1 && !self.ending.follows {
+            self.notices.push(Notice::Warning(format!(
+                "{}:{}: a quote is still open, so this row and the later ones wait; '--flush' skips the row if that \
+                 lasts for a minute",
+                self.content.source.name,
+                position.sent_lines + 1
+            )));
+        }
         Ok(())
     }
 

@@ -96,11 +96,14 @@ impl Value {
         family.patterns.extend(patterns.iter().cloned());
         family.links.extend(links.iter().cloned());
         for position in files {
+            let mut position = Position { evidence: self.evidence.clone(), ..position.clone() };
+            // Only a `file` record has patterns, and its file is the current one unless 0.2.0 has written it.
+            if !patterns.is_empty() && !position.was_current {
+                position.upgrade();
+            }
             // After a step back in their history, two records can have the same position.
             if family.positions.get(&position.id).is_none_or(|it| it.sent_bytes <= position.sent_bytes) {
-                family
-                    .positions
-                    .insert(position.id, Position { evidence: self.evidence.clone(), ..position.clone() });
+                family.positions.insert(position.id, position);
             }
         }
     }

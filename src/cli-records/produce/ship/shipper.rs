@@ -2,6 +2,7 @@
 //!
 //! Whatever goes wrong with a transaction, the shipper aborts it, loads the committed positions and goes on from there.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -10,9 +11,9 @@ use klamm_cli_base::exit::{Exit, StdoutClosed, in_one_line};
 use klamm_cli_base::output::warn_directly;
 use klamm_client::denial::is_denial;
 use klamm_client::shipping::{Evidence, History};
-use klamm_client::{ConsumerOptions, IsolationLevel};
+use klamm_client::{ConsumerOptions, IsolationLevel, Mark};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Order as _, TopicName, random};
+use klamm_types::{Order as _, TopicName, TopicPartition, random};
 
 use super::agreement::Destination;
 use super::content::FileError;
@@ -40,6 +41,8 @@ const ATTEMPTS_MAX: u32 = 10;
 const BACKOFF_MS: u64 = 300;
 /// How long a wait for the positions goes unexplained.
 const SILENT_WAIT: Duration = Duration::from_secs(5);
+/// Between commits that follow each other faster, a topic cannot be replaced without an error.
+const UNCHECKED_MAX: Duration = Duration::from_millis(500);
 
 struct Shipper<'a> {
     session: &'a Session<'a>,
@@ -60,6 +63,9 @@ struct Positions<'a> {
     stored: Stored,
     /// That of the topic that is shipped to.
     topic_id: Option<String>,
+    /// The last lines in each of its partitions, and when it was last known to have them.
+    last_lines: BTreeMap<TopicPartition, Mark>,
+    checked_at: Duration,
 }
 
 pub(in crate::produce) fn run<'a>(
@@ -184,7 +190,27 @@ impl<'a> Shipper<'a> {
             self.notices.report(Notice::Warning(warning), self.sender.output());
         }
         let topic_id = self.reconcile(&history, &listing, producer_id, &mut stored)?;
-        Ok(Positions { topic, stored, topic_id })
+        // Only a follower is idle for long.
+        let written = stored.written(id).filter(|(_, it)| shipping.follows && it.topic_id == topic_id);
+        let mut last_lines =
+            written.map(|(_, it)| self.by_partition(&it.marks)).transpose()?.unwrap_or_default();
+        let lost = self.wait_for(async { Ok(self.source().mismatches(&last_lines).await?) })?;
+        last_lines.retain(|partition, _| !lost.contains_key(partition));
+        Ok(Positions { topic, stored, topic_id, last_lines, checked_at: self.session.clock.elapsed() })
+    }
+
+    fn by_partition(&self, marks: &BTreeMap<i32, Mark>) -> anyhow::Result<BTreeMap<TopicPartition, Mark>> {
+        let topic = TopicName::new(&self.shipping.topic)?;
+        Ok(marks.iter().map(|(number, mark)| (TopicPartition::new(topic.clone(), *number), *mark)).collect())
+    }
+
+    fn source(&self) -> Source {
+        let options = ConsumerOptions {
+            isolation: IsolationLevel::ReadUncommitted,
+            retries_forever: false,
+            ..Default::default()
+        };
+        Source::Cluster { cluster: self.session.cluster.clone(), options }
     }
 
     /// Returns the id of the topic that is shipped to.
@@ -196,12 +222,7 @@ impl<'a> Shipper<'a> {
         stored: &mut Stored,
     ) -> Result<Option<String>, SendError> {
         let Self { session: Session { cluster, .. }, shipping, id, .. } = *self;
-        let options = ConsumerOptions {
-            isolation: IsolationLevel::ReadUncommitted,
-            retries_forever: false,
-            ..Default::default()
-        };
-        let source = Source::Cluster { cluster: cluster.clone(), options };
+        let source = self.source();
         let (topic_id, notices) = self.wait_for(async {
             let metadata = cluster.topic(&shipping.topic, false).await?;
             let destination = Destination {
@@ -344,8 +365,7 @@ impl<'a> Shipper<'a> {
             else {
                 break;
             };
-            let ending =
-                Ending::of(family, index, position, self.shipping.flush, self.session.clock.now_ms());
+            let ending = Ending::of(family, index, position, self.shipping, self.session.clock.now_ms());
             let was_unsent = position.sent_bytes == 0;
             if ending.has_work(position, self.format.syntax.splitter.joins_lines()) {
                 match self.send_file(family, index, ending, positions) {
@@ -410,12 +430,14 @@ impl<'a> Shipper<'a> {
     }
 
     /// Commits the records so far with their positions, and begins the next transaction.
-    fn commit(&mut self, Positions { topic, stored, topic_id }: &mut Positions<'_>) -> Result<(), SendError> {
+    fn commit(&mut self, positions: &mut Positions<'_>) -> Result<(), SendError> {
         let (marks, producer_id) = self.sender.prepare_commit()?;
         // If every line fails, a flag is probably wrong, and the next run should get the same lines.
         if self.sender.has_only_failures() {
             return Ok(());
         }
+        self.check_log(&marks, positions)?;
+        let Positions { topic, stored, topic_id, .. } = positions;
         stored.add_evidence(self.id, &Evidence { topic_id: topic_id.clone(), marks }, producer_id);
         let changes = stored.take_changes();
         if changes.is_empty() {
@@ -425,6 +447,28 @@ impl<'a> Shipper<'a> {
         self.sender.commit()?;
         self.commits += 1;
         self.sender.begin()
+    }
+
+    /// A topic that is deleted and restored while a follower is idle keeps its ID, so no request fails. `sent` has the last
+    /// lines of the open transaction.
+    fn check_log(&self, sent: &BTreeMap<i32, Mark>, positions: &mut Positions<'_>) -> Result<(), SendError> {
+        if sent.is_empty() {
+            return Ok(());
+        }
+        let Positions { last_lines, checked_at, .. } = positions;
+        let (sent, now) = (self.by_partition(sent)?, self.session.clock.elapsed());
+        let idle = now.saturating_sub(std::mem::replace(checked_at, now));
+        let is_reused = |(partition, mark): (_, &Mark)| {
+            last_lines.get(partition).is_some_and(|it| mark.offset <= it.offset)
+        };
+        if (self.shipping.follows && idle >= UNCHECKED_MAX) || sent.iter().any(is_reused) {
+            let found = self.wait_for(async { Ok(self.source().mismatches(last_lines).await?) })?;
+            if let Some((partition, mismatch)) = found.first_key_value() {
+                return Err(SendError::Spoiled(format!("{partition}: {mismatch}")));
+            }
+        }
+        last_lines.extend(sent);
+        Ok(())
     }
 }
 

@@ -10,6 +10,10 @@ use super::content::Found;
 use super::names;
 use super::position::Stamp;
 
+/// The wildcards for a number or a date, and for the name of a weekday or a month.
+const NUMBER: &str = "[0-9]*";
+const WORD: &str = "[A-Z]*";
+
 /// Files that are not sent, the oldest first, and a pattern that matches them.
 pub(super) struct Missed {
     pub(super) paths: Vec<PathBuf>,
@@ -36,8 +40,10 @@ pub(super) fn of_renamed(
     }
     let missed = |(pattern, since_ns): (String, i64)| {
         let matcher = glob::Pattern::new(&pattern).ok()?;
-        let matches =
-            |file: &&Found| matcher.matches(names::uncompressed(file.name())) && has_digit(file.name());
+        let matches = |file: &&Found| {
+            matcher.matches(names::uncompressed(file.name()))
+                && (has_digit(file.name()) || pattern.contains(WORD))
+        };
         let files = beside.iter().filter(matches).map(|file| (file.path.clone(), file.stamp));
         unsent(
             files.collect(),
@@ -49,12 +55,29 @@ pub(super) fn of_renamed(
     since.into_iter().filter_map(missed).collect()
 }
 
+/// The files that may have been made of `root` since it was `last_seen`, by a rotation that has left no other trace.
+pub(super) fn of_lost(root: &Path, last_seen: Stamp, beside: &[Found], known: &HashSet<u64>) -> Vec<Missed> {
+    let name = root.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    let current = fs::metadata(root).ok().map(|metadata| Stamp::of(&metadata));
+    // The file of a second program was there before, or has changed after this one.
+    let is_between = |file: &&Found| {
+        file.stamp.created_ns.is_none_or(|it| i128::from(it) >= last_seen.modified_ns.into())
+            && current
+                .is_none_or(|current| file.stamp.modified_ns <= current.modified_ns || current.size == 0)
+            && file.stamp.modified_ns >= last_seen.modified_ns
+    };
+    let is_derived = |file: &&Found| names::is_derived(file.name(), name);
+    let derived: Vec<&Found> = beside.iter().filter(is_between).filter(is_derived).collect();
+    of_renamed(root, &derived, beside, known)
+}
+
 /// The siblings of the files to which one link has pointed. Each of those `targets` has the time of its oldest file.
 pub(super) fn of_link(targets: &BTreeSet<(i64, &Path)>, known: &HashSet<u64>) -> Option<Missed> {
     let ((since_ns, first), (_, last)) = targets.first().zip(targets.last())?;
     let pattern = common_pattern(first, last).filter(|_| first != last)?;
     let matcher = glob::Pattern::new(&pattern).ok()?;
-    let paths = glob::glob(&format!("{}*", pattern.trim_end_matches('*'))).ok()?.flatten();
+    let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
+    let paths = glob::glob_with(&format!("{}*", pattern.trim_end_matches('*')), options).ok()?.flatten();
     let paths =
         paths.filter(|path| path.to_str().is_some_and(|path| matcher.matches(names::uncompressed(path))));
     let stamp = |path: &Path| Some(Stamp::of(&fs::metadata(path).ok().filter(fs::Metadata::is_file)?));
@@ -102,9 +125,13 @@ fn renaming_pattern(original: &str, renamed: &str) -> Option<String> {
     let before = &added[..added.len() - stamp.len()];
     let extension = stamp.rfind('.').filter(|at| !has_digit(&stamp[*at..]));
     let after = &stamp[extension.unwrap_or(stamp.trim_end_matches(is_punctuation).len())..];
-    let wildcard = if stamp.starts_with(|first: char| first.is_ascii_digit()) { "[0-9]*" } else { "*" };
-    has_digit(stamp)
-        .then(|| format!("{}{wildcard}{}", escape(&[start, before].concat()), escape(&[after, end].concat())))
+    let wildcard = match stamp.chars().next()? {
+        '0'..='9' => NUMBER,
+        _ if has_digit(stamp) => "*",
+        'A'..='Z' => WORD,
+        _ => return None,
+    };
+    Some(format!("{}{wildcard}{}", escape(&[start, before].concat()), escape(&[after, end].concat())))
 }
 
 /// Matches two paths, and those that differ from them in the same places.
@@ -117,12 +144,22 @@ fn common_pattern(one: &Path, other: &Path) -> Option<String> {
         }
         // The rest of a date or a number differs another time.
         let (start, end) = common_ends(one, other);
+        let is_letter = |character: char| character.is_ascii_alphabetic();
+        let (start, end) = if one[start.len()..].starts_with(is_letter) {
+            // So does the rest of a weekday or a month, of which two can begin with the same two letters.
+            let letters = start.len() - start.trim_end_matches(is_letter).len();
+            (&start[..start.len() - letters.min(2)], end.trim_start_matches(is_letter))
+        } else {
+            (start, end)
+        };
         let is_of_date = |character: char| character.is_ascii_digit() || "-_.:T ".contains(character);
         let date = &start[start.trim_end_matches(is_of_date).len()..];
         let start = &start[..start.len() - date.trim_start_matches(|it: char| !it.is_ascii_digit()).len()];
         let date = &end[..end.len() - end.trim_start_matches(is_of_date).len()];
         let end = &end[date.trim_end_matches(|it: char| !it.is_ascii_digit()).len()..];
-        Some(format!("{}*{}", escape(start), escape(end)))
+        let is_number = |name: &str| name.starts_with(|first: char| first.is_ascii_digit());
+        let wildcard = if start.is_empty() && is_number(one) && is_number(other) { NUMBER } else { "*" };
+        Some(format!("{}{wildcard}{}", escape(start), escape(end)))
     };
     let parts: Option<Vec<String>> = one.iter().zip(&other).map(part).collect();
     parts.filter(|_| one.len() == other.len()).map(|parts| parts.join("/"))
@@ -141,6 +178,7 @@ mod tests {
             ("app.log", "app.log.01-Jan-2026", Some("app.log.[0-9]*")),
             ("app.log", "app.Jan 01.log", Some("app.*.log")),
             ("current", "@400000006a1b.s", Some("@[0-9]*.s")),
+            ("app.log", "app.log.Mon", Some("app.log.[A-Z]*")),
             ("app.log", "elsewhere.txt", None),
         ] {
             assert_eq!(renaming_pattern(original, renamed).as_deref(), pattern, "{renamed}");
@@ -153,6 +191,9 @@ mod tests {
             ("/l/cdr20260101.txt", "/l/cdr20260111.txt", Some("/l/cdr*.txt")),
             ("/l/app-2026-01-31.log", "/l/app-2026-02-02.log", Some("/l/app-*.log")),
             ("/r/v1/e.log", "/r/v3/e.log", Some("/r/v*/e.log")),
+            ("/l/pg-Tue.log", "/l/pg-Thu.log", Some("/l/pg-*.log")),
+            ("/l/pg-Monday.log", "/l/pg-Sunday.log", Some("/l/pg-*.log")),
+            ("/l/2026/12/31.log", "/l/2027/01/02.log", Some("/l/[0-9]*/[0-9]*/[0-9]*.log")),
             ("/r/e.log", "/r/v3/e.log", None),
         ] {
             assert_eq!(common_pattern(one.as_ref(), other.as_ref()).as_deref(), pattern, "{one}");

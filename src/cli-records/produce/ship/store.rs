@@ -39,10 +39,10 @@ impl Stored {
             match (&subject, subject.root()) {
                 (Subject::Shipper(id), _) => drop(stored.registered.insert(id.clone())),
                 (_, Some(root)) if host == name => {
-                    value.add_to(stored.families.entry(root.to_owned()).or_default())
+                    value.add_to(stored.families.entry(root.to_owned()).or_default());
                 }
                 (_, Some(root)) => {
-                    value.add_to(stored.foreign.entry((host.clone(), root.to_owned())).or_default())
+                    value.add_to(stored.foreign.entry((host.clone(), root.to_owned())).or_default());
                 }
                 (_, None) if host == name => drop(stored.others.insert(subject.clone(), value.clone())),
                 (_, None) => {}
@@ -113,6 +113,11 @@ impl Stored {
             self.touched.insert(root.clone());
         }
         !taken.is_empty()
+    }
+
+    /// Whether no shipper has had a first run.
+    pub(super) fn is_empty(&self) -> bool {
+        self.families.is_empty() && self.foreign.is_empty() && self.others.is_empty()
     }
 
     pub(super) fn has_pattern(&self, pattern: &str) -> bool {

@@ -137,7 +137,9 @@ impl<'a> PositionsTopic<'a> {
                 || value.iter().flat_map(Value::positions).any(is_shared)
         };
         if changes.iter().any(is_contested) {
-            return Err(SendError::Spoiled("another shipper is sending the same files".to_owned()));
+            return Err(SendError::Spoiled(
+                "another shipper is sending the same files, or their positions were restored".to_owned(),
+            ));
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ use klamm_client::{
     OffsetReset,
 };
 use klamm_directory::{Directory, PartitionReader};
+use klamm_record::BatchHeader;
 use klamm_types::{TopicPartition, Uuid};
 
 use super::Source;
@@ -78,6 +79,13 @@ impl Source {
             Mark::last_in(&bytes, positions[&partition]).map(|mark| (partition, mark))
         };
         Ok(batches.filter_map(mark).collect())
+    }
+
+    /// Whether the last batch before any of these `ends` belongs to a transaction.
+    pub(crate) async fn has_transaction_before(&self, ends: Offsets) -> anyhow::Result<bool> {
+        let last =
+            self.batches_at(ends.into_iter().map(|(partition, end)| (partition, end - 1)).collect()).await?;
+        Ok(last.values().any(|bytes| BatchHeader::parse(bytes).is_ok_and(|header| header.is_transactional())))
     }
 
     /// Whether this is a directory whose log of the partition may be behind that of another replica.

@@ -111,7 +111,7 @@ impl Source {
         match &mut self {
             Self::Cluster { options, .. } => options.isolation = isolation,
             Self::Directory { is_committed_only, .. } => {
-                *is_committed_only = isolation == IsolationLevel::ReadCommitted
+                *is_committed_only = isolation == IsolationLevel::ReadCommitted;
             }
         }
         self

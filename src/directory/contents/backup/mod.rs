@@ -175,18 +175,17 @@ fn lacking_state(
 
 impl Reader<'_> {
     fn compare_with_earlier_run(&self, contents: &mut Contents) -> anyhow::Result<()> {
-        let before =
-            self.choice.until_ms.map(|until_ms| until::run_before(self.backup, until_ms)).transpose()?;
-        let Some(before) = before.flatten().filter(|before| before.number <= self.run.number) else {
-            if self.choice.takes_earlier_offsets && self.run.time_ms > self.choice.until_ms.unwrap_or(0) {
-                bail!("the backup has no run from before that time; leave out '--earlier-offsets'");
-            }
+        let Some(until_ms) = self.choice.until_ms else { return Ok(()) };
+        let before = until::run_before(self.backup, until_ms)?;
+        if before.as_ref().is_some_and(|before| before.number > self.run.number) {
             return Ok(());
-        };
+        }
         let mut topics = std::mem::take(&mut contents.topics);
         for stored in &mut topics {
-            contents.earlier_ends.insert(stored.name().clone(), until::ends_in(&before, stored));
-            until::compare_groups(stored, &before, self.choice.takes_earlier_offsets, contents);
+            if let Some(before) = &before {
+                contents.earlier_ends.insert(stored.name().clone(), until::ends_in(before, stored));
+            }
+            until::compare_groups(stored, before.as_ref(), self.choice.takes_earlier_offsets, contents);
         }
         contents.topics = topics;
         Ok(())

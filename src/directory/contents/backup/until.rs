@@ -35,13 +35,16 @@ pub(super) fn ends_in(run: &Run, stored: &StoredTopic) -> Vec<Offset> {
 /// Notes each offset of a group that differs from the one in `before`, and goes back to that if `takes_earlier`.
 pub(super) fn compare_groups(
     stored: &mut StoredTopic,
-    before: &Run,
+    before: Option<&Run>,
     takes_earlier: bool,
     contents: &mut Contents,
 ) {
-    let topic_then = stored.topic.id.and_then(|id| name_in(before, id));
+    let topic_then = stored.topic.id.and_then(|id| name_in(before?, id));
     for group in &mut stored.groups {
-        let then = before.groups.get(&group.name).map(|then| then.offsets.as_slice()).unwrap_or_default();
+        let then = before
+            .and_then(|run| run.groups.get(&group.name))
+            .map(|then| then.offsets.as_slice())
+            .unwrap_or_default();
         group.offsets.retain_mut(|later: &mut GroupOffset| {
             let Some(log) = usize::try_from(later.partition).ok().and_then(|at| stored.logs.get(at)) else {
                 return true;
@@ -58,7 +61,7 @@ pub(super) fn compare_groups(
                 group: group.name.clone(),
                 topic: later.topic.to_string(),
                 partition: later.partition,
-                earlier_run: before.number,
+                earlier_run: before.map(|run| run.number),
                 earlier_offset: earlier,
                 later_offset: within(later.offset),
                 first_offset: log.offsets.start.0,

@@ -232,7 +232,9 @@ impl World {
             _ if old == new => return Ok(()),
             (Scheme::CopyTruncate, _) if times == 1 => format!("cp {old} {new}"),
             (Scheme::NumbersCompressed, Some(plain)) => format!("mv {old} {plain}; gzip {plain}"),
-            (_, Some(plain)) => format!("gzip < {old} > {plain}.tmp; mv {plain}.tmp {new}; rm {old}"),
+            (_, Some(plain)) => {
+                format!("{NEXT_TICK}; gzip < {old} > {plain}.tmp; mv {plain}.tmp {new}; rm {old}")
+            }
             (_, None) => format!("mv {old} {new}"),
         };
         self.shell.must(&line).map(drop)

@@ -97,3 +97,23 @@ fn bytes_that_have_waited_long_are_reported_and_a_flag_sends_them() {
     assert!(site.ship_after(r"printf 'a\0b1\0' > nul.log", "nul.log -K :", 0).contains("NUL"));
     assert!(site.ship_after(r"printf 'a\rb\r' > mac.log", "mac.log", 0).contains(r"end in \r alone"));
 }
+
+#[test]
+fn a_flushed_line_gets_its_line_ending_of_two_bytes_without_a_trace() {
+    let site = Site::new();
+    for text in [r"a\r\nb\r", r"\nc", r"\r\nd\r\n"] {
+        let said = site.ship_after(&format!("printf '{text}' >> a.log"), "a.log --flush=0", 0);
+        assert!(!said.contains("before it was complete"), "{said}");
+    }
+    assert_eq!(site.shipped().replace('\r', ""), "a\nb\nc\nd\n");
+}
+
+#[test]
+fn an_open_quote_in_a_busy_file_is_named_and_can_be_skipped() {
+    let site = Site::new();
+    site.ship_after(&format!(r#"printf 'a,b\n1,2\n3,"half\n' > a.csv; {AGE} a.csv"#), "a.csv --csv", 0);
+    let said = site.ship_after("echo 4,x >> a.csv", "a.csv --csv", 0);
+    assert!(said.contains("a.csv:3: a quote is still open") && said.contains("more than a minute"), "{said}");
+    assert!(site.ship_after("echo 5,x >> a.csv", "a.csv --csv --flush", 3).contains("never closed"));
+    assert_eq!(site.run("consume t -e --csv").succeeded(), "a,b\n1,2\n4,x\n5,x\n");
+}

@@ -44,6 +44,18 @@ fn a_missed_rotation_is_named_with_the_pattern_that_sends_it() {
             "echo a >> app.log; mv app.log app-1.log; echo b > app-2.log; echo c > app.log",
             "app-2.log",
         ),
+        (
+            "now",
+            "echo a > pg-Tue.log; ln -s pg-Tue.log now",
+            "echo b > pg-Wed.log; echo c > pg-Thu.log; ln -sfn pg-Thu.log now",
+            "pg-Wed.log",
+        ),
+        (
+            "app.log",
+            "echo a > app.log",
+            "mv app.log app.log.Mon; echo b > app.log.Tue; echo c > app.log",
+            "app.log.Tue",
+        ),
     ] {
         let site = Site::new();
         site.ship_after(first, argument, 0);
@@ -53,6 +65,62 @@ fn a_missed_rotation_is_named_with_the_pattern_that_sends_it() {
         assert_eq!(site.ship_after(":", &format!("{argument} {pattern}"), 0), "");
         assert_eq!(site.shipped(), "a\nc\nb\n");
     }
+}
+
+#[test]
+fn a_missed_rotation_is_named_although_no_known_file_shows_its_pattern() {
+    for (first, then) in [
+        (": > app.log", "echo b >> app.log; cp app.log app-2.log; echo c > app.log"),
+        ("echo a > app.log", "rm app.log; echo b > app-2.log; echo c > app.log"),
+    ] {
+        let site = Site::new();
+        site.ship_after(first, "app.log", 0);
+        let said = site.ship_after(then, "app.log", 0);
+        assert!(said.contains("app-2.log is not sent") && said.contains("app-[0-9]*.log"), "{said}");
+    }
+}
+
+#[test]
+fn equal_files_with_equal_times_are_all_sent() {
+    for (names, removal) in [(["1.log", "2.log"], "rm 1.log"), (["w.1.log", "w.2.log"], ":")] {
+        let site = Site::new();
+        let write = |name| format!("echo ok > {name}; touch -d '2026-01-01 10:00' {name}");
+        site.ship_after(&format!("echo main > w.log; {}", write(names[0])), "*.log", 0);
+        let said = site.ship_after(&format!("{removal}; {}", write(names[1])), "*.log", 0);
+        assert!(said.contains(&format!("{} is sent as a new file", names[1])), "{said}");
+        assert_eq!(site.shipped().matches("ok").count(), 2);
+    }
+}
+
+#[test]
+fn the_only_rotated_file_is_new_each_time_that_it_is_replaced() {
+    let site = Site::new();
+    site.ship_after(": > a.log", "a.log", 0);
+    for _ in 0..3 {
+        site.ship_after("echo ok >> a.log; mv a.log a.log.1; : > a.log; gzip -f a.log.1", "a.log", 0);
+    }
+    assert_eq!(site.shipped(), "ok\n".repeat(3));
+}
+
+#[test]
+fn an_editor_that_keeps_a_backup_doubles_no_line_in_silence() {
+    for (suffix, count, warning) in
+        [(".bak", 1_001, "written again"), ("~", 1_001, "written again"), (".mine", 2_001, "twice")]
+    {
+        let site = Site::new();
+        site.ship_after("seq 1000 > a.log", "a.log", 0);
+        let said = site.ship_after(&format!("sed -i'{suffix}' '$a x' a.log"), "a.log", 0);
+        assert!(said.contains(warning), "{said}");
+        assert_eq!(site.shipped().lines().count(), count, "{suffix}");
+    }
+}
+
+#[test]
+fn a_file_that_is_compressed_beside_itself_and_truncated_is_sent_to_its_end() {
+    let site = Site::new();
+    site.ship_after("seq 2 > a.log", "a.log", 0);
+    assert_eq!(site.ship_after("echo 3 >> a.log; gzip -c a.log > a.log.gz; echo 4 > a.log", "a.log", 0), "");
+    assert_eq!(site.shipped(), "1\n2\n3\n4\n");
 }
 
 #[test]
@@ -73,16 +141,18 @@ fn a_named_shipper_continues_in_a_copied_volume_and_another_is_warned() {
 
 #[test]
 fn a_copy_under_a_rotated_name_is_named_once_and_not_sent() {
-    let site = Site::new();
-    site.ship_after("seq 500 > a", "a", 0);
-    assert!(
-        site.ship_after("cp a a.20261228; seq 501 501 >> a", "a", 0)
-            .contains("a.20261228 is taken for a copy")
-    );
-    site.ship_after("touch -d '+1 second' a", "a", 0);
-    assert_eq!(site.ship_after(":", "a", 0), "");
-    site.ship_after("mv a a.1; seq 502 502 > a", "a", 0);
-    assert_eq!(site.run("count t").succeeded(), "502\n");
+    for rotation in ["mv a a.1", "mv a a.1; gzip a.1"] {
+        let site = Site::new();
+        site.ship_after("seq 500 > a", "a", 0);
+        assert!(
+            site.ship_after("cp a a.20261228; seq 501 501 >> a", "a", 0)
+                .contains("a.20261228 is taken for a copy")
+        );
+        site.ship_after("touch -d '+1 second' a", "a", 0);
+        assert_eq!(site.ship_after(":", "a", 0), "");
+        site.ship_after(&format!("{rotation}; seq 502 502 > a"), "a", 0);
+        assert_eq!(site.run("count t").succeeded(), "502\n");
+    }
 }
 
 #[test]

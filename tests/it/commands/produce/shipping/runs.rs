@@ -1,6 +1,7 @@
 //! Lines through rotations, kills and restarts.
 
 use std::fs;
+use std::io::Write as _;
 
 use nix::sys::signal::Signal;
 
@@ -196,6 +197,38 @@ fn a_follower_reads_new_files_and_the_last_lines_of_deleted_ones() {
     site.append("b.log", &lines(2..3));
     site.wait_for(&lines(0..3));
     shipper.stop_with(Signal::SIGTERM).succeeded();
+}
+
+#[test]
+fn a_follower_takes_the_copy_of_a_deleted_file_for_that_file_and_reads_both_on() {
+    for replacement in [
+        "mv a.log a.log.1; : > a.log; gzip a.log.1",
+        "gzip < a.log > a.log.1.gz; rm a.log",
+        "sed -i '' a.log",
+    ] {
+        for seen in [0, 2] {
+            let site = Site::new();
+            site.append("a.log", &lines(0..seen));
+            let mut program = fs::File::options().append(true).open(site.path("a.log")).unwrap();
+            let mut shipper = Process::start(&mut site.command("produce t --follow a.log"));
+            eventually_blocking("the first look", || {
+                site.run("consume _klamm_positions -e").out.contains("inode")
+            });
+            site.wait_for(&lines(0..seen));
+            shipper.suspend(Signal::SIGSTOP);
+            site.append("a.log", &lines(seen..200));
+            site.shell(replacement);
+            shipper.signal(Signal::SIGCONT);
+            site.wait_for(&lines(0..200));
+            program.write_all(lines(200..201).as_bytes()).unwrap();
+            site.wait_for(&lines(0..201));
+            site.append("a.log", &lines(201..202));
+            site.wait_for(&lines(0..202));
+            shipper.stop_with(Signal::SIGTERM).succeeded();
+            assert_eq!(site.ship_after(":", "a.log", 0), "", "{replacement}");
+            assert_eq!(site.shipped(), lines(0..202));
+        }
+    }
 }
 
 #[test]
