@@ -2032,7 +2032,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__consume)
-            opts="-p -o -e -c -g -f -D -K -Z -u -b -d -F -X -h --partitions --offset --since --until --tail --grep --where --exit --count --idle --uncommitted --control-records --skip-damaged --group --commit --cursor --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --raw --union-branches --legacy-encoding --no-schemas --unbuffered --decode --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-p -o -R -e -c -g -f -D -K -Z -u -b -d -F -X -h --partitions --offset --since --until --tail --grep --where --raw-input --parse --exit --count --idle --uncommitted --control-records --skip-damaged --group --commit --cursor --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --unbuffered --decode --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2071,6 +2071,10 @@ _klamm() {
                     return 0
                     ;;
                 --where)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --parse)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2134,6 +2138,10 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --separator)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --schemas)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2190,7 +2198,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__count)
-            opts="-p -b -d -F -X -h --by --per --json --partitions --since --until --grep --where --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            opts="-p -R -b -d -F -X -h --by --per --top --sum --min --max --mean --percentiles --json --partitions --since --until --grep --where --raw-input --parse --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2201,6 +2209,30 @@ _klamm() {
                     return 0
                     ;;
                 --per)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --top)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --sum)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --min)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --max)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --mean)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --percentiles)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2225,6 +2257,10 @@ _klamm() {
                     return 0
                     ;;
                 --where)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --parse)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2276,7 +2312,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__dump__subcmd__segment)
-            opts="-d -f -h --files --dir --json --raw --summary --batches --format --hex --next-intact --position --from --to --where --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
+            opts="-d -f -R -h --files --dir --json --raw --summary --batches --format --hex --next-intact --position --from --to --where --raw-input --parse --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2318,6 +2354,10 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --parse)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --schemas)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2350,7 +2390,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__get)
-            opts="-a -A -p -f -D -K -Z -b -d -F -X -h --table --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --raw --union-branches --legacy-encoding --no-schemas --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            opts="-a -A -p -f -D -K -Z -R -b -d -F -X -h --table --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --raw-input --parse --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2401,6 +2441,14 @@ _klamm() {
                     return 0
                     ;;
                 --columns)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --separator)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --parse)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3458,7 +3506,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__produce)
-            opts="-D -K -f -Z -c -k -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --json-array --record-start --decompress --null --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --acks --rate --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-D -K -f -Z -c -k -R -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --null --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --acks --rate --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3489,6 +3537,18 @@ _klamm() {
                     return 0
                     ;;
                 --separator)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --types)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --names)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --skip-lines)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3529,6 +3589,10 @@ _klamm() {
                     return 0
                     ;;
                 --timestamp-field)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --parse)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4476,7 +4540,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__tail)
-            opts="-n -p -e -c -f -D -K -Z -b -d -F -X -h --lines --since --until --partitions --grep --where --exit --count --idle --uncommitted --cut --indent --color --window --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --raw --union-branches --legacy-encoding --no-schemas --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            opts="-n -p -R -e -c -f -D -K -Z -b -d -F -X -h --lines --since --until --partitions --grep --where --raw-input --parse --exit --count --idle --uncommitted --cut --indent --color --window --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4511,6 +4575,10 @@ _klamm() {
                     return 0
                     ;;
                 --where)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --parse)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4563,6 +4631,10 @@ _klamm() {
                     return 0
                     ;;
                 --columns)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --separator)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -84,6 +84,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s D -l delimiter -
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s K -l key-delimiter -d 'The delimiter between key and value' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s f -l format -d 'Parse records using a format string. It has %k for the key, %v the value, %K %V their lengths, %T the timestamp, %H %h{…} the headers; \'json\' is the same as --json' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l separator -d 'With --csv, the character between cells. Without it, a comma, a semicolon or a tab is recognized' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l types -d 'With --csv, the columns\' types: auto,zip=text. A type is auto, text, number or boolean; one without a name is for all other columns. An empty cell among numbers is null. auto reads 1,250.50 and 1.250,50, and keeps 007 as text' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l names -d 'With --csv, the names of the columns: id,name. The first row is then data; --skip-lines 1 leaves out a header' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l skip-lines -d 'With --csv, leave out the first N lines of each file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l record-start -d 'Begin a record only at lines that match. Other lines, such as those of a stack trace, belong to the record before them. The last record ends after five seconds without input' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s c -l count -d 'Stop after N records' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l shipper -d 'Keep the positions under this name, not the host\'s. Give it in containers, whose host names change' -r
@@ -92,6 +95,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s k -l key -d 'The
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l key-field -d 'Take the key from this field of the JSON value. That is any jq expression, such as .user. A record without the field is an error, unless it has a key of its own or -k is given' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp -d 'The timestamp for records that have none. It is ISO 8601, epoch seconds or milliseconds, 09:30 (UTC) or -15m' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp-field -d 'Take the timestamp from this field. It is ISO 8601, RFC 2822, or epoch seconds, milliseconds, microseconds or nanoseconds. A record without the field is an error, unless it has a timestamp of its own or --timestamp is given' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l parse -d 'Read lines as combined, syslog, logfmt or a regex. jq expressions then see the line\'s fields; the record stays the line. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent and rest. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s H -l header -d 'Add a header to every record. Without \'=\' its value is null. May be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s p -l partition -d 'Send every record to this partition' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l partitioner -d 'How records are partitioned: murmur2 (as in the Java client), crc32 (as in librdkafka), random, round-robin' -r -f -a "murmur2\t''
@@ -120,15 +124,17 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timeout -d 'Fail
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json -d 'Read records as \'consume --json\' prints them. That is one JSON object per line, as from \'kcat -J\'. --report then prints JSON too. With --dry-run, it only makes the output JSON'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l csv -d 'Send each row of CSV as a JSON object. The header names the fields. A cell becomes a number only if that keeps its text, unless --schema says otherwise'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l csv -d 'Send each row of CSV as a JSON object. The header names the fields. A cell becomes a number only if that keeps its text, unless --types or --schema says otherwise'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decimal-comma -d 'With --csv, read 2,5 as a number'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l no-quotes -d 'With --csv, read quotes as text. Many tab-separated files have no quoting'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json-array -d 'Send each element of a JSON array'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decompress -d 'Decompress gzip and zstd input. Uncompressed input is read as it is'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s Z -l null -d 'Treat an empty key or value as null'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l resume -d 'Send what the files have gained since the last run. Each line arrives once, also through rotation and kills. A FILE may be a pattern in quotes'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l follow -d 'Like --resume, and keep sending. New files that match a pattern are sent too'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l start-over -d 'Forget the positions in these files. They are then sent from their beginnings, as in a first run'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l dry-run -d 'Show what would be sent of each file, and send nothing'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l dry-run -d 'Show what would be sent, and send nothing. It lists each file'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l keep-partition -d 'Send each record to the partition given in the input (--json, or %p in -f)'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l union-branches -d 'With a schema, every Avro union names its branch, as \'klamm consume --union-branches\' prints it'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l report -d 'Print the offset of every acknowledged record. Its topic and partition precede it'
@@ -136,12 +142,13 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s T -l tee -d 'Cop
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l raw -d 'With --tee, do not escape control characters on a terminal'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s o -l offset -d 'Where to start and stop: N, -N, N:M, @TIME. All forms: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME [default: beginning]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s o -l offset -d 'Where to start and stop: N, -N, N:M, @TIME. All forms: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME, and PARTITION@N as tail prints it [default: beginning]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l tail -d 'Start with the last N records. They are those of all partitions together, in timestamp order' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON or decoded by --schemas; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l parse -d 'Read lines as combined, syslog, logfmt or a regex. jq expressions then see the line\'s fields; the record stays the line. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent and rest. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s c -l count -d 'Stop after N records' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l idle -d 'Stop if no record arrives for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s g -l group -d 'Join this consumer group. Reading starts at its committed offsets, and the offsets of printed records are committed' -r
@@ -154,6 +161,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -s D -l delimiter -
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l separator -d 'With --csv, the character between cells, such as \';\' or \'\\t\' [default: ,]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l audit -d 'Count records by topic and minute, and write the counts to this topic for \'klamm audit\'' -r
@@ -163,6 +171,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -s d -l dir -d 'Use
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s e -l exit -d 'Stop at the current end of the topics'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l control-records -d 'Include control records (transaction markers)'
@@ -171,6 +180,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -s Z -l null -d 'Pr
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l json -d 'Print one JSON object per line. Bytes that are not UTF-8 are base64-encoded'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l json-values -d 'Like --json, with JSON values as JSON. That applies to objects, arrays, numbers and booleans, which --json prints as strings. \'klamm produce --json\' reads it back'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l csv -d 'Print JSON objects as CSV, with a header row. The columns are the fields of the first record. Text that a spreadsheet would run as a formula gets an apostrophe, which \'klamm produce --csv\' removes'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l align -d 'Like --csv, in aligned columns for a terminal. --columns chooses them'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l decimal-comma -d 'With --csv, print 2.5 as 2,5'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l bom -d 'With --csv, begin with a byte-order mark. Excel needs it to read the file as UTF-8'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l raw -d 'Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive the exact bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
@@ -183,7 +195,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -l since -d 'Only reco
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON or decoded by --schemas; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l parse -d 'Read lines as combined, syslog, logfmt or a regex. jq expressions then see the line\'s fields; the record stays the line. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent and rest. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s c -l count -d 'Stop after N records' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l idle -d 'Stop if no record arrives for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l color -d 'When to use colors. auto respects NO_COLOR, and always also gives a pipe the format for terminals' -r -f -a "auto\t''
@@ -195,6 +208,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -s D -l delimiter -d '
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l separator -d 'With --csv, the character between cells, such as \';\' or \'\\t\' [default: ,]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -202,6 +216,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -s d -l dir -d 'Use a 
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s e -l exit -d 'Stop at the current end of the topics'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l cut -d 'Cut each record to one line of the terminal'
@@ -210,6 +225,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -s Z -l null -d 'Print
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json -d 'Print one JSON object per line. Bytes that are not UTF-8 are base64-encoded'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json-values -d 'Like --json, with JSON values as JSON. That applies to objects, arrays, numbers and booleans, which --json prints as strings. \'klamm produce --json\' reads it back'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l csv -d 'Print JSON objects as CSV, with a header row. The columns are the fields of the first record. Text that a spreadsheet would run as a formula gets an apostrophe, which \'klamm produce --csv\' removes'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l align -d 'Like --csv, in aligned columns for a terminal. --columns chooses them'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l decimal-comma -d 'With --csv, print 2.5 as 2,5'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l bom -d 'With --csv, begin with a byte-order mark. Excel needs it to read the file as UTF-8'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l raw -d 'Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive the exact bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
@@ -228,6 +246,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand get" -s D -l delimiter -d 'T
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l separator -d 'With --csv, the character between cells, such as \';\' or \'\\t\' [default: ,]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l parse -d 'Read lines as combined, syslog, logfmt or a regex. jq expressions then see the line\'s fields; the record stays the line. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent and rest. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -242,19 +262,30 @@ complete -c klamm -n "__fish_klamm_using_subcommand get" -s Z -l null -d 'Print 
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l json -d 'Print one JSON object per line. Bytes that are not UTF-8 are base64-encoded'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l json-values -d 'Like --json, with JSON values as JSON. That applies to objects, arrays, numbers and booleans, which --json prints as strings. \'klamm produce --json\' reads it back'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l csv -d 'Print JSON objects as CSV, with a header row. The columns are the fields of the first record. Text that a spreadsheet would run as a formula gets an apostrophe, which \'klamm produce --csv\' removes'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l align -d 'Like --csv, in aligned columns for a terminal. --columns chooses them'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l decimal-comma -d 'With --csv, print 2.5 as 2,5'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l bom -d 'With --csv, begin with a byte-order mark. Excel needs it to read the file as UTF-8'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l raw -d 'Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive the exact bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l uncommitted -d 'Also consider records of open and aborted transactions (isolation.level=read_uncommitted)'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand count" -l by -d 'Count by the result of this jq expression, such as .level or $key. The most frequent value comes first. A record counts once for each result, and as null if the expression fails on it' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l by -d 'Count by a jq expression, such as .level or $key. If repeated, by each combination. The most frequent value comes first. A record counts once for each result, and as null if the expression fails on it' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l per -d 'Count by periods of the local time: 1m, 1h, 1d. Weeks begin on Mondays' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l top -d 'Only the N most frequent values of each period. Without --by, the N periods with the most records' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l sum -d 'Also print the exact sum of a field. Like the next four flags, it may be repeated, and leaves out null' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l min -d 'Also print the least number of a field' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l max -d 'Also print the greatest number of a field' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l mean -d 'Also print the mean of a field' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l percentiles -d 'Also print percentiles of a field. They are 50,90,95,99 unless a list precedes it: 50,99.9=.ms. Each is one of the numbers, and within 0.1 percent of the exact one' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
-complete -c klamm -n "__fish_klamm_using_subcommand count" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON or decoded by --schemas; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l parse -d 'Read lines as combined, syslog, logfmt or a regex. jq expressions then see the line\'s fields; the record stays the line. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent and rest. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -262,7 +293,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand count" -s d -l dir -d 'Use a
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand count" -l json -d 'Print one JSON object per line: time, value, count'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l json -d 'Print one JSON object per line. It has time, value (values for several --by), count, and sum, min, max, mean, p50 and so on; one that is given for several fields is named like sum(.a)'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s g -l group -d 'The consumer group that stores the progress and divides the partitions among instances' -r
@@ -311,6 +343,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l position -d
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l from -d 'Show only records from this offset or time on; a time of day such as @09:30 means today, in UTC' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l to -d 'Show only records before this offset or time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l where -d 'With --deep-iteration, --print-data-log or -f, show only records that satisfy this jq condition; see \'klamm consume\'' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l parse -d 'Read lines as combined, syslog, logfmt or a regex. jq expressions then see the line\'s fields; the record stays the line. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent and rest. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l max-bytes -d 'Read at most this many bytes of each log' -r
@@ -323,6 +356,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l summary -d 
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l batches -d 'Print a table of batches that fits 80 columns'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l hex -d 'Print the bytes of one batch, with the name and value of each field, and mark its damage. --from or --position selects the batch [default: the first damaged one, or else the first]'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l next-intact -d 'Print each damaged range of bytes with the next intact batch, at which \'klamm verify --repair\' would continue'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'

@@ -1,6 +1,7 @@
 //! `klamm offsets`: looks up offsets (ListOffsets) and deletes the oldest records (DeleteRecords).
 
 use std::collections::BTreeMap;
+use std::sync::Once;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Subcommand;
@@ -9,7 +10,7 @@ use jiff::{Timestamp, Zoned};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
-use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::output::{Output, Table, hint};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
 use klamm_cli_base::times::{parse_local, parse_utc};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
@@ -148,7 +149,10 @@ fn parse_until(text: &str) -> Result<i64, String> {
 }
 
 fn parse_trim(text: &str) -> Result<Trim, String> {
-    let Some((partitions, offset)) = text.rsplit_once('=') else {
+    let Some((partitions, offset)) = text
+        .rsplit_once('=')
+        .or_else(|| klamm_cli_base::partitions::split_position(text).filter(|(it, _)| it.contains(':')))
+    else {
         return Ok(Trim { partitions: text.parse()?, before: None });
     };
     let before = match offset {
@@ -425,7 +429,11 @@ fn report_trim(
             "start_offset": start_offset,
             "deleted": true,
         }))?,
-        Ok(start_offset) => output.info(format_args!("{partition} now starts at offset {start_offset}")),
+        Ok(start_offset) => {
+            static HINT: Once = Once::new();
+            output.info(format_args!("{partition} now starts at offset {start_offset}"));
+            HINT.call_once(|| hint("trimmed records stay in their segment's file until all of its records are deleted"));
+        }
         Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => output.error(format_args!(
             "{partition}: {before} is out of range, {start} to {end} ({}); '{}:{}=end' deletes all records",
             ErrorCode::OffsetOutOfRange.name(),

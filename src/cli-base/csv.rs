@@ -27,6 +27,22 @@ pub fn named_separator(line: &str) -> Option<char> {
     (key.eq_ignore_ascii_case("sep") && separator.is_ascii() && separator != '"').then_some(separator)
 }
 
+/// The value of `--separator`.
+pub fn parse_separator(text: &str) -> Result<u8, &'static str> {
+    match text.as_bytes() {
+        b"\\t" | b"tab" => Ok(b'\t'),
+        [byte] if !matches!(byte, b'"' | b'\n' | b'\r') => Ok(*byte),
+        _ => Err("expected one character, such as ';' or '\\t'"),
+    }
+}
+
+/// The items of a flag that takes one row of CSV, such as `id,"name, full"`.
+pub fn list(text: &str) -> Vec<String> {
+    let mut reader = csv::ReaderBuilder::new();
+    let mut reader = reader.has_headers(false).trim(csv::Trim::All).from_reader(text.as_bytes());
+    reader.records().flatten().next().iter().flatten().map(str::to_owned).collect()
+}
+
 /// Removes the apostrophe that escapes a formula.
 #[inline]
 pub fn unescaped(text: &str) -> &str {
@@ -40,13 +56,18 @@ fn needs_apostrophe(text: &str) -> bool {
 
 /// The cell for a text.
 pub fn cell(text: &str) -> Cow<'_, str> {
+    cell_between(text, ',')
+}
+
+/// Like [`cell`], for another separator.
+pub fn cell_between(text: &str, separator: char) -> Cow<'_, str> {
     let apostrophe = if needs_apostrophe(text) { "'" } else { "" };
     let needs_quotes = !apostrophe.is_empty()
-        || text.contains(|character| matches!(character, ',' | '"') || acts(character))
+        || text.contains(|character| character == separator || character == '"' || acts(character))
         // Readers trim whitespace, drop a byte-order mark, and treat a brace as the start of JSON.
         || text.trim() != text
         || text.starts_with(['\u{feff}', '{'])
-        // If `;` is the separator, a new cell starts after it.
-        || text.split(';').skip(1).any(needs_apostrophe);
+        // If a reader takes another separator, a new cell starts after it.
+        || text.split([',', ';']).skip(1).any(needs_apostrophe);
     if needs_quotes { format!("\"{apostrophe}{}\"", text.replace('"', "\"\"")).into() } else { text.into() }
 }

@@ -15,6 +15,7 @@ pub mod groups;
 pub mod internal_topics;
 pub mod java_options;
 pub mod lag_limit;
+pub mod lines;
 pub mod listen;
 pub mod named_clusters;
 pub mod output;

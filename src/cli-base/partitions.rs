@@ -55,6 +55,18 @@ pub fn hidden_topic(cluster: &Cluster, name: &str) -> String {
     format!("cannot access topic {name}, which may or may not exist: {denial}")
 }
 
+/// Splits a record's position as `tail` prints it, `0@3000` or `orders:0@3000`, before its offset.
+pub fn split_position(text: &str) -> Option<(&str, &str)> {
+    let (place, offset) = text.split_once('@')?;
+    let partition = place.rsplit(':').next()?;
+    let is_number = !partition.is_empty() && partition.bytes().all(|byte| byte.is_ascii_digit());
+    let has_topic = place
+        .split_once(':')
+        .is_none_or(|(topic, _)| topic.parse::<u64>().is_err() && TopicName::new(topic).is_ok());
+    (is_number && has_topic && offset.starts_with(|first: char| first.is_ascii_digit()))
+        .then_some((place, offset))
+}
+
 /// Parses `0,2-4`.
 pub fn parse_ranges(text: &str) -> Result<Vec<(i32, i32)>, String> {
     let number = |text: &str| text.parse::<i32>().ok().filter(|&number| number >= 0);

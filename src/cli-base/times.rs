@@ -10,10 +10,16 @@ use klamm_types::{UnitError, parse_duration, parse_time};
 
 use crate::output::note_directly;
 
-/// [`parse_time`], with a note on a terminal if the user may have meant the local time.
+/// [`parse_time`], with a note on a terminal if the user may have meant the local time. It also takes what [`parse_local`]
+/// does, except a bare duration, which may be meant forward.
 pub fn parse_utc(text: &str, now_ms: i64) -> Result<i64, UnitError> {
     static NOTE: Once = Once::new();
-    let time_ms = parse_time(text, now_ms)?;
+    let text = text.trim().trim_start_matches('@');
+    let now = Timestamp::from_millisecond(now_ms).unwrap_or_default().to_zoned(TimeZone::UTC);
+    let has_words =
+        || text.ends_with(" ago") || text.ends_with(" UTC") || text.starts_with(char::is_alphabetic);
+    let time_ms = parse_time(text, now_ms)
+        .or_else(|error| parse_local(text, &now).ok().filter(|_| has_words()).ok_or(error))?;
     if std::io::stderr().is_terminal()
         && let Some(note) = utc_note(text.trim(), time_ms, &TimeZone::system())
     {
@@ -43,6 +49,9 @@ const EXPECTED: &str = "expected a duration (15m, 2h, 1d), a time today (09:30),
 pub fn parse_local(text: &str, now: &Zoned) -> Result<i64, String> {
     // `consume -o` puts an @ before a time.
     let trimmed = text.trim().trim_start_matches('@');
+    if let Some(time) = trimmed.strip_suffix(" UTC") {
+        return parse_local(time, &now.with_time_zone(TimeZone::UTC));
+    }
     let is_number = trimmed.bytes().all(|byte| byte.is_ascii_digit());
     let time_ms = match local(trimmed, now.date()) {
         Some(local) => {

@@ -151,3 +151,16 @@ pub fn single_replica_warning(cluster: &Cluster, topic: &str) -> Option<String> 
         )
     })
 }
+
+/// The names of all topics, for a hint; none if they cannot be listed.
+pub async fn names_in(cluster: &Cluster) -> Vec<String> {
+    let metadata = cluster.metadata(klamm_client::Topics::All).await;
+    metadata.iter().flat_map(|metadata| metadata.topics.values()).map(|topic| topic.name.clone()).collect()
+}
+
+/// The end of a message about `name`, if that may be a slip for one of `known`.
+pub fn did_you_mean(name: &str, known: &[String]) -> String {
+    let others = known.iter().map(String::as_str).filter(|other| *other != name && !other.starts_with('_'));
+    let near = klamm_config::suggest(name, others).filter(|near| near.chars().any(|it| name.contains(it)));
+    near.map(|near| format!("; did you mean {near}?")).unwrap_or_default()
+}

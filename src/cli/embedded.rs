@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use klamm_cli_base::embedded::{Embedded, StartOptions};
+use klamm_cli_base::output::{hint, warn_directly};
 use klamm_directory::reject_partition_directory;
 use klamm_node::embedded::{EmbeddedBroker, release_directories_on_suspension};
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, SOCKET_FILE};
@@ -15,7 +16,10 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
         let StartOptions { dir, timeout, keeps_waiting, listen } = options;
         // The command reports a full disk itself.
         klamm_observe::log_to_stderr("warn,klamm_storage::room=off");
-        check_dir_argument(&dir)?;
+        check_dir_argument(&dir)?.into_iter().for_each(warn_directly);
+        if !dir.exists() {
+            hint(format_args!("creating the log directory {}", dir.display()));
+        }
         let (broker, address) = if listen {
             let (broker, address) = EmbeddedBroker::listening(&dir, timeout).await?;
             (broker, Some(address))
@@ -31,30 +35,26 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
     })
 }
 
-/// Checks the directory that `-d` names before anything is written there.
-pub(crate) fn check_dir_argument(dir: &Path) -> anyhow::Result<()> {
+/// Checks the directory that `-d` names before anything is written there. Returns a warning.
+pub(crate) fn check_dir_argument(dir: &Path) -> anyhow::Result<Option<String>> {
     klamm_cli_base::buckets::require_local(dir)?;
     klamm_cli_base::buckets::reject_download(dir)?;
     reject_partition_directory(dir)?;
-    warn_of_other_files(dir);
-    Ok(())
+    Ok(other_files_warning(dir))
 }
 
-/// Warns if a log directory is about to be created among unrelated files: `-d .` is easily typed.
-fn warn_of_other_files(dir: &Path) {
-    let Ok(entries) = dir.read_dir() else { return };
+/// For a log directory that is about to be created among unrelated files: `-d .` is easily typed.
+fn other_files_warning(dir: &Path) -> Option<String> {
+    let entries = dir.read_dir().ok()?;
     let mut others = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
     // Another command may be formatting it just now.
     let is_ours = |name: &str| {
         [LOCK_FILE, SOCKET_FILE, "lost+found"].contains(&name) || name.starts_with(META_PROPERTIES_FILE)
     };
-    if let Some(other) = others.find(|name| !is_ours(name))
-        && !dir.join(META_PROPERTIES_FILE).exists()
-    {
-        tracing::warn!(
-            "{} is not a log directory yet, and has other files such as {other}: topics will be stored among them. \
-            Give -d a directory of its own",
-            dir.display()
-        );
-    }
+    let other = others.find(|name| !is_ours(name)).filter(|_| !dir.join(META_PROPERTIES_FILE).exists())?;
+    Some(format!(
+        "{} is not a log directory yet, and has other files such as {other}: topics will be stored among them. Give -d a \
+         directory of its own",
+        dir.display()
+    ))
 }

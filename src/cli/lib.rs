@@ -16,6 +16,7 @@ mod scripts;
 pub mod serve;
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -35,6 +36,7 @@ use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
 use klamm_cli_records::{audit, consume, count, get, pipe, produce, tail, work};
 use klamm_observe::printable;
+pub use klamm_storage::disk::Allocator;
 
 /// Apache Kafka's core as one Unix program.
 ///
@@ -288,8 +290,25 @@ fn report_error(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output
     if let Some(exit) = error.downcast_ref::<Exit>() {
         return directory::with_findings(*exit).into();
     }
-    output.error(in_one_line(error));
+    let is_no_broker =
+        |cause: &(dyn std::error::Error + 'static)| cause.to_string().contains("no broker is available");
+    let remedy = if error.chain().any(is_no_broker) && takes_dir(matches) {
+        "; '-d DIR' uses a log directory instead"
+    } else {
+        ""
+    };
+    output.error(format_args!("{}{remedy}", in_one_line(error)));
     if error.is::<BadFile>() { Exit::Usage.into() } else { Exit::Failed.into() }
+}
+
+/// Whether the command would work on a directory, and has not been given one.
+fn takes_dir(matches: &ArgMatches) -> bool {
+    let levels: Vec<(&str, &ArgMatches)> =
+        std::iter::successors(matches.subcommand(), |(_, it)| it.subcommand()).collect();
+    let path: Vec<&str> = levels.iter().map(|(name, _)| *name).collect();
+    let needs_cluster = NEED_A_CLUSTER.iter().chain(&[&["restore"][..]]).any(|it| path.starts_with(it));
+    !needs_cluster
+        && levels.last().is_some_and(|(_, it)| matches!(it.try_get_one::<PathBuf>("dir"), Ok(None)))
 }
 
 /// A usage error that clap could not detect, in clap's style and with the usage line of the right command.

@@ -42,5 +42,24 @@ def IN(values; candidates): any(values; IN(candidates));
 def INDEX(rows; key): reduce rows as $row ({}; .[$row | key | tostring] = $row);
 def INDEX(key): INDEX(.[]; key);
 
+def _update(paths; change): _modify([path(paths)]; change);
+def _assign(paths; $new): _update(paths; $new);
+def _update_add(paths; $operand): _update(paths; _add($operand; .));
+def _update_sub(paths; $operand): _update(paths; _sub($operand; .));
+def _update_mul(paths; $operand): _update(paths; _mul($operand; .));
+def _update_div(paths; $operand): _update(paths; _div($operand; .));
+def _update_rem(paths; $operand): _update(paths; _rem($operand; .));
+def _update_alt(paths; $default): _update(paths; . // $default);
+def setpath($path; $new): _modify([$path]; $new);
+def delpaths($paths): _delete($paths);
+def del(paths): _delete([path(paths)]);
+def pick(paths): reduce path_value(paths) as [$path, $found] (null; setpath($path; $found));
+
+def _key: if isstring then . else error("cannot use \(tojson) as the key of an object") end;
+def tojson: _tojson;
+def @json: _tojson;
+def _tostring: tostring;
+def tostring: if isarray or isobject then _tojson else _tostring end;
+
 def @csv: _csv;
 def @tsv: _tsv;

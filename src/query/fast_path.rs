@@ -5,6 +5,7 @@
 //! `None`, the caller takes the next more general way, so that results and errors are always jaq's.
 
 use std::cmp::Ordering;
+use std::sync::atomic::AtomicBool;
 
 use jaq_core::load::parse::BinaryOp;
 use jaq_core::ops::Cmp;
@@ -14,7 +15,7 @@ use klamm_json::scan;
 
 use crate::limits::SMALL_DEPTH_MAX;
 use crate::syntax::{Term, constant_string, named_members};
-use crate::{Printed, numbers};
+use crate::{Printed, numbers, operators, raise};
 
 const MEMBERS_MAX: usize = 8;
 /// Expressions are evaluated by recursion, on the caller's stack.
@@ -26,6 +27,8 @@ pub(crate) type Members<'a> = [Option<&'a [u8]>; MEMBERS_MAX];
 pub(crate) struct FastPath {
     names: Vec<String>,
     expression: Option<Expression>,
+    /// Whether it has ordered a string against a number.
+    pub(crate) has_ordered_text: AtomicBool,
 }
 
 enum Expression {
@@ -52,11 +55,12 @@ pub(crate) enum Scalar<'a> {
 impl FastPath {
     pub(crate) fn of(term: &mut Term<'_>) -> Option<Self> {
         let names = named_members(term).filter(|names| names.len() <= MEMBERS_MAX)?;
-        Some(Self { expression: Expression::of(term, &names, EXPRESSION_DEPTH_MAX), names })
+        let expression = Expression::of(term, &names, EXPRESSION_DEPTH_MAX);
+        Some(Self { expression, names, has_ordered_text: AtomicBool::new(false) })
     }
 
-    pub(crate) fn names_members(&self) -> bool {
-        !self.names.is_empty()
+    pub(crate) fn names(&self) -> &[String] {
+        &self.names
     }
 
     /// Checks all of `object`, and finds the named members.
@@ -65,7 +69,7 @@ impl FastPath {
     }
 
     pub(crate) fn evaluate<'a>(&'a self, members: &Members<'a>) -> Option<Scalar<'a>> {
-        self.expression.as_ref()?.evaluate(members)
+        self.expression.as_ref()?.evaluate(members, &self.has_ordered_text)
     }
 
     /// An object that the query cannot tell from the scanned one.
@@ -125,8 +129,8 @@ impl Expression {
         })
     }
 
-    fn evaluate<'a>(&'a self, members: &Members<'a>) -> Option<Scalar<'a>> {
-        let holds = |expression: &'a Self| Some(expression.evaluate(members)?.is_true());
+    fn evaluate<'a>(&'a self, members: &Members<'a>, has_ordered_text: &AtomicBool) -> Option<Scalar<'a>> {
+        let holds = |expression: &'a Self| Some(expression.evaluate(members, has_ordered_text)?.is_true());
         Some(match self {
             Self::Null => Scalar::Null,
             Self::Bool(value) => Scalar::Bool(*value),
@@ -141,7 +145,15 @@ impl Expression {
                 found.map_or(Some(Scalar::Null), Scalar::of)?
             }
             Self::Compare(both, operator) => {
-                let order = both[0].evaluate(members)?.order(both[1].evaluate(members)?)?;
+                let left = both[0].evaluate(members, has_ordered_text)?;
+                let right = both[1].evaluate(members, has_ordered_text)?;
+                if let (Scalar::Number(_), Scalar::String(_)) | (Scalar::String(_), Scalar::Number(_)) =
+                    (left, right)
+                    && operators::is_order(*operator)
+                {
+                    raise(has_ordered_text);
+                }
+                let order = left.order(right)?;
                 Scalar::Bool(operator.run(&order, &Ordering::Equal))
             }
             Self::And(both) => Scalar::Bool(holds(&both[0])? && holds(&both[1])?),
@@ -345,7 +357,7 @@ mod tests {
             let plain = Query { fast_path: None, ..fast.clone() };
             for value in values {
                 let run = |query: &Query| {
-                    (with_record(&value, |record| query.test("t", 0, record)), query.find(Some(&value)))
+                    (with_record(&value, |record| query.test("t", 0, record)), query.find(Some(&value), 0))
                 };
                 prop_assert_eq!(run(&fast), run(&plain), "{} on {}", text, String::from_utf8_lossy(&value));
             }

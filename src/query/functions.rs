@@ -7,7 +7,7 @@ use jaq_core::{Cv, Native, ValXs, load};
 use jaq_json::{Error, Val, ValR, read};
 use jaq_std::ValT as _;
 
-use crate::{Limited, QueryError, limits, numbers, operators, patterns, print};
+use crate::{Limited, QueryError, limits, numbers, operators, paths, patterns, print};
 
 const DEFINITIONS: &str = include_str!("definitions.jq");
 
@@ -34,6 +34,7 @@ pub(crate) fn natives() -> impl Iterator<Item = Fun<Limited>> {
         ("_tonumber", native::v(0), Native::<Limited>::new(|(_, text)| native::bome(numbers::parse(text)))),
     ];
     own.extend(operators::functions());
+    own.extend(paths::functions());
     own.extend(patterns::functions());
     own.extend(print::functions());
     let hidden: Vec<&str> = own.iter().map(|(name, ..)| *name).chain(HALTING).collect();

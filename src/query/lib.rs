@@ -3,9 +3,11 @@
 mod fast_path;
 mod functions;
 mod limits;
+mod lines;
 mod mistakes;
 mod numbers;
 mod operators;
+mod paths;
 mod patterns;
 mod print;
 mod results;
@@ -14,6 +16,7 @@ mod syntax;
 use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use fast_path::{FastPath, Members};
 use jaq_core::data::HasLut;
@@ -21,9 +24,11 @@ use jaq_core::load::parse::Def;
 use jaq_core::load::{self, Arena, Error, File, Loader};
 use jaq_core::{Compiler, Ctx, DataT, Filter, Lut, Vars, unwrap_valr};
 use jaq_json::{Val, ValR, read};
+use klamm_json::scan;
 use klamm_record::RecordRef;
-pub use limits::DEPTH_MAX;
-use limits::{Budget, is_deeper, on_large_stack, within_budget};
+use limits::{Budget, on_large_stack, within_budget};
+pub use limits::{DEPTH_MAX, is_deeper};
+pub use lines::LineFormat;
 pub use print::tsv_cell;
 pub use results::{Input, Printed};
 
@@ -43,6 +48,8 @@ const VARIABLES: [&str; 6] = ["$topic", "$partition", "$key", "$offset", "$times
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QueryError {
     NotJson,
+    /// The line does not fit its [`LineFormat`].
+    Misfit,
     /// The value is nested more deeply than [`DEPTH_MAX`].
     TooDeep,
     /// The query recursed too deeply, or took too many steps.
@@ -54,7 +61,7 @@ pub enum QueryError {
 impl QueryError {
     /// Whether the error concerns only this record, so that others can still be read.
     pub fn is_of_record(self) -> bool {
-        matches!(self, Self::NotJson | Self::TooDeep)
+        matches!(self, Self::NotJson | Self::Misfit | Self::TooDeep)
     }
 }
 
@@ -62,6 +69,7 @@ impl fmt::Display for QueryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotJson => f.write_str("it is not JSON"),
+            Self::Misfit => f.write_str("it does not fit '--parse'"),
             Self::TooDeep => write!(f, "its JSON is nested more than {DEPTH_MAX} levels deep"),
             Self::Endless => f.write_str("the query recurses too deeply or does not end; simplify it"),
             Self::NoStack => f.write_str("not enough memory for the query's stack"),
@@ -83,8 +91,23 @@ impl DataT for Limited {
 struct Evaluation<'a> {
     lut: &'a Lut<Limited>,
     budget: &'a Budget,
-    /// Set by a comparison of a number with a string or an object.
-    mixes_types: &'a Cell<bool>,
+    mixing: &'a Cell<Mixing>,
+}
+
+/// What the comparisons of an evaluation have met.
+#[derive(Debug, Clone, Copy, Default)]
+struct Mixing {
+    /// A number, and a string or an object.
+    compares: bool,
+    /// A number and a string, in `<` or its kin.
+    orders_text: bool,
+}
+
+/// Threads share the flag, so it is written only once.
+fn raise(flag: &AtomicBool) {
+    if !flag.load(Ordering::Relaxed) {
+        flag.store(true, Ordering::Relaxed);
+    }
 }
 
 impl<'a> HasLut<'a, Limited> for Evaluation<'a> {
@@ -147,7 +170,7 @@ fn message(error: jaq_json::Error) -> String {
     start.iter().chain(&['.'; 3]).chain(end).collect()
 }
 
-/// A compiled query. It sees the value of a record, which has to be JSON.
+/// A compiled query. It sees the value of a record, which has to be JSON or to fit a [`LineFormat`].
 #[derive(Clone)]
 pub struct Query {
     text: String,
@@ -155,6 +178,8 @@ pub struct Query {
     fast_path: Option<Arc<FastPath>>,
     has_variables: bool,
     tests_assignment: bool,
+    lines: Option<LineFormat>,
+    has_ordered_text: Arc<AtomicBool>,
 }
 
 impl PartialEq for Query {
@@ -234,7 +259,46 @@ impl Query {
             fast_path,
             has_variables,
             tests_assignment,
+            lines: None,
+            has_ordered_text: Arc::default(),
         })
+    }
+
+    /// Like [`Self::compile`], for values that are `lines`. Fails if the query names a field that they never have.
+    pub fn compile_for(text: &str, lines: Option<&LineFormat>) -> Result<Self, String> {
+        let query = Self { lines: lines.cloned(), ..Self::compile(text)? };
+        if let Some((format, known)) = lines.and_then(|format| Some((format, format.field_names()?)))
+            && let Some(name) =
+                query.names().into_iter().flatten().find(|name| !known.contains(&name.as_str()))
+        {
+            return Err(format!("'{format}' has no field {name}; it has {}", known.join(", ")));
+        }
+        Ok(query)
+    }
+
+    /// The members that the query reads, if it reads nothing else.
+    fn names(&self) -> Option<&[String]> {
+        self.fast_path.as_deref().map(FastPath::names)
+    }
+
+    /// Calls `work` with the JSON that the query sees of `value`.
+    #[inline]
+    fn on_json<T>(
+        &self,
+        value: &[u8],
+        now_ms: i64,
+        work: impl FnOnce(&[u8]) -> Result<T, QueryError>,
+    ) -> Result<T, QueryError> {
+        thread_local! {
+            static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+        }
+        let Some(format) = &self.lines else { return work(value) };
+        let mut json = BUFFER.take();
+        json.clear();
+        let fits = format.write_json(value, now_ms, self.names(), &mut json);
+        let result = if fits { work(&json) } else { Err(QueryError::Misfit) };
+        BUFFER.set(json);
+        result
     }
 
     /// The members of `json` that the query names, if it reads nothing else.
@@ -243,23 +307,23 @@ impl Query {
         Some((fast_path, fast_path.scan(json)?))
     }
 
-    /// Applies `finish` to the results for `json`. The second part tells whether a comparison mixed types.
+    /// Applies `finish` to the results for `json`.
     fn run<T: Send>(
         &self,
         json: &[u8],
         scanned: Option<&(&FastPath, Members<'_>)>,
         variables: impl Fn() -> [Val; 6] + Sync,
         finish: fn(Results<'_>) -> T,
-    ) -> Result<(T, bool), QueryError> {
+    ) -> Result<(T, Mixing), QueryError> {
         within_budget(json.len(), |budget| {
             let named = scanned.and_then(|(fast_path, members)| fast_path.parse(members));
             let value = named.map_or_else(|| parse(json, budget), Ok)?;
-            let mixes_types = Cell::new(false);
-            let evaluation = Evaluation { lut: &self.filter.lut, budget, mixes_types: &mixes_types };
+            let mixing = Cell::default();
+            let evaluation = Evaluation { lut: &self.filter.lut, budget, mixing: &mixing };
             let variables = self.has_variables.then(&variables).into_iter().flatten();
             let context = Ctx::<Limited>::new(evaluation, Vars::new(variables));
             let finished = finish(&mut self.filter.id.run((context, value)).map(unwrap_valr));
-            Ok((finished, mixes_types.get()))
+            Ok((finished, mixing.get()))
         })
     }
 
@@ -268,35 +332,56 @@ impl Query {
         self.tests_assignment
     }
 
+    /// Whether [`Self::test`] of the query or of a clone has ordered a string against a number.
+    pub fn has_ordered_text(&self) -> bool {
+        let of_fast_path = self.fast_path.as_ref().map(|fast_path| &fast_path.has_ordered_text);
+        of_fast_path.into_iter().chain([&*self.has_ordered_text]).any(|flag| flag.load(Ordering::Relaxed))
+    }
+
     /// Runs the query as a condition. A null value is never selected. Fails if the value is not JSON or a limit is
     /// exceeded.
     pub fn test(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Result<Outcome, QueryError> {
-        let Some(json) = record.value else { return Ok(Outcome::Rejected) };
-        let scanned = self.scan(json);
-        if let Some(result) = scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)) {
-            return Ok(if result.is_true() { Outcome::Selected } else { Outcome::Rejected });
-        }
-        Ok(self.run(json, scanned.as_ref(), || variables(topic, partition, record), outcome)?.0)
+        let Some(value) = record.value else { return Ok(Outcome::Rejected) };
+        self.on_json(value, record.timestamp_ms, |json| {
+            let scanned = self.scan(json);
+            if let Some(result) =
+                scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members))
+            {
+                return Ok(if result.is_true() { Outcome::Selected } else { Outcome::Rejected });
+            }
+            let (outcome, mixing) =
+                self.run(json, scanned.as_ref(), || variables(topic, partition, record), outcome)?;
+            if mixing.orders_text {
+                raise(&self.has_ordered_text);
+            }
+            Ok(outcome)
+        })
     }
 
     /// Like [`Self::test`], for a value that has another form to try if this one has the wrong types.
     pub fn judge(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Result<Verdict, QueryError> {
-        let Some(json) = record.value else {
+        let Some(value) = record.value else {
             return Ok(Verdict { outcome: Outcome::Rejected, has_expected_types: true });
         };
-        let (outcome, mixes_types) =
-            self.run(json, self.scan(json).as_ref(), || variables(topic, partition, record), outcome)?;
-        Ok(Verdict { outcome, has_expected_types: !mixes_types && outcome != Outcome::Failed })
+        let (outcome, mixing) = self.on_json(value, record.timestamp_ms, |json| {
+            self.run(json, self.scan(json).as_ref(), || variables(topic, partition, record), outcome)
+        })?;
+        Ok(Verdict { outcome, has_expected_types: !mixing.compares && outcome != Outcome::Failed })
     }
 
     /// The error behind [`Outcome::Failed`]. It runs the query again, so that other failures need no formatting.
     pub fn failure(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Option<String> {
-        self.run(record.value?, None, || variables(topic, partition, record), failure).ok()?.0
+        let run = |json: &[u8]| self.run(json, None, || variables(topic, partition, record), failure);
+        self.on_json(record.value?, record.timestamp_ms, run).ok()?.0
     }
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
-    pub fn find(&self, value: Option<&[u8]>) -> Result<Option<Vec<u8>>, QueryError> {
-        let Some(json) = value else { return Ok(None) };
+    /// `now_ms` is for [`LineFormat::write_json`].
+    pub fn find(&self, value: Option<&[u8]>, now_ms: i64) -> Result<Option<Vec<u8>>, QueryError> {
+        value.map_or(Ok(None), |value| self.on_json(value, now_ms, |json| self.find_in(json)))
+    }
+
+    fn find_in(&self, json: &[u8]) -> Result<Option<Vec<u8>>, QueryError> {
         let scanned = self.scan(json);
         if let Some(text) =
             scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)?.text())
@@ -306,7 +391,14 @@ impl Query {
         let print = |results: Results<'_>| match results.next()?.ok()? {
             Val::Null => None,
             Val::TStr(text) | Val::BStr(text) => Some(text.to_vec()),
-            other => Some(other.to_string().into_bytes()),
+            // A key must stay as it has been.
+            other => Some(other.to_string().into_bytes())
+                .filter(|text| scan::is_valid(text, DEPTH_MAX))
+                .or_else(|| {
+                    let mut text = Vec::new();
+                    print::json(&other, &mut text);
+                    Some(text)
+                }),
         };
         match self.run(json, scanned.as_ref(), || [const { Val::Null }; 6], print) {
             Err(QueryError::NotJson) => Ok(None),
@@ -473,7 +565,7 @@ mod tests {
     #[test]
     fn values_are_read_up_to_the_limit_of_depth_and_rejected_beyond() {
         let deepest = nested(DEPTH_MAX);
-        let found = Query::compile(".a").unwrap().find(Some(deepest.as_bytes()));
+        let found = Query::compile(".a").unwrap().find(Some(deepest.as_bytes()), 0);
         assert_eq!(found, Ok(Some(nested(DEPTH_MAX - 1).into_bytes())));
         assert_eq!(test(". == . and ([..] | length) > 1", &deepest), Ok(true));
         assert_eq!(test(".a", &nested(DEPTH_MAX + 1)), Err(QueryError::TooDeep));
@@ -502,8 +594,9 @@ mod tests {
 
     #[test]
     fn fields_are_found_as_text() {
-        let find =
-            |query: &str| Query::compile(query).unwrap().find(Some(br#"{"a":"x","b":{"c":[1,2]}}"#)).unwrap();
+        let find = |query: &str| {
+            Query::compile(query).unwrap().find(Some(br#"{"a":"x","b":{"c":[1,2]}}"#), 0).unwrap()
+        };
         assert_eq!(find(".a").as_deref(), Some(&b"x"[..]));
         assert_eq!(find(".b.c").as_deref(), Some(&b"[1,2]"[..]));
         assert_eq!(find(".d"), None);

@@ -47,6 +47,10 @@ impl Budget {
         !is_deeper(json, self.depth_max)
     }
 
+    pub(crate) fn admits_depth(&self, depth: usize) -> bool {
+        depth <= self.depth_max
+    }
+
     /// Runs `work`, and catches the [`QueryError`] that it unwinds with.
     fn spend<T>(&self, work: impl Fn(&Self) -> Result<T, QueryError>) -> Result<T, QueryError> {
         catch_unwind(AssertUnwindSafe(|| work(self))).unwrap_or_else(|payload| match payload.downcast() {
@@ -91,7 +95,7 @@ fn stack_position() -> usize {
 }
 
 /// Whether more than `depth_max` brackets are open anywhere in `text`, outside of strings and of jaq's `#` comments.
-pub(crate) fn is_deeper(text: &[u8], depth_max: usize) -> bool {
+pub fn is_deeper(text: &[u8], depth_max: usize) -> bool {
     if text.len() <= depth_max {
         return false;
     }

@@ -1,4 +1,4 @@
-//! Replaces jaq's comparisons and arithmetic by native functions that behave as jq's do.
+//! Replaces jaq's comparisons, arithmetic, assignments and keys by functions that behave as jq's do.
 
 use jaq_core::Native;
 use jaq_core::load::parse::BinaryOp;
@@ -32,8 +32,36 @@ pub(crate) fn replace(query: &mut Term<'_>) {
             let operands = vec![std::mem::take(&mut **right), std::mem::take(&mut **left)];
             *term = Term::Call(function, operands);
         }
+        if let Term::BinOp(paths, operator, change) = term
+            && let Some(function) = assignment_of(operator)
+        {
+            *term = Term::Call(function, vec![std::mem::take(&mut **paths), std::mem::take(&mut **change)]);
+        }
+        if let Term::Obj(members) = term {
+            // jaq takes any value for a key, which is no JSON.
+            for (key, _) in
+                members.iter_mut().filter(|(key, value)| value.is_some() && !matches!(key, Term::Str(..)))
+            {
+                let check = Term::Call("_key", Vec::new());
+                *key = Term::BinOp(Box::new(std::mem::take(key)), BinaryOp::Pipe(None), Box::new(check));
+            }
+        }
         open.extend(children(term));
     }
+}
+
+fn assignment_of(operator: &BinaryOp<&str>) -> Option<&'static str> {
+    Some(match operator {
+        BinaryOp::Assign => "_assign",
+        BinaryOp::Update => "_update",
+        BinaryOp::UpdateAlt => "_update_alt",
+        BinaryOp::UpdateMath(Math::Add) => "_update_add",
+        BinaryOp::UpdateMath(Math::Sub) => "_update_sub",
+        BinaryOp::UpdateMath(Math::Mul) => "_update_mul",
+        BinaryOp::UpdateMath(Math::Div) => "_update_div",
+        BinaryOp::UpdateMath(Math::Rem) => "_update_rem",
+        _ => return None,
+    })
 }
 
 /// jaq's own operators are faster. These differ only in the order of their operands, which a string literal makes irrelevant.
@@ -74,7 +102,11 @@ fn comparison<const INDEX: usize>() -> Fun<Limited> {
         if let (Val::Num(_), Val::TStr(_) | Val::Obj(_)) | (Val::TStr(_) | Val::Obj(_), Val::Num(_)) =
             (&left, &right)
         {
-            context.data().mixes_types.set(true);
+            let mut mixing = context.data().mixing.get();
+            mixing.compares = true;
+            mixing.orders_text |=
+                is_order(COMPARISONS[INDEX].0) && [&left, &right].iter().any(|it| matches!(it, Val::TStr(_)));
+            context.data().mixing.set(mixing);
         }
         native::bome(Ok(numbers::compare_values(&left, COMPARISONS[INDEX].0, &right).into()))
     });
@@ -93,4 +125,8 @@ fn arithmetic<const INDEX: usize>() -> Fun<Limited> {
         native::bome(result.map(numbers::without_zero_fraction))
     });
     (ARITHMETIC[INDEX].1, native::v(2), run)
+}
+
+pub(crate) fn is_order(operator: Cmp) -> bool {
+    !matches!(operator, Cmp::Eq | Cmp::Ne)
 }

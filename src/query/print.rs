@@ -5,10 +5,11 @@ use std::io::Write as _;
 use jaq_core::Native;
 use jaq_core::native::{self, Fun};
 use jaq_json::{Error, Num, Val, ValR};
+use klamm_json::{scan, write_string};
 
 use crate::{Limited, numbers};
 
-/// Appends compact JSON. jaq's own text has numbers such as `2.0` and `NaN`.
+/// Appends compact JSON. jaq's own text has numbers such as `2.0` and `NaN`, any value as a key, and strings of bytes.
 pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
     match value {
         Val::Num(Num::Float(number)) if number.is_nan() => out.extend_from_slice(b"null"),
@@ -22,6 +23,13 @@ pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
                 out.insert(start + at + 1, b'+');
             }
         }
+        Val::Num(Num::Dec(text)) if !scan::is_valid(text.as_bytes(), 0) => {
+            json(&Val::from(text.parse().unwrap_or(f64::NAN)), out);
+        }
+        Val::BStr(bytes) => write_string(&String::from_utf8_lossy(bytes), out),
+        Val::TStr(bytes) if str::from_utf8(bytes).is_err() => {
+            write_string(&String::from_utf8_lossy(bytes), out)
+        }
         Val::Arr(items) => {
             out.push(b'[');
             for (index, item) in items.iter().enumerate() {
@@ -34,7 +42,10 @@ pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
             out.push(b'{');
             for (index, (key, member)) in members.iter().enumerate() {
                 out.extend((index > 0).then_some(b','));
-                json(key, out);
+                match key {
+                    Val::TStr(_) | Val::BStr(_) => json(key, out),
+                    other => write_string(&other.to_string(), out),
+                }
                 out.push(b':');
                 json(member, out);
             }
@@ -66,8 +77,14 @@ fn csv_cell(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-pub(crate) fn functions() -> [Fun<Limited>; 2] {
+pub(crate) fn functions() -> [Fun<Limited>; 3] {
+    let to_json = Native::<Limited>::new(|(_, value)| {
+        let mut text = Vec::new();
+        json(&value, &mut text);
+        native::bome(Ok(Val::utf8_str(text)))
+    });
     [
+        ("_tojson", native::v(0), to_json),
         ("_csv", native::v(0), Native::<Limited>::new(|(_, cells)| native::bome(row(cells, b',', csv_cell)))),
         (
             "_tsv",

@@ -76,7 +76,7 @@ fn collect(results: Results<'_>) -> Collected {
 impl Query {
     /// Whether the query uses more of a record than the variables.
     pub fn reads_value(&self) -> bool {
-        self.fast_path.as_ref().is_none_or(|fast_path| fast_path.names_members())
+        self.fast_path.as_ref().is_none_or(|fast_path| !fast_path.names().is_empty())
     }
 
     /// Calls `each` with every result. A tombstone's value is null. If the query raises an error, there is no call, and
@@ -87,7 +87,21 @@ impl Query {
         input: &Input<'_>,
         mut each: impl FnMut(Printed<'_>),
     ) -> Result<Result<(), String>, QueryError> {
-        let json = input.value.filter(|_| self.reads_value()).unwrap_or(b"null");
+        match input.value.filter(|_| self.reads_value()) {
+            Some(value) => {
+                self.on_json(value, input.timestamp_ms, |json| self.each_of(json, input, &mut each))
+            }
+            None => self.each_of(b"null", input, &mut each),
+        }
+    }
+
+    #[inline]
+    fn each_of(
+        &self,
+        json: &[u8],
+        input: &Input<'_>,
+        each: &mut impl FnMut(Printed<'_>),
+    ) -> Result<Result<(), String>, QueryError> {
         let scanned = self.scan(json);
         if let Some(only) =
             scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)?.printed())
@@ -144,6 +158,35 @@ mod tests {
             assert_eq!(lines(query, value).as_deref(), Ok(expected), "{query}");
         }
         assert!(lines(".list | @csv", value).unwrap_err().contains("not valid in a row"));
+    }
+
+    #[test]
+    fn assignment_and_deletion_give_the_results_of_jq() {
+        let value = r#"{"a":1,"tags":["x","y","z"],"b":2,"c":3}"#;
+        for (query, expected) in [
+            (
+                r#".m.host = "h" | .n.o += 1 | .l[1] //= 0 | {m, n, l}"#,
+                r#"{"m":{"host":"h"},"n":{"o":1},"l":[null,0]}"#,
+            ),
+            ("del(.a, .tags[0, 1], .no.such)", r#"{"tags":["z"],"b":2,"c":3}"#),
+            ("pick(.tags[1], .no)", r#"{"tags":[null,"y"],"no":null}"#),
+            (
+                r#".tags | (.[] |= select(. == "y")), del(.[-1], .[:2][0]), (.[1:] = [0])"#,
+                r#"["y"]|["y"]|["x",0]"#,
+            ),
+            (r#"(.a, .b) = (7, 8) | .a + .b"#, "14|16"),
+            (r#"delpaths([["tags"], ["a"]]) | setpath(["d", 0]; 1)"#, r#"{"b":2,"c":3,"d":[1]}"#),
+            (
+                r#"[nan, ("{1:2}" | fromjson), ("a" | tobytes)] | ., tojson"#,
+                r#"[null,{"1":2},"a"]|[null,{"1":2},"a"]"#,
+            ),
+        ] {
+            assert_eq!(lines(query, value).as_deref(), Ok(expected), "{query}");
+        }
+        for query in ["{(.a): 1}", ".[0] = 1", ".tags[-9] = 1", ".tags[1e9] = 1", "setpath([range(9999)]; 1)"]
+        {
+            assert!(lines(query, value).is_err(), "{query}");
+        }
     }
 
     #[test]

@@ -54,7 +54,10 @@ def jobs(shape: str) -> Iterator[Job]:
     literal = LITERALS[shape]
     yield Job("`--grep` for a literal", f"klamm consume plain -d data -e --grep '{literal.replace('.', '[.]')}'", "`grep -c`",
               f"grep -c -F {literal} lines", is_compared=False)
-    if shape != "access":
+    if shape == "access":
+        yield Job("`count --parse combined --by`", "klamm count plain -d data --parse combined --by .status", "mawk",
+                  "mawk '{n[$9]++} END {for (status in n) print status, n[status]}' lines")
+    else:
         where = f"klamm consume plain -d data -e --where '{CONDITION}'"
         yield Job("`--where`", where, "jq", f"jq -c 'select({CONDITION})' lines")
         yield Job("`--where`", where, "DuckDB", f'duckdb -jsonlines -c "{SQL}"')
@@ -133,7 +136,7 @@ def single_lines(folder: Path) -> str:
 
 def rows(world: World, runs: int, shapes: list[str]) -> Iterator[str]:
     """The table, as lines."""
-    if missing := [tool for tool in ("zstd", "jq", "duckdb", "mlr", "sqlite3") if not shutil.which(tool)]:
+    if missing := [tool for tool in ("zstd", "jq", "duckdb", "mlr", "mawk", "sqlite3") if not shutil.which(tool)]:
         raise SystemExit(f"not found: {', '.join(missing)}; DuckDB's command is in the Python package duckdb-cli")
     yield "| Lines | Job | klamm | Peer | The peer's time | Ratio |\n|---|---|---|---|---|---|"
     for shape in shapes or SHAPES:

@@ -202,6 +202,20 @@ async fn check(
             is_possible = false;
         }
     }
+    let fewer = |(partition, target): &(&TopicPartition, &Vec<i32>)| {
+        states[*partition] == State::NotStarted && target.len() < snapshot.replicas(partition).len()
+    };
+    let mut reduced = targets.iter().filter(fewer);
+    if let Some((partition, target)) = reduced.next() {
+        let others = Some(reduced.count()).filter(|count| *count > 0);
+        let others = others.map(|count| format!(", and that of {} too", plural(count, "other partition")));
+        output.warn(format_args!(
+            "{partition}: the number of replicas falls from {} to {}{}; to move a partition, list all of its replicas",
+            snapshot.replicas(partition).len(),
+            target.len(),
+            others.unwrap_or_default()
+        ));
+    }
     for id in down {
         output.warn(format_args!("broker {id} is down: reassignments to it will wait until it is back"));
     }

@@ -11,7 +11,8 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm_json::scan::{self, first_special};
+use klamm_json::scan::{self};
+pub use klamm_json::write_string;
 use klamm_record::HeaderRef;
 use klamm_schemas::prefix::SchemaId;
 use serde_json::{Map, Value};
@@ -137,46 +138,6 @@ fn write_bytes(name: &str, bytes: Option<&[u8]>, out: &mut Vec<u8>) {
             out.extend_from_slice(STANDARD.encode(bytes.unwrap_or_default()).as_bytes());
             out.push(b'"');
         }
-    }
-}
-
-/// Appends a JSON string.
-pub fn write_string(text: &str, out: &mut Vec<u8>) {
-    out.push(b'"');
-    let mut rest = text.as_bytes();
-    // JSON in a string has a quote every few bytes. Copying a fixed size and taking some back is faster than copying
-    // each short run exactly.
-    while let Some(word) = rest.first_chunk() {
-        out.extend_from_slice(word);
-        let plain = first_special(*word);
-        match word.get(plain) {
-            Some(special) => {
-                out.truncate(out.len() - word.len() + plain);
-                write_byte(*special, out);
-                rest = &rest[plain + 1..];
-            }
-            None => rest = &rest[word.len()..],
-        }
-    }
-    rest.iter().for_each(|byte| write_byte(*byte, out));
-    out.push(b'"');
-}
-
-#[inline]
-fn write_byte(byte: u8, out: &mut Vec<u8>) {
-    match byte {
-        b'"' | b'\\' => out.extend_from_slice(&[b'\\', byte]),
-        b' '.. => out.push(byte),
-        control => write_control(control, out),
-    }
-}
-
-fn write_control(control: u8, out: &mut Vec<u8>) {
-    match control {
-        b'\n' => out.extend_from_slice(b"\\n"),
-        b'\r' => out.extend_from_slice(b"\\r"),
-        b'\t' => out.extend_from_slice(b"\\t"),
-        _ => out.extend_from_slice(format!("\\u{control:04x}").as_bytes()),
     }
 }
 

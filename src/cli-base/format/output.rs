@@ -184,7 +184,11 @@ impl OutputFormat {
                 Step::Literal(bytes) => out.extend_from_slice(bytes),
                 Step::Text(text, form) => self.write_text(text.of(record), *form, out)?,
                 Step::Field(text, query) => {
-                    self.write_text(query.find(text.of(record))?.as_deref(), TextForm::Raw, out)?;
+                    self.write_text(
+                        query.find(text.of(record), record.timestamp_ms)?.as_deref(),
+                        TextForm::Raw,
+                        out,
+                    )?;
                 }
                 Step::Number(number, form) => form.write(number.of(record, iteration), out)?,
                 Step::Time(form) => form.write(record.timestamp_ms, out)?,

@@ -1,6 +1,7 @@
 //! Escapes record data for display on a terminal.
 //!
-//! This applies to all control characters except tab and newline (C0, DEL and C1), and to all bytes that are not UTF-8.
+//! This applies to all control characters except tab and newline (C0, DEL and C1), to those that change the direction of
+//! text, and to all bytes that are not UTF-8.
 //! Pipes, files and `--raw` get the exact bytes, so callers check
 //! [`Output::is_terminal`](crate::output::Output::is_terminal) first.
 
@@ -16,7 +17,7 @@ pub fn escape_text(bytes: &[u8]) -> Cow<'_, [u8]> {
     })
 }
 
-/// Escapes compact JSON without changing its value. JSON allows DEL and C1 in strings; they become `\u00NN`.
+/// Escapes compact JSON without changing its value. JSON allows most of them in strings; they become `\uNNNN`.
 pub fn escape_json(json: &[u8]) -> Cow<'_, [u8]> {
     escape(json, |control, out| {
         // Writing to memory cannot fail.
@@ -33,7 +34,7 @@ pub fn escape_from(buffer: &mut Vec<u8>, start: usize, escape: fn(&[u8]) -> Cow<
 }
 
 fn is_escaped(character: char) -> bool {
-    character.is_control() && !matches!(character, '\t' | '\n')
+    klamm_observe::acts(character) && !matches!(character, '\t' | '\n')
 }
 
 fn escape(bytes: &[u8], write_control: fn(char, &mut Vec<u8>)) -> Cow<'_, [u8]> {
@@ -81,9 +82,9 @@ mod tests {
 
     #[test]
     fn json_keeps_its_value() {
-        let text = "a\x1b\x7f\u{9b}ä";
+        let text = "a\x1b\x7f\u{9b}\u{202e}ä";
         let json = serde_json::to_vec(text).unwrap();
-        assert_eq!(escape_json(&json), "\"a\\u001b\\u007f\\u009bä\"".as_bytes());
+        assert_eq!(escape_json(&json), "\"a\\u001b\\u007f\\u009b\\u202eä\"".as_bytes());
         assert_eq!(serde_json::from_slice::<String>(&escape_json(&json)).unwrap(), text);
     }
 }

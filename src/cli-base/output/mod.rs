@@ -295,6 +295,18 @@ pub fn note_directly(message: impl fmt::Display) {
     write_message("note: ", Style::new().bold(), &printable(&message.to_string()));
 }
 
+/// Whether a person reads the messages, so that a [`hint`] is worth finding.
+pub fn takes_hints() -> bool {
+    io::stderr().is_terminal()
+}
+
+/// A note that would be noise in a script.
+pub fn hint(message: impl fmt::Display) {
+    if takes_hints() {
+        note_directly(message);
+    }
+}
+
 /// The width of a text on a terminal.
 pub fn columns_of(text: &str) -> usize {
     text.width()

@@ -1,11 +1,15 @@
 //! `--where`: filters records by conditions, and counts the records that cannot be evaluated.
 
-use klamm_query::{Outcome, Query, QueryError};
+use klamm_query::{LineFormat, Outcome, Query, QueryError};
 use klamm_record::RecordRef;
+use klamm_types::plural;
 
 use crate::exit::usage;
 use crate::output::{Output, warn_directly};
 use crate::schemas::Decoded;
+
+pub const NOT_JSON_REMEDY: &str =
+    "'-R' and '--parse' read lines of text, and '--schemas' decodes Avro and Protobuf";
 
 /// Conditions that must all match.
 #[derive(Debug, Default, Clone)]
@@ -15,7 +19,9 @@ pub struct Conditions {
     pub skipped: Skipped,
     has_reported_not_json: bool,
     has_reported_failures: bool,
+    has_reported_misfits: bool,
     has_warned_of_types: bool,
+    has_warned_of_order: bool,
 }
 
 /// The records that the conditions could not decide.
@@ -25,6 +31,9 @@ pub struct Skipped {
     failed: u64,
     /// Its place and its error.
     first_failure: Option<String>,
+    /// The lines that do not fit `--parse`, also if the output has found them.
+    misfits: u64,
+    first_misfit: Option<String>,
 }
 
 impl Skipped {
@@ -32,14 +41,22 @@ impl Skipped {
         self.not_json += later.not_json;
         self.failed += later.failed;
         self.first_failure = self.first_failure.take().or(later.first_failure);
+        self.misfits += later.misfits;
+        self.first_misfit = self.first_misfit.take().or(later.first_misfit);
+    }
+
+    pub(super) fn add_misfit(&mut self, topic: &str, partition: i32, offset: i64) {
+        self.misfits += 1;
+        self.first_misfit.get_or_insert_with(|| place(topic, partition, offset));
     }
 }
 
 impl Conditions {
-    pub fn compile(texts: &[String]) -> anyhow::Result<Self> {
+    pub fn compile(texts: &[String], lines: Option<&LineFormat>) -> anyhow::Result<Self> {
         let mut queries = Vec::new();
         for text in texts {
-            let query = Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}")))?;
+            let query =
+                Query::compile_for(text, lines).map_err(|why| usage(format!("'--where {text}': {why}")))?;
             queries.push(query);
         }
         if let Some((text, _)) = texts.iter().zip(&queries).find(|(_, query)| query.tests_assignment()) {
@@ -82,6 +99,7 @@ impl Conditions {
                         .get_or_insert_with(|| failure(query, topic, partition, tested));
                 }
                 Err(QueryError::NotJson) => self.skipped.not_json += 1,
+                Err(QueryError::Misfit) => self.skipped.add_misfit(topic, partition, record.offset.0),
                 Err(error) => return Err(error),
             }
             return Ok(false);
@@ -93,6 +111,8 @@ impl Conditions {
     pub fn report(&mut self, output: &mut Output) {
         self.report_not_json(output);
         self.report_failures(output);
+        self.report_misfits(output);
+        self.report_order(output);
     }
 
     /// Warns only the first time for each reason, for commands that follow a topic indefinitely.
@@ -103,6 +123,27 @@ impl Conditions {
         if !self.has_reported_failures {
             self.report_failures(output);
         }
+        if !self.has_reported_misfits {
+            self.report_misfits(output);
+        }
+        self.report_order(output);
+    }
+
+    fn report_order(&mut self, output: &mut Output) {
+        if !self.has_warned_of_order && self.queries.iter().any(Query::has_ordered_text) {
+            self.has_warned_of_order = true;
+            output.warn(
+                "'--where' has compared a string with a number, and in jq every string is greater, also \"\" and \"5\"; \
+                 write '(.FIELD | tonumber?) > N', or import a table with 'klamm produce --csv --types auto'",
+            );
+        }
+    }
+
+    fn report_misfits(&mut self, output: &mut Output) {
+        let Some(first) = self.skipped.first_misfit.take() else { return };
+        let kind = if std::mem::replace(&mut self.has_reported_misfits, true) { "more line" } else { "line" };
+        let lines = plural(std::mem::take(&mut self.skipped.misfits), kind);
+        output.warn(format_args!("skipped {lines} that did not fit '--parse', first at {first}"));
     }
 
     fn report_not_json(&mut self, output: &mut Output) {
@@ -113,9 +154,7 @@ impl Conditions {
             count => format!("{count}{more} records whose values are"),
         };
         self.has_reported_not_json = true;
-        output.warn(format_args!(
-            "'--where' skipped {left_out} not JSON; '--schemas' decodes Avro and Protobuf"
-        ));
+        output.warn(format_args!("'--where' skipped {left_out} not JSON; {NOT_JSON_REMEDY}"));
     }
 
     fn report_failures(&mut self, output: &mut Output) {
@@ -134,8 +173,17 @@ impl Conditions {
 
 #[cold]
 fn failure(query: &Query, topic: &str, partition: i32, record: &RecordRef<'_>) -> String {
-    let of = if partition < 0 { String::new() } else { format!(" of {topic}-{partition}") };
-    format!("offset {}{of}: {}", record.offset, query.failure(topic, partition, record).unwrap_or_default())
+    format!(
+        "{}: {}",
+        place(topic, partition, record.offset.0),
+        query.failure(topic, partition, record).unwrap_or_default()
+    )
+}
+
+/// A file outside a partition directory has no partition.
+#[cold]
+pub(super) fn place(topic: &str, partition: i32, offset: i64) -> String {
+    if partition < 0 { format!("offset {offset}") } else { format!("offset {offset} of {topic}-{partition}") }
 }
 
 /// Tests a record with its decimals as numbers, or as it is printed if only that has the types that `query` expects.

@@ -1,6 +1,7 @@
-//! `klamm count`: the number of records for each value of a query and each period of time.
+//! `klamm count`: the records of each period of time and each combination of the values of some queries.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -8,6 +9,9 @@ use jiff::civil::{self, Date};
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
 use klamm_query::{Input, Printed, Query, QueryError};
+
+use super::conditions::{NOT_JSON_REMEDY, place};
+use super::statistics::{Numbers, Statistic};
 
 const DAY_MS: i64 = 86_400_000;
 /// Periods of several days begin here, so that weeks begin on Mondays.
@@ -17,95 +21,217 @@ const TIME_BYTES: usize = size_of::<i64>();
 /// Sorts records into groups.
 #[derive(Clone)]
 pub struct Counter {
-    by: Option<Query>,
+    by: Vec<Query>,
+    measures: Vec<Measure>,
     periods: Option<Periods>,
     pub(super) counts: Counts,
-    group: Vec<u8>,
+    /// The results of each of `by` and `measures` for the current record.
+    results: Vec<Values>,
+    key: Vec<u8>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// A field whose numbers are gathered.
+#[derive(Clone)]
+pub struct Measure {
+    pub query: Query,
+    pub statistics: Vec<Statistic>,
+}
+
+/// Each is a byte that tells whether it is a string, its length, and its text.
+#[derive(Clone, Default)]
+struct Values(Vec<u8>);
+
+#[derive(Debug, Clone, Default)]
 pub struct Counts {
-    /// By the start of the period, a byte that tells whether the value is a string, and the value. Such a key can be
-    /// looked up without an allocation.
-    groups: HashMap<Vec<u8>, u64>,
-    /// The number of records that are counted as null because the query has failed on them.
-    pub failed: u64,
-    /// The place and the error of the first.
-    pub first_failure: Option<String>,
+    /// By the start of the period and the [`Values`]. Such a key can be looked up without an allocation.
+    groups: HashMap<Box<[u8]>, Tally>,
+    /// For each query of the groups, and then for each measure.
+    pub failures: Vec<Failures>,
 }
 
-/// The records of one period that have one value.
+#[derive(Debug, Clone)]
+struct Tally {
+    count: u64,
+    numbers: Box<[Numbers]>,
+}
+
+/// The records on which one query has failed, or has given a measure something else than numbers and null.
+#[derive(Debug, Clone, Default)]
+pub struct Failures {
+    pub count: u64,
+    /// Its place and its error.
+    pub first: Option<String>,
+}
+
+/// The records of one period that have the same values.
 #[derive(Debug, Clone, Copy)]
 pub struct Group<'a> {
+    key: &'a [u8],
+    tally: &'a Tally,
+}
+
+impl Values {
+    #[inline]
+    fn push(&mut self, value: Printed<'_>) {
+        self.0.push(matches!(value, Printed::String(_)).into());
+        self.0.extend_from_slice(&(value.bytes().len() as u32).to_le_bytes());
+        self.0.extend_from_slice(value.bytes());
+    }
+
+    /// Each value, also in its encoded form.
+    #[inline]
+    fn split(mut bytes: &[u8]) -> impl Iterator<Item = (Printed<'_>, &[u8])> {
+        std::iter::from_fn(move || {
+            let ([is_string, length @ ..], _) = bytes.split_first_chunk::<5>()?;
+            let encoded;
+            (encoded, bytes) = bytes.split_at(5 + u32::from_le_bytes(*length) as usize);
+            let text = &encoded[5..];
+            Some((if *is_string == 1 { Printed::String(text) } else { Printed::Json(text) }, encoded))
+        })
+    }
+}
+
+impl<'a> Group<'a> {
     /// 0 if there are no periods.
-    pub start_ms: i64,
-    /// Null if there is no query.
-    pub value: Printed<'a>,
-    pub count: u64,
+    pub fn start_ms(self) -> i64 {
+        self.key.first_chunk().map_or(0, |time| i64::from_le_bytes(*time))
+    }
+
+    pub fn values(self) -> impl Iterator<Item = Printed<'a>> {
+        Values::split(&self.key[TIME_BYTES..]).map(|(value, _)| value)
+    }
+
+    pub fn count(self) -> u64 {
+        self.tally.count
+    }
+
+    /// For each measure.
+    pub fn numbers(self) -> &'a [Numbers] {
+        &self.tally.numbers
+    }
+}
+
+impl Failures {
+    #[cold]
+    fn add(&mut self, input: &Input<'_>, why: impl FnOnce() -> String) {
+        self.count += 1;
+        self.first.get_or_insert_with(|| {
+            format!("{}: {}", place(input.topic, input.partition, input.offset), why())
+        });
+    }
 }
 
 impl Counter {
     /// The periods follow the clock of `zone`.
-    pub fn new(by: Option<Query>, per: Option<Duration>, zone: TimeZone) -> Self {
+    pub fn new(by: Vec<Query>, measures: Vec<Measure>, per: Option<Duration>, zone: TimeZone) -> Self {
         let length_ms = per.map(|per| i64::try_from(per.as_millis()).unwrap_or(i64::MAX).max(1));
         let periods = length_ms.map(|length_ms| Periods { length_ms, zone, last: 0..0 });
-        Self { by, periods, counts: Counts::default(), group: Vec::new() }
+        let results = vec![Values::default(); by.len() + measures.len()];
+        Self { by, measures, periods, counts: Counts::default(), results, key: Vec::new() }
     }
 
     pub(super) fn count(&mut self, input: &Input<'_>) -> Result<(), QueryError> {
-        let start_ms = self.periods.as_mut().map_or(0, |periods| periods.start_of(input.timestamp_ms));
-        let Self { by, counts, group, .. } = self;
-        let mut add = |value: Printed<'_>| {
-            group.clear();
-            group.extend_from_slice(&start_ms.to_le_bytes());
-            group.push(matches!(value, Printed::String(_)).into());
-            group.extend_from_slice(value.bytes());
-            match counts.groups.get_mut(group) {
-                Some(count) => *count += 1,
-                None => drop(counts.groups.insert(group.clone(), 1)),
+        self.counts.failures.resize_with(self.results.len(), Failures::default);
+        let queries = self.by.iter().chain(self.measures.iter().map(|measure| &measure.query));
+        for ((query, results), failures) in queries.zip(&mut self.results).zip(&mut self.counts.failures) {
+            results.0.clear();
+            match query.each(input, |value| results.push(value)) {
+                Ok(Ok(())) => continue,
+                Ok(Err(why)) => failures.add(input, || why),
+                Err(error @ QueryError::NotJson) => {
+                    failures.add(input, || format!("{error}; {NOT_JSON_REMEDY}"))
+                }
+                Err(error) if error.is_of_record() => failures.add(input, || error.to_string()),
+                Err(error) => return Err(error),
             }
-        };
-        let why = match by.as_ref().map(|query| query.each(input, &mut add)) {
-            Some(Ok(Ok(()))) => return Ok(()),
-            None => None,
-            Some(Ok(Err(why))) => Some(why),
-            Some(Err(error)) if error.is_of_record() => Some(error.to_string()),
-            Some(Err(error)) => return Err(error),
-        };
-        add(Printed::NULL);
-        if let Some(why) = why {
-            let Input { topic, partition, offset, .. } = input;
-            counts.failed += 1;
-            counts
-                .first_failure
-                .get_or_insert_with(|| format!("offset {offset} of {topic}-{partition}: {why}"));
+            results.push(Printed::NULL);
         }
+        let start_ms = self.periods.as_mut().map_or(0, |periods| periods.start_of(input.timestamp_ms));
+        self.key.clear();
+        self.key.extend_from_slice(&start_ms.to_le_bytes());
+        let (by, numbers) = self.results.split_at(self.by.len());
+        let Counts { groups, failures } = &mut self.counts;
+        let mut is_first = true;
+        let mut add_to = |tally: &mut Tally| {
+            tally.count += 1;
+            for (index, measure) in self.measures.iter().enumerate() {
+                let other = add_numbers(&numbers[index], measure, &mut tally.numbers[index]);
+                if let Some(other) = other.filter(|_| is_first) {
+                    failures[by.len() + index].add(input, || not_a_number(other));
+                }
+            }
+            is_first = false;
+        };
+        each_combination(by, &mut self.key, &mut |key| match groups.get_mut(key) {
+            Some(tally) => add_to(tally),
+            None => {
+                let new = Tally { count: 0, numbers: vec![Numbers::default(); numbers.len()].into() };
+                add_to(groups.entry(key.into()).or_insert(new));
+            }
+        });
         Ok(())
+    }
+}
+
+/// Returns a result that is neither a number nor null.
+fn add_numbers<'a>(results: &'a Values, measure: &Measure, numbers: &mut Numbers) -> Option<Printed<'a>> {
+    let mut other = None;
+    for (result, _) in Values::split(&results.0).filter(|(result, _)| *result != Printed::NULL) {
+        if !matches!(result, Printed::Json(json) if numbers.add(json, &measure.statistics)) {
+            other = Some(result);
+        }
+    }
+    other
+}
+
+fn not_a_number(result: Printed<'_>) -> String {
+    let text = crate::output::cut(&String::from_utf8_lossy(result.bytes()), 40);
+    match result {
+        Printed::String(_) => format!("\"{text}\" is a string; '.FIELD | tonumber' converts digits"),
+        Printed::Json(_) => format!("{text} is not a number that can be added"),
+    }
+}
+
+/// Calls `each` with `key` and one value of each of `results` after it.
+#[inline]
+fn each_combination(results: &[Values], key: &mut Vec<u8>, each: &mut impl FnMut(&[u8])) {
+    let Some((first, others)) = results.split_first() else { return each(key) };
+    let length = key.len();
+    for (_, encoded) in Values::split(&first.0) {
+        key.truncate(length);
+        key.extend_from_slice(encoded);
+        each_combination(others, key, each);
     }
 }
 
 impl Counts {
     pub(super) fn add(&mut self, later: Self) {
-        for (group, count) in later.groups {
-            *self.groups.entry(group).or_default() += count;
+        for (key, tally) in later.groups {
+            match self.groups.entry(key) {
+                Entry::Vacant(new) => drop(new.insert(tally)),
+                Entry::Occupied(known) => {
+                    let known = known.into_mut();
+                    known.count += tally.count;
+                    known.numbers.iter_mut().zip(tally.numbers).for_each(|(known, later)| known.merge(later));
+                }
+            }
         }
-        self.failed += later.failed;
-        self.first_failure = self.first_failure.take().or(later.first_failure);
+        self.failures.resize_with(self.failures.len().max(later.failures.len()), Failures::default);
+        for (known, later) in self.failures.iter_mut().zip(later.failures) {
+            known.count += later.count;
+            known.first = known.first.take().or(later.first);
+        }
     }
 
-    /// In order of time, and within a period the most frequent value first.
+    /// In order of time, and within a period the most frequent values first.
     pub fn sorted(&self) -> Vec<Group<'_>> {
-        let mut groups = Vec::with_capacity(self.groups.len());
-        for (group, &count) in &self.groups {
-            let Some((time, [is_string, value @ ..])) = group.split_first_chunk::<TIME_BYTES>() else {
-                continue;
-            };
-            let value = if *is_string == 1 { Printed::String(value) } else { Printed::Json(value) };
-            groups.push(Group { start_ms: i64::from_le_bytes(*time), value, count });
-        }
-        groups.sort_unstable_by_key(|group| {
-            let is_string = matches!(group.value, Printed::String(_));
-            (group.start_ms, std::cmp::Reverse(group.count), group.value.bytes(), is_string)
+        let mut groups: Vec<Group<'_>> =
+            self.groups.iter().map(|(key, tally)| Group { key, tally }).collect();
+        groups.sort_unstable_by(|one, other| {
+            let [one_values, other_values] = [one, other]
+                .map(|group| group.values().map(|it| (it.bytes(), matches!(it, Printed::String(_)))));
+            let order = one.start_ms().cmp(&other.start_ms()).then(other.count().cmp(&one.count()));
+            order.then_with(|| one_values.cmp(other_values))
         });
         groups
     }

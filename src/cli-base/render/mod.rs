@@ -5,15 +5,19 @@
 mod conditions;
 mod counts;
 mod record;
+mod rows;
 mod selection;
+mod statistics;
 mod table;
 mod view;
 
-pub use conditions::{Conditions, Skipped};
-pub use counts::{Counter, Counts, Group};
-use klamm_query::Query;
+pub use conditions::{Conditions, NOT_JSON_REMEDY, Skipped};
+pub use counts::{Counter, Counts, Group, Measure};
+use klamm_query::{Query, QueryError};
 pub use record::LogRecord;
+pub use rows::TableStyle;
 pub use selection::{Filter, Selection};
+pub use statistics::{Numbers, Statistic};
 pub use table::CsvTable;
 pub use view::{LongValues, View};
 
@@ -119,6 +123,22 @@ impl Renderer {
         let mut out = Vec::new();
         if let Layout::Csv { table, .. } = &mut self.layout {
             table.write_header(&mut out);
+            table.rows.release(&mut out);
+        }
+        out
+    }
+
+    /// Lets the rows of an aligned table wait for [`Self::held_output`], so that later rows can widen their columns.
+    pub fn hold_output(&mut self) {
+        if let Layout::Csv { table, .. } = &mut self.layout {
+            table.rows.hold();
+        }
+    }
+
+    pub fn held_output(&mut self) -> Vec<u8> {
+        let mut out = Vec::new();
+        if let Layout::Csv { table, .. } = &mut self.layout {
+            table.rows.release(&mut out);
         }
         out
     }
@@ -178,6 +198,22 @@ impl Renderer {
 
     /// Like [`Self::format`], also for a record that is in no batch of the current format.
     pub fn write(
+        &mut self,
+        record: &RecordView<'_>,
+        iteration: u64,
+        out: &mut Vec<u8>,
+    ) -> Result<(), FormatError> {
+        match self.write_fitting(record, iteration, out) {
+            Err(FormatError::Query(QueryError::Misfit)) => {
+                self.selection.conditions.skipped.add_misfit(record.topic, record.partition, record.offset);
+                Ok(())
+            }
+            written => written,
+        }
+    }
+
+    #[inline]
+    fn write_fitting(
         &mut self,
         record: &RecordView<'_>,
         iteration: u64,

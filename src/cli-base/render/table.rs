@@ -4,8 +4,9 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use klamm_json::scan;
-use klamm_query::{DEPTH_MAX, Input, Printed, Query};
+use klamm_query::{DEPTH_MAX, Input, LineFormat, Printed, Query, QueryError};
 
+use super::rows::{Cell, Rows, TableStyle};
 use crate::exit::usage;
 use crate::format::output::FormatError;
 use crate::output::Output;
@@ -15,8 +16,10 @@ const CELL_DEPTH_MAX: usize = DEPTH_MAX / 10;
 /// Further fields without a column are not named.
 const NAMED_FIELDS_MAX: usize = 20;
 
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct CsvTable {
+    pub(super) rows: Rows,
+    lines: Option<LineFormat>,
     columns: Vec<Column>,
     /// The index of the column of each field.
     by_name: HashMap<Vec<u8>, usize>,
@@ -39,15 +42,23 @@ struct Column {
 
 impl CsvTable {
     /// `columns` is one CSV row of field names, and of jq expressions that begin with `.` or `$`.
-    pub fn new(columns: Option<&str>) -> anyhow::Result<Self> {
-        let mut table = Self { is_chosen: columns.is_some(), ..Self::default() };
+    pub fn new(columns: Option<&str>, lines: Option<&LineFormat>, style: TableStyle) -> anyhow::Result<Self> {
+        let mut table = Self {
+            rows: Rows::new(style),
+            lines: lines.cloned(),
+            columns: Vec::new(),
+            by_name: HashMap::new(),
+            is_chosen: columns.is_some(),
+            has_header: false,
+            has_rows: false,
+            left_out: Vec::new(),
+            reported: 0,
+        };
         let Some(columns) = columns else { return Ok(table) };
-        let mut reader = csv::ReaderBuilder::new();
-        let mut reader = reader.has_headers(false).trim(csv::Trim::All).from_reader(columns.as_bytes());
-        let names = reader.records().next().and_then(Result::ok);
-        let names = names.filter(|names| names.iter().all(|name| !name.is_empty()));
+        let names = Some(crate::csv::list(columns))
+            .filter(|names| !names.is_empty() && !names.iter().any(String::is_empty));
         for name in &names.ok_or_else(|| usage("'--columns' has an empty name: write them as in id,name"))? {
-            let query = name.starts_with(['.', '$']).then(|| Query::compile(name)).transpose();
+            let query = name.starts_with(['.', '$']).then(|| Query::compile_for(name, lines)).transpose();
             let query = query.map_err(|why| usage(format!("'--columns': {name}: {why}")))?;
             let name = if query.is_some() { &name[1..] } else { name };
             if table.columns.iter().any(|column| column.name == name) {
@@ -68,10 +79,17 @@ impl CsvTable {
     /// Appends the record's row, after the header if it is the first. A tombstone has no row, unless every column is an
     /// expression. On an error, appends nothing.
     pub(super) fn write(&mut self, input: &Input<'_>, out: &mut Vec<u8>) -> Result<(), FormatError> {
+        let mut json = Vec::new();
         let mut fields = Vec::new();
         if !self.is_chosen || !self.by_name.is_empty() {
             let Some(value) = input.value else { return Ok(()) };
-            fields = fields_of(value)?;
+            fields = match &self.lines {
+                None => fields_of(value)?,
+                Some(format) if format.write_json(value, input.timestamp_ms, None, &mut json) => {
+                    fields_of(&json)?
+                }
+                Some(_) => return Err(QueryError::Misfit.into()),
+            };
         }
         if self.columns.is_empty() {
             if fields.is_empty() {
@@ -82,10 +100,7 @@ impl CsvTable {
         let cells = self.cells(&fields, input)?;
         self.write_header(out);
         self.has_rows = true;
-        let start = out.len();
-        out.extend_from_slice(cells.join(",").as_bytes());
-        // An empty line would be no row.
-        out.extend_from_slice(if out.len() == start { b"\"\"\n" } else { b"\n" });
+        self.rows.write(&cells, out);
         Ok(())
     }
 
@@ -93,8 +108,8 @@ impl CsvTable {
         &mut self,
         fields: &[(Cow<'_, str>, &'v str)],
         input: &Input<'_>,
-    ) -> Result<Vec<Cow<'v, str>>, FormatError> {
-        let mut cells = vec![Cow::Borrowed(""); self.columns.len()];
+    ) -> Result<Vec<Cell<'v>>, FormatError> {
+        let mut cells = vec![Cell::Empty; self.columns.len()];
         for (index, (name, json)) in fields.iter().enumerate() {
             let is_in_order =
                 self.columns.get(index).is_some_and(|it| it.name == *name && it.query.is_none());
@@ -114,9 +129,12 @@ impl CsvTable {
             let evaluated = query.each(input, |result| {
                 count += 1;
                 column.was_found |= !matches!(result, Printed::Json(b"null"));
-                let text = String::from_utf8_lossy(result.bytes());
-                let is_string = matches!(result, Printed::String(_));
-                *place = if is_string { cell(&text) } else { cell_of_json(&text) }.into_owned().into();
+                let text = String::from_utf8_lossy(result.bytes()).into_owned().into();
+                *place = match result {
+                    Printed::Json(b"null") => Cell::Empty,
+                    Printed::Json([b'-' | b'0'..=b'9', ..]) => Cell::Number(text),
+                    _ => Cell::Text(text),
+                };
             })?;
             let why = evaluated.err().or_else(|| (count > 1).then(|| "it has several results".to_owned()));
             if let Some(why) = why {
@@ -131,12 +149,9 @@ impl CsvTable {
         if self.columns.is_empty() || std::mem::replace(&mut self.has_header, true) {
             return;
         }
-        let heading = |column: &Column| match cell(&column.name) {
-            Cow::Borrowed("") => "\"\"".to_owned(),
-            name => name.into_owned(),
-        };
-        out.extend_from_slice(self.columns.iter().map(heading).collect::<Vec<_>>().join(",").as_bytes());
-        out.push(b'\n');
+        let headings: Vec<_> =
+            self.columns.iter().map(|column| Cell::Heading(column.name.as_str().into())).collect();
+        self.rows.write(&headings, out);
     }
 
     /// Warns of the fields without a column that have appeared since the last call.
@@ -172,7 +187,8 @@ fn fields_of(value: &[u8]) -> Result<Vec<(Cow<'_, str>, &str)>, FormatError> {
     let scanned = str::from_utf8(value).ok().and_then(|_| {
         scan::members(value, CELL_DEPTH_MAX, |key, json| fields.push((unquoted(text(key.text)), text(json))))
     });
-    let why = "its value is not a JSON object; --columns '$key,$offset' or --jq can print other records";
+    let why = "its value is not a JSON object; '--parse' reads lines of text, and --columns '$key,$offset' or --jq can \
+               print other records";
     scanned.map(|()| fields).ok_or_else(|| FormatError::Record(why.to_owned()))
 }
 
@@ -184,22 +200,11 @@ fn unquoted(content: &str) -> Cow<'_, str> {
     serde_json::from_str::<String>(&format!("\"{content}\"")).unwrap_or_default().into()
 }
 
-/// A reader that guesses the separator could take an unquoted `;` for it.
-fn cell(text: &str) -> Cow<'_, str> {
-    match crate::csv::cell(text) {
-        Cow::Borrowed(plain) if plain.contains(';') => format!("\"{plain}\"").into(),
-        cell => cell,
-    }
-}
-
-fn cell_of_json(json: &str) -> Cow<'_, str> {
+fn cell_of_json(json: &str) -> Cell<'_> {
     match json.as_bytes() {
-        b"null" => "".into(),
-        [b'"', ..] => match unquoted(&json[1..json.len() - 1]) {
-            Cow::Borrowed(text) => cell(text),
-            Cow::Owned(text) => cell(&text).into_owned().into(),
-        },
-        [b'[' | b'{', ..] => cell(json),
-        _ => json.into(),
+        b"null" => Cell::Empty,
+        [b'"', ..] => Cell::Text(unquoted(&json[1..json.len() - 1])),
+        [b'-' | b'0'..=b'9', ..] => Cell::Number(json.into()),
+        _ => Cell::Text(json.into()),
     }
 }

@@ -28,6 +28,7 @@ use std::sync::Arc;
 
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::internal_topics::{GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS};
+use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Conditions;
 use klamm_cli_base::runtime::Runtime;
@@ -143,6 +144,9 @@ pub struct Args {
     /// With --deep-iteration, --print-data-log or -f, show only records that satisfy this jq condition; see 'klamm consume'
     #[arg(long = "where", value_name = "CONDITION", conflicts_with = "summary")]
     conditions: Vec<String>,
+
+    #[command(flatten)]
+    lines: LineFlags,
 
     #[command(flatten)]
     registry: RegistryArgs,
@@ -274,7 +278,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         );
     }
     let records = args.kafka.records(output.is_terminal() && !args.raw);
-    let conditions = Conditions::compile(&args.conditions)?;
+    let conditions = Conditions::compile(&args.conditions, args.lines.format()?.as_ref())?;
     let runtime = Runtime::new(1)?;
     let url = args.registry.named().filter(|_| !args.decoding.no_schemas);
     let registry = url.map(|_| args.registry.registry(&ClientConfig::default())).transpose()?;

@@ -1,5 +1,6 @@
 //! The range of `--from` and `--to`, by offset or by time. The end is exclusive.
 
+use klamm_cli_base::partitions::split_position;
 use klamm_cli_base::times::parse_utc;
 use klamm_record::BatchHeader;
 use klamm_types::Offset;
@@ -12,14 +13,13 @@ pub(super) enum Bound {
 }
 
 impl Bound {
-    /// Reads `1000` as an offset, `@TIME` as a time.
+    /// Reads `1000` and `0@1000` as an offset. A time needs its `@` only if it is a number.
     pub(super) fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
-        match text.strip_prefix('@') {
-            Some(time) => parse_utc(time, now_ms).map(Self::TimeMs).map_err(|error| error.to_string()),
-            None => text
-                .parse()
-                .map(|offset| Self::Offset(Offset(offset)))
-                .map_err(|_| format!("{text:?} is neither an offset nor @TIME")),
+        match (split_position(text).map_or(text, |(_, offset)| offset).parse(), parse_utc(text, now_ms)) {
+            (Ok(offset), _) => Ok(Self::Offset(Offset(offset))),
+            (_, Ok(time_ms)) => Ok(Self::TimeMs(time_ms)),
+            (_, Err(error)) if text.starts_with('@') => Err(error.to_string()),
+            _ => Err(format!("{text:?} is neither an offset nor @TIME")),
         }
     }
 

@@ -61,6 +61,9 @@ pub(super) fn conclude(
         }
     }
     output.table(&table)?;
+    if !shown.json && checked.iter().any(|one| one.damage > 0 && state_name(one) == "clean") {
+        output.info("damage was found; the STATE 'clean' only says that the directory was shut down cleanly");
+    }
     pass.failed.iter().for_each(|what| output.error(what));
     for one in checked.iter().filter(|one| one.lacks_metadata()) {
         output.warn(format_args!(

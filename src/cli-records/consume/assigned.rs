@@ -86,7 +86,12 @@ fn consume(options: ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> 
         None if options.ends => Duration::MAX,
         None => CHECK_INTERVAL,
     };
-    follow::print(reader, assignments, follow::Options { discovery, window: Duration::ZERO, report_interval })
+    let waiting_hint = reader.idle.is_none().then_some("at the end; waiting (-e exits)");
+    follow::print(
+        reader,
+        assignments,
+        follow::Options { discovery, window: Duration::ZERO, report_interval, waiting_hint },
+    )
 }
 
 /// Removes offline partitions from `partitions`, and reports them as errors. A consumer that follows from the beginning

@@ -8,12 +8,13 @@ mod assigned;
 mod files;
 mod group;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::split_position;
 use klamm_cli_base::render::Filter;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_storage::disk::was_stdout_closed;
@@ -85,7 +86,7 @@ pub struct Args {
     #[arg(short, long, value_name = "LIST", help_heading = SELECTION_HEADING)]
     partitions: Option<String>,
 
-    /// Where to start and stop: N, -N, N:M, @TIME. All forms: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME [default: beginning]
+    /// Where to start and stop: N, -N, N:M, @TIME. All forms: beginning, end, N, -N, N:M, @TIME, @TIME:@TIME, and PARTITION@N as tail prints it [default: beginning]
     #[arg(short, long, value_name = "RANGE", allow_hyphen_values = true, conflicts_with_all = ["since", "until"],
           help_heading = SELECTION_HEADING)]
     offset: Vec<String>,
@@ -165,6 +166,7 @@ pub struct Args {
 }
 
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    take_position(&mut args)?;
     let input = files::open(&mut args, output)?;
     let args = &args;
     setup(args).run(sink(args, output.is_terminal())?, output, |mut config, sink, output| {
@@ -201,6 +203,34 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         let counted = auditor.map_or(Ok(()), Auditor::close);
         outcome.and_then(|exit| counted.map(|()| exit))
     })
+}
+
+/// Turns `orders:0@3000`, or `-o 0@3000`, into a partition and an offset.
+fn take_position(args: &mut Args) -> anyhow::Result<()> {
+    let is_position = |text: &&String| split_position(text).is_some() && !Path::new(text).exists();
+    let mut given =
+        args.topics.iter().filter(|text| text.contains(':')).chain(&args.offset).filter(is_position);
+    let Some(text) = given.next().cloned() else { return Ok(()) };
+    let Some((place, offset)) = split_position(&text) else { return Ok(()) };
+    let has_other_start = args.times.is_given() || args.tail.is_some() || args.group.is_some();
+    if given.next().is_some()
+        || args.topics.len() > 1
+        || args.offset.iter().any(|it| *it != text)
+        || has_other_start
+    {
+        return Err(usage(format!(
+            "{text} is a position in one partition, so it takes no other topic or start"
+        )));
+    }
+    match place.split_once(':') {
+        Some(_) => args.topics = vec![place.to_owned()],
+        None => args
+            .topics
+            .iter_mut()
+            .for_each(|topic| *topic = format!("{}:{place}", topic.split(':').next().unwrap_or_default())),
+    }
+    args.offset = vec![offset.to_owned()];
+    Ok(())
 }
 
 struct ReadOptions {

@@ -12,6 +12,7 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::directory::with_findings;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::escape::unescape;
+use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::parse_ranges;
 use klamm_cli_base::render::{LogRecord, View};
@@ -20,7 +21,7 @@ use klamm_client::Partitioner;
 use klamm_types::{TopicName, TopicPartition};
 
 use crate::read::backward::Backward;
-use crate::read::flags::{FilterFlags, FormatFlags, Setup};
+use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, Setup};
 use crate::read::held::{Held, Order, PartitionId};
 use crate::read::merge;
 use crate::read::range::Range;
@@ -89,6 +90,9 @@ pub struct Args {
     #[command(flatten)]
     format: FormatFlags,
 
+    #[command(flatten, next_help_heading = OUTPUT_HEADING)]
+    lines: LineFlags,
+
     /// Also consider records of open and aborted transactions (isolation.level=read_uncommitted)
     #[arg(long)]
     uncommitted: bool,
@@ -121,7 +125,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let search = search(args)?;
     let setup = Setup {
         format: &args.format,
-        filters: &FilterFlags::default(),
+        filters: &FilterFlags::of_lines(args.lines.clone()),
         registry: &args.registry,
         connection: &args.connection,
         count: None,

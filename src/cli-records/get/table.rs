@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 
 use klamm_cli_base::exit::Exit;
 use klamm_client::{ConsumerEvent, Fetched, ReadState};
+use klamm_storage::disk::explain_lack_of_memory;
 use klamm_types::plural;
 
 use crate::read::follow;
@@ -31,6 +32,10 @@ struct Keys {
 }
 
 pub(super) fn print(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<()> {
+    explain_lack_of_memory(
+        "error: not enough memory for the table's keys; print one partition at a time with '-p N', or all records with \
+         'klamm consume -e'\n",
+    );
     let mut keys = Keys::default();
     let mut offsets = BTreeMap::<i32, Vec<i64>>::new();
     // Within a partition the last record of a key is the newest, and only between partitions does the time decide.

@@ -6,13 +6,14 @@ use std::time::Duration;
 use clap::ArgGroup;
 use clap::builder::NonEmptyStringValueParser;
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::csv::parse_separator;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::format::JSON;
+use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_client::Partitioner;
 use klamm_types::parse_duration;
 
-use super::parser::parse_separator;
 use super::sender::{CommitInterval, Rate};
 use crate::audit::AuditArgs;
 
@@ -42,6 +43,7 @@ Examples:
   klamm produce orders --csv orders.csv --key-field .id
   klamm produce orders orders.txt -K '\\t' -z zstd --report
   klamm produce events events.jsonl --key-field .user --timestamp-field .ts
+  klamm produce web --resume access.log --parse combined --timestamp-field .time
   klamm produce logs --decompress app.log.*.gz --rate 1000
   klamm produce blobs -D '' picture.png -H type=image/png -k picture.png
   klamm consume a -e --json | klamm produce b --json
@@ -81,7 +83,7 @@ pub struct Args {
     pub(super) json: bool,
 
     /// Send each row of CSV as a JSON object. The header names the fields. A cell becomes a number only if that keeps its
-    /// text, unless --schema says otherwise
+    /// text, unless --types or --schema says otherwise
     #[arg(long, conflicts_with_all = LINE_FORMATS, conflicts_with = "json_array", help_heading = INPUT)]
     pub(super) csv: bool,
 
@@ -94,13 +96,30 @@ pub struct Args {
     #[arg(long, requires = "csv", hide_short_help = true, help_heading = INPUT)]
     pub(super) decimal_comma: bool,
 
+    /// With --csv, the columns' types: auto,zip=text. A type is auto, text, number or boolean; one without a name is
+    /// for all other columns. An empty cell among numbers is null. auto reads 1,250.50 and 1.250,50, and keeps 007 as text
+    #[arg(long, value_name = "LIST", requires = "csv", conflicts_with = "schema", help_heading = INPUT)]
+    pub(super) types: Vec<String>,
+
+    /// With --csv, the names of the columns: id,name. The first row is then data; --skip-lines 1 leaves out a header
+    #[arg(long, value_name = "LIST", requires = "csv", hide_short_help = true, help_heading = INPUT)]
+    pub(super) names: Option<String>,
+
+    /// With --csv, leave out the first N lines of each file
+    #[arg(long, value_name = "N", requires = "csv", hide_short_help = true, help_heading = INPUT)]
+    pub(super) skip_lines: Option<usize>,
+
+    /// With --csv, read quotes as text. Many tab-separated files have no quoting
+    #[arg(long, requires = "csv", hide_short_help = true, help_heading = INPUT)]
+    pub(super) no_quotes: bool,
+
     /// Send each element of a JSON array
     #[arg(long, conflicts_with_all = LINE_FORMATS, help_heading = INPUT)]
     pub(super) json_array: bool,
 
     /// Begin a record only at lines that match. Other lines, such as those of a stack trace, belong to the record before
     /// them. The last record ends after five seconds without input
-    #[arg(long, value_name = "REGEX", allow_hyphen_values = true, conflicts_with = "format",
+    #[arg(long, value_name = "REGEX", allow_hyphen_values = true, conflicts_with = "format", hide_short_help = true,
           help_heading = INPUT)]
     pub(super) record_start: Option<String>,
 
@@ -128,10 +147,10 @@ pub struct Args {
     pub(super) follow: bool,
 
     /// Forget the positions in these files. They are then sent from their beginnings, as in a first run
-    #[arg(long, requires = "shipping", help_heading = FILES)]
+    #[arg(long, requires = "shipping", hide_short_help = true, help_heading = FILES)]
     pub(super) start_over: bool,
 
-    /// Show what would be sent of each file, and send nothing
+    /// Show what would be sent, and send nothing. It lists each file
     #[arg(long, requires = "shipping", help_heading = FILES)]
     pub(super) dry_run: bool,
 
@@ -163,6 +182,9 @@ pub struct Args {
     /// nanoseconds. A record without the field is an error, unless it has a timestamp of its own or --timestamp is given
     #[arg(long, value_name = "FIELD", help_heading = RECORDS)]
     pub(super) timestamp_field: Option<String>,
+
+    #[command(flatten, next_help_heading = RECORDS)]
+    pub(super) lines: LineFlags,
 
     /// Add a header to every record. Without '=' its value is null. May be repeated
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", help_heading = RECORDS)]
@@ -227,7 +249,7 @@ pub struct Args {
 
     /// Commit every N records, or at an interval. A new transaction then begins. --resume and --follow commit at least
     /// every second by default
-    #[arg(long, value_name = "N|DURATION", requires = "transactional", help_heading = DELIVERY)]
+    #[arg(long, value_name = "N|DURATION", requires = "transactional", hide_short_help = true, help_heading = DELIVERY)]
     pub(super) commit_every: Option<CommitInterval>,
 
     /// Print the offset of every acknowledged record. Its topic and partition precede it
@@ -259,6 +281,9 @@ impl Args {
 
     /// clap cannot check this, because `--json` is no input format in a dry run.
     pub(super) fn check_formats(&self) -> anyhow::Result<()> {
+        if self.lines.format()?.is_some() && (self.csv || self.json_array || self.schema.is_some()) {
+            return Err(usage("'-R' and '--parse' read lines of text, but the values are JSON"));
+        }
         let others = [
             (self.delimiter != "\\n", "--delimiter"),
             (self.key_delimiter.is_some(), "--key-delimiter"),

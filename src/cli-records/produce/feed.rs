@@ -1,18 +1,19 @@
 //! The loop that sends standard input or files once. One thread reads, parses and appends records, and handles delivery
 //! reports, idle input and signals between blocks.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use indicatif::ProgressBar;
-use klamm_cli_base::exit::Exit;
+use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::format::input::{RECORD_IDLE, Resume, Splitter};
+use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file::{ByteOrderMark, Utf16Decoder};
 
 use super::decompress::check_format;
 use super::encoding::{HEAD_BYTES, not_lines, reject_utf16};
-use super::parser::{Parser, Place, Receiver as _, Syntax, is_array};
+use super::parser::{Parser, Place, Receiver as _, Survey, Syntax, is_array};
 use super::sender::{INPUT_BYTES_MAX, SendOptions, Sender};
 use super::session::Session;
 use super::signatures::Compressed;
@@ -20,6 +21,10 @@ use super::source::{Source, Wake};
 
 /// How long `--json` waits for its first line before creating the topic anyway, for consumers that start early.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The types of a table in a pipe are chosen by so much of it, or by what arrives in this time.
+const GATHERED_BYTES: usize = 1 << 20;
+const GATHER_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Feed<'a> {
     session: &'a Session<'a>,
@@ -37,10 +42,27 @@ struct Input<'a> {
     is_array: bool,
 }
 
-pub(super) fn open_sources(files: &[PathBuf]) -> anyhow::Result<Vec<Source>> {
+/// A `topic` that is the name of a file is probably a slip.
+pub(super) fn open_sources(
+    topic: Option<&str>,
+    files: &[PathBuf],
+    output: &mut Output,
+) -> anyhow::Result<Vec<Source>> {
+    let file = topic.filter(|topic| Path::new(topic).is_file());
     match files {
-        [] => Ok(vec![Source::open("-".as_ref())?]),
-        files => files.iter().map(|path| Source::open(path)).collect(),
+        [] => {
+            let stdin = Source::open("-".as_ref())?;
+            if let Some(file) = file.filter(|file| file.contains('.') && !stdin.is_file(Path::new(file))) {
+                output.warn(format_args!(
+                    "{file} is taken as the topic, and standard input is read; to send that file, name a topic before it"
+                ));
+            }
+            Ok(vec![stdin])
+        }
+        files => files
+            .iter()
+            .map(|path| Source::open(path).map_err(|error| with_order_hint(error, topic)))
+            .collect(),
     }
 }
 
@@ -132,13 +154,20 @@ impl<'a> Feed<'a> {
     fn send_source(&mut self, mut source: Source) -> anyhow::Result<()> {
         let bar = source.size.map(|size| self.sender.output().progress_bytes(size, &source.name));
         let bar = bar.unwrap_or_else(ProgressBar::hidden);
+        let chooses_types = self.syntax.csv().is_some_and(|csv| csv.types.depend_on_cells());
+        let survey = chooses_types.then(|| self.survey(source.reopen()?)).flatten();
         if self.decompresses {
             source.decompress(bar.clone())?;
         }
         self.sender.begin_input(&source.name, 0, source.size.is_none());
         // The decompression counts the bytes of the file itself.
         let counted = Some(&bar).filter(|_| !source.is_decompressed);
-        let parser = Parser::new(self.syntax, self.options.encoders.value.as_ref(), false);
+        let mut parser = Parser::new(self.syntax, self.options.encoders.value.as_ref(), false);
+        match survey {
+            Some(survey) => parser.set_survey(survey),
+            None if chooses_types => self.gather(&mut source)?,
+            None => {}
+        }
         let mut input = Input { source, parser, is_array: false };
         let rejected = self.sender.rejected();
         let outcome = self.send_input(&mut input, counted);
@@ -155,15 +184,60 @@ impl<'a> Feed<'a> {
         outcome
     }
 
+    /// Reads a whole table for its types. It stops at the first problem, which the pass that sends it reports.
+    fn survey(&self, mut source: Source) -> Option<Survey> {
+        if self.decompresses {
+            source.decompress(ProgressBar::hidden()).ok()?;
+        }
+        let mut parser = Parser::new(self.syntax, None, false);
+        let mut survey = Survey::default();
+        source.fill(0).ok()?;
+        if let Some(mark) = ByteOrderMark::of(source.bytes().0) {
+            source.consume(mark.bytes().len());
+            Utf16Decoder::new(mark).map_or(Ok(()), |decoder| source.decode(decoder)).ok()?;
+        }
+        loop {
+            let (bytes, is_last) = source.bytes();
+            let length = parser.survey(bytes, is_last, &mut survey)?;
+            source.consume(length);
+            if is_last
+                || self.sender.is_over()
+                || !source.fill(self.sender.input_bytes_max()).unwrap_or(false)
+            {
+                return Some(survey);
+            }
+        }
+    }
+
+    /// Fills the buffer from a pipe for a moment, so that more than its first write chooses the types.
+    fn gather(&self, source: &mut Source) -> anyhow::Result<()> {
+        let Session { clock, waker, .. } = self.session;
+        let mut end = None;
+        while !source.bytes().1 && source.bytes().0.len() < GATHERED_BYTES && !self.sender.is_over() {
+            let left = end.map(|end: Duration| end.saturating_sub(clock.elapsed()));
+            match source.wait(waker, left)? {
+                _ if left == Some(Duration::ZERO) => break,
+                Wake::Input if !self.fill(source)? => break,
+                Wake::Input => drop(end.get_or_insert(clock.elapsed() + GATHER_TIME)),
+                Wake::Waker | Wake::Nothing => {}
+            }
+        }
+        Ok(())
+    }
+
     fn send_input(&mut self, input: &mut Input<'_>, bar: Option<&ProgressBar>) -> anyhow::Result<()> {
         let mut is_begun = false;
         let mut searched = 0;
+        let mut has_unread = !input.source.bytes().0.is_empty();
         while !input.source.is_exhausted() {
-            self.wait_for_input(input)?;
+            let is_gathered = std::mem::take(&mut has_unread);
+            if !is_gathered {
+                self.wait_for_input(input)?;
+            }
             if self.sender.is_over() {
                 break;
             }
-            if !self.fill(&mut input.source)? {
+            if !is_gathered && !self.fill(&mut input.source)? {
                 self.too_long(input)?;
                 searched = 0;
                 // The data after the skipped record may already be in the buffer.
@@ -386,4 +460,12 @@ fn topic_at_front(line: &[u8]) -> Option<String> {
     let rest = line.strip_prefix(b"{\"topic\":")?.trim_ascii_start().strip_prefix(b"\"")?;
     let length = rest.iter().take(256).position(|&byte| byte == b'"')?;
     String::from_utf8(rest[..length].to_vec()).ok()
+}
+
+/// For a file that cannot be opened.
+pub(super) fn with_order_hint(error: anyhow::Error, topic: Option<&str>) -> anyhow::Error {
+    match topic.filter(|topic| Path::new(topic).is_file()) {
+        Some(file) => anyhow!("{}; the topic comes first: klamm produce TOPIC {file}", in_one_line(&error)),
+        None => error,
+    }
 }

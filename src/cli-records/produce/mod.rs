@@ -20,6 +20,7 @@ mod signatures;
 mod source;
 mod waker;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -28,6 +29,7 @@ pub use args::Args;
 use feed::Feed;
 use interrupt::CommittingSignals;
 use klamm_cli_base::args::Target;
+use klamm_cli_base::csv;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::input::{Delimited, InputFormat, Joined, Splitter};
@@ -40,7 +42,7 @@ use klamm_client::{Acks, ClientConfig, ProducerOptions};
 use klamm_record::Codec;
 use klamm_storage::disk::RunningWriter;
 use klamm_types::{Clock, SystemClock, TopicName};
-use parser::{CsvOptions, Structure, Syntax};
+use parser::{CsvOptions, Structure, Syntax, Types};
 use regex::bytes::Regex;
 use sender::{
     CommitInterval, Due, Encoders, Fields, Fixed, SendOptions, Sender, SizeLimit, TransactionOptions,
@@ -80,7 +82,11 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let send = || {
         let _inside = runtime.enter();
         // Detect missing files before creating a topic. Opening a named pipe waits, so signals must still end the process.
-        let sources = if shipping.is_some() { Vec::new() } else { feed::open_sources(&args.files)? };
+        let sources = if shipping.is_some() {
+            Vec::new()
+        } else {
+            feed::open_sources(topic(args), &args.files, output)?
+        };
         let signals = options
             .transaction
             .as_ref()
@@ -206,15 +212,37 @@ fn topic(args: &Args) -> Option<&str> {
 
 fn syntax(args: &Args) -> anyhow::Result<Syntax> {
     args.check_formats()?;
-    let csv = CsvOptions { separator: args.separator, has_decimal_commas: args.decimal_comma };
-    let with_json = [&args.key_field, &args.timestamp_field, &args.schema, &args.key_schema];
+    let csv = csv_options(args)?;
+    let has_json_fields =
+        (args.key_field.is_some() || args.timestamp_field.is_some()) && args.lines.format()?.is_none();
     Ok(Syntax {
         splitter: splitter(args)?,
         structure: args
             .csv
             .then_some(Structure::Csv(csv))
             .or(args.json_array.then_some(Structure::JsonArray)),
-        needs_json: with_json.iter().any(|flag| flag.is_some()),
+        needs_json: has_json_fields || args.schema.is_some() || args.key_schema.is_some(),
+    })
+}
+
+fn csv_options(args: &Args) -> anyhow::Result<CsvOptions> {
+    let names = args.names.as_deref().map(csv::list);
+    let is_unfit = |names: &&Vec<String>| {
+        names.is_empty()
+            || names.iter().any(String::is_empty)
+            || BTreeSet::from_iter(*names).len() < names.len()
+    };
+    if names.as_ref().filter(is_unfit).is_some() {
+        return Err(usage("'--names' has an empty name, or one twice: write them as in id,name"));
+    }
+    let types: Vec<String> = args.types.iter().flat_map(|list| csv::list(list)).collect();
+    Ok(CsvOptions {
+        separator: args.separator,
+        has_decimal_commas: args.decimal_comma,
+        is_unquoted: args.no_quotes,
+        skipped_lines: args.skip_lines.unwrap_or(0),
+        names,
+        types: Types::parse(&types).map_err(|why| usage(format!("'--types': {why}")))?,
     })
 }
 
@@ -250,6 +278,7 @@ fn send_options(args: &Args, syntax: &Syntax) -> anyhow::Result<SendOptions> {
         fields: Fields::new(
             args.key_field.as_deref(),
             args.timestamp_field.as_deref(),
+            args.lines.format()?.as_ref(),
             args.key_schema.is_some(),
             args.null,
         )?,

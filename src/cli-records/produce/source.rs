@@ -2,8 +2,8 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Seek as _};
-use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::fs::FileExt as _;
+use std::os::fd::{AsFd, AsRawFd as _, OwnedFd};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -52,6 +52,19 @@ impl Source {
             File::open(path).with_context(|| name.clone())?
         };
         Self::of_file(name, file)
+    }
+
+    /// A second reader of a regular file, from the same position.
+    pub(super) fn reopen(&self) -> Option<Self> {
+        self.size?;
+        let mut file = File::open(format!("/proc/self/fd/{}", self.file.as_raw_fd())).ok()?;
+        file.seek(io::SeekFrom::Start((&self.file).stream_position().ok()?)).ok()?;
+        Self::of_file(self.name.clone(), file).ok()
+    }
+
+    pub(super) fn is_file(&self, path: &Path) -> bool {
+        let identity = |metadata: io::Result<std::fs::Metadata>| metadata.ok().map(|it| (it.dev(), it.ino()));
+        identity(self.file.metadata()) == identity(path.metadata())
     }
 
     pub(super) fn of_file(name: String, file: File) -> anyhow::Result<Self> {

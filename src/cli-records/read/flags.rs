@@ -2,17 +2,20 @@
 
 use std::io::Write as _;
 
+use clap::ArgGroup;
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::csv::parse_separator;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::output::OutputFormat;
-use klamm_cli_base::output::Output;
-use klamm_cli_base::render::{Conditions, CsvTable, Filter, Renderer, Selection};
+use klamm_cli_base::lines::LineFlags;
+use klamm_cli_base::output::{Output, warn_directly};
+use klamm_cli_base::render::{Conditions, CsvTable, Filter, Renderer, Selection, TableStyle};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{self, DecodingArgs, RegistryArgs};
 use klamm_client::{ClientConfig, IsolationLevel};
-use klamm_query::Query;
+use klamm_query::{LineFormat, Query};
 
 use super::decoding::Decoder;
 use super::sink::Sink;
@@ -23,6 +26,7 @@ pub(crate) const OUTPUT_HEADING: &str = "Output";
 const OTHER_FORMATS: [&str; 6] = ["format", "delimiter", "key_delimiter", "null", "json", "json_values"];
 
 #[derive(Debug, Default, clap::Args)]
+#[command(group(ArgGroup::new("tabular").multiple(true)))]
 pub(crate) struct FormatFlags {
     /// Print records using a format string. 'json' is the same as --json
     #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json", help_heading = OUTPUT_HEADING)]
@@ -54,17 +58,35 @@ pub(crate) struct FormatFlags {
     /// Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as
     /// compact JSON. The variables are those of --where
     #[arg(long, value_name = "PROGRAM", allow_hyphen_values = true, conflicts_with_all = OTHER_FORMATS,
-          conflicts_with_all = ["csv", "columns"], help_heading = OUTPUT_HEADING)]
+          conflicts_with_all = ["csv", "columns", "align"], help_heading = OUTPUT_HEADING)]
     jq: Option<String>,
 
     /// Print JSON objects as CSV, with a header row. The columns are the fields of the first record. Text that a
     /// spreadsheet would run as a formula gets an apostrophe, which 'klamm produce --csv' removes
-    #[arg(long, conflicts_with_all = OTHER_FORMATS, help_heading = OUTPUT_HEADING)]
+    #[arg(long, group = "tabular", conflicts_with_all = OTHER_FORMATS, help_heading = OUTPUT_HEADING)]
     csv: bool,
 
     /// Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key
-    #[arg(long, value_name = "LIST", conflicts_with_all = OTHER_FORMATS, help_heading = OUTPUT_HEADING)]
+    #[arg(long, value_name = "LIST", group = "tabular", conflicts_with_all = OTHER_FORMATS, help_heading = OUTPUT_HEADING)]
     columns: Option<String>,
+
+    /// Like --csv, in aligned columns for a terminal. --columns chooses them
+    #[arg(long, group = "tabular", conflicts_with_all = OTHER_FORMATS, conflicts_with_all = ["separator", "bom"],
+          help_heading = OUTPUT_HEADING)]
+    align: bool,
+
+    /// With --csv, the character between cells, such as ';' or '\t' [default: ,]
+    #[arg(long, value_name = "CHAR", requires = "tabular", value_parser = parse_separator, hide_short_help = true,
+          help_heading = OUTPUT_HEADING)]
+    separator: Option<u8>,
+
+    /// With --csv, print 2.5 as 2,5
+    #[arg(long, requires = "tabular", hide_short_help = true, help_heading = OUTPUT_HEADING)]
+    decimal_comma: bool,
+
+    /// With --csv, begin with a byte-order mark. Excel needs it to read the file as UTF-8
+    #[arg(long, requires = "tabular", hide_short_help = true, help_heading = OUTPUT_HEADING)]
+    bom: bool,
 
     /// Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive
     /// the exact bytes
@@ -83,18 +105,31 @@ pub(crate) struct FilterFlags {
     pub(crate) grep: Vec<String>,
 
     /// Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the
-    /// value, which must be JSON or decoded by --schemas; $key, $topic, $partition, $offset, $timestamp and $headers are
+    /// value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are
     /// also available. If repeated, all conditions must be true
     #[arg(long = "where", value_name = "CONDITION", help_heading = SELECTION_HEADING)]
     conditions: Vec<String>,
+
+    #[command(flatten, next_help_heading = SELECTION_HEADING)]
+    pub(crate) lines: LineFlags,
 }
 
 /// Compiles the jq expression of a flag that names a field.
-pub(crate) fn compile_query(flag: &str, text: &str) -> anyhow::Result<Query> {
-    let is_name = text.starts_with(char::is_alphabetic)
-        && text.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '.'));
-    let hint = if is_name { format!("; a field begins with a dot: .{text}") } else { String::new() };
-    Query::compile(text).map_err(|why| usage(format!("'{flag} {text}': {why}{hint}")))
+pub(crate) fn compile_query(flag: &str, text: &str, lines: Option<&LineFormat>) -> anyhow::Result<Query> {
+    let is_made_of = |others: &str| text.chars().all(|c| c.is_alphanumeric() || others.contains(c));
+    let hint = match text.strip_prefix('.').unwrap_or(text) {
+        _ if text.starts_with(char::is_alphabetic) && text.is_ascii() && is_made_of("_.") => {
+            format!("; a field begins with a dot: .{text}")
+        }
+        name if name.starts_with(char::is_alphabetic)
+            && is_made_of("_.- ")
+            && Query::compile(text).is_err() =>
+        {
+            format!("; such a field is written with a dot and quotes: '.\"{name}\"'")
+        }
+        _ => String::new(),
+    };
+    Query::compile_for(text, lines).map_err(|why| usage(format!("'{flag} {text}': {why}{hint}")))
 }
 
 impl FormatFlags {
@@ -106,16 +141,31 @@ impl FormatFlags {
     }
 
     fn reads_json(&self) -> bool {
-        self.jq.is_some() || self.csv || self.columns.is_some()
+        self.jq.is_some() || self.csv || self.columns.is_some() || self.align
     }
 
-    fn renderer(&self, is_terminal: bool, selection: Selection) -> anyhow::Result<Renderer> {
+    fn renderer(
+        &self,
+        is_terminal: bool,
+        lines: Option<&LineFormat>,
+        selection: Selection,
+    ) -> anyhow::Result<Renderer> {
         let escapes = is_terminal && !self.raw;
         if let Some(program) = &self.jq {
-            return Ok(Renderer::of_program(compile_query("--jq", program)?, escapes, selection));
+            return Ok(Renderer::of_program(compile_query("--jq", program, lines)?, escapes, selection));
         }
         if self.reads_json() {
-            return Ok(Renderer::of_table(CsvTable::new(self.columns.as_deref())?, escapes, selection));
+            let style = TableStyle {
+                separator: self.separator.map_or(',', char::from),
+                has_decimal_commas: self.decimal_comma,
+                has_byte_order_mark: self.bom,
+                is_aligned: self.align,
+            };
+            return Ok(Renderer::of_table(
+                CsvTable::new(self.columns.as_deref(), lines, style)?,
+                escapes,
+                selection,
+            ));
         }
         let format = self.compile()?;
         Ok(Renderer::new(if escapes { format.for_terminal() } else { format }, selection))
@@ -137,10 +187,19 @@ impl FormatFlags {
 }
 
 impl FilterFlags {
-    fn compile(&self) -> anyhow::Result<Selection> {
+    /// For a command that has no filters.
+    pub(crate) fn of_lines(lines: LineFlags) -> Self {
+        Self { lines, ..Self::default() }
+    }
+
+    fn compile(&self, lines: Option<&LineFormat>) -> anyhow::Result<Selection> {
         let filters = self.grep.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
         let filters = filters.map_err(|error| usage(format!("'--grep': {error}")))?;
-        Ok(Selection { filters, conditions: Conditions::compile(&self.conditions)?, ..Selection::default() })
+        Ok(Selection {
+            filters,
+            conditions: Conditions::compile(&self.conditions, lines)?,
+            ..Selection::default()
+        })
     }
 }
 
@@ -161,10 +220,21 @@ pub(crate) struct Setup<'a> {
 impl Setup<'_> {
     /// Compiles the format and the filters, which needs no cluster.
     pub(crate) fn sink(&self, is_terminal: bool) -> anyhow::Result<Sink> {
-        let renderer = self.format.renderer(is_terminal, self.filters.compile()?)?;
+        let lines = self.filters.lines.format()?;
+        if let Some(lines) = lines.as_ref().filter(|_| !self.runs_query()) {
+            warn_directly(format_args!(
+                "'{lines}' has no effect without a flag that reads fields, such as '--where' or '--jq'"
+            ));
+        }
+        let renderer =
+            self.format.renderer(is_terminal, lines.as_ref(), self.filters.compile(lines.as_ref())?)?;
         let mut sink = Sink::new(renderer, self.count.unwrap_or(u64::MAX));
         sink.is_lenient = self.is_for_people;
         Ok(sink)
+    }
+
+    fn runs_query(&self) -> bool {
+        !self.filters.conditions.is_empty() || self.reads_json || self.format.reads_json()
     }
 
     /// Gives `sink` its decoder, runs `work`, and adds the records that were skipped to its messages and exit code.
@@ -182,8 +252,10 @@ impl Setup<'_> {
         let registry_runtime = Runtime::new(1)?;
         sink.decoder = self.decoder(&config, &registry_runtime, output)?;
         let outcome = work(config, &mut sink, output);
+        let released = output.write_all(&sink.renderer.held_output());
         sink.report(output);
         let exit = outcome?;
+        released?;
         output.write_all(&sink.renderer.remaining_output())?;
         Ok(if exit == Exit::Done { Exit::failed_if(sink.skipped > 0) } else { exit })
     }
@@ -196,8 +268,8 @@ impl Setup<'_> {
         output: &mut Output,
     ) -> anyhow::Result<Option<Decoder>> {
         let has_conditions = !self.filters.conditions.is_empty();
-        let reads_json = has_conditions || self.reads_json || self.format.reads_json();
-        let is_useful = self.is_for_people || reads_json || self.registry.is_specified(self.connection);
+        let is_useful =
+            self.is_for_people || self.runs_query() || self.registry.is_specified(self.connection);
         if !is_useful || self.format.decoding.no_schemas {
             return Ok(None);
         }

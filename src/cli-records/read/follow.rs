@@ -4,10 +4,12 @@
 //! arrives in the meantime is printed first. When partitions are added, the consumer is restarted at its positions.
 
 use std::collections::VecDeque;
+use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::hint;
 use klamm_client::{Assignment, Consumer, ConsumerEvent, Fetched};
 use tokio::sync::mpsc;
 
@@ -22,18 +24,25 @@ use super::reader::{Next, Reader};
 use super::source::marks::CAUSES;
 use super::source::{Source, from_beginning};
 
+/// Without records for this long, a follower has reached the end.
+const PAUSE: Duration = Duration::from_millis(500);
+/// A follower that is never idle prints its first aligned rows after this long.
+const HOLD_MAX: Duration = Duration::from_secs(2);
+
 pub(crate) struct Options {
     /// Without it, no partitions are added, except that a directory's consumer adds those of a recreated topic.
     pub(crate) discovery: Option<Discovery>,
     pub(crate) window: Duration,
     /// How often to check whether records were left out, and to save a cursor; zero is after every event.
     pub(crate) report_interval: Duration,
+    /// What a person is told at the first pause.
+    pub(crate) waiting_hint: Option<&'static str>,
 }
 
 impl Options {
     /// For assignments that all have an end.
     pub(crate) const TO_END: Self =
-        Self { discovery: None, window: Duration::ZERO, report_interval: Duration::MAX };
+        Self { discovery: None, window: Duration::ZERO, report_interval: Duration::MAX, waiting_hint: None };
 }
 
 struct Follower<'a, 'r> {
@@ -48,6 +57,9 @@ struct Follower<'a, 'r> {
     /// For each fetch that is held: when its window ends, and the time of its last record.
     deadlines: VecDeque<(Duration, i64)>,
     report_at: Duration,
+    /// When the renderer's held rows are printed, and when the first pause is reached unless an event comes before.
+    release_at: Option<Duration>,
+    pause_at: Option<Duration>,
     /// Keeps a consumer of no partitions from ending.
     placeholder: Option<mpsc::Sender<ConsumerEvent>>,
 }
@@ -67,6 +79,8 @@ pub(crate) fn print(
         held: Held::new(Order::Merged, usize::MAX),
         deadlines: VecDeque::new(),
         report_at: reader.clock.elapsed().saturating_add(options.report_interval),
+        release_at: follows.then(|| reader.clock.elapsed() + HOLD_MAX),
+        pause_at: follows.then(|| reader.clock.elapsed() + PAUSE),
         placeholder: None,
         options,
         reader,
@@ -119,6 +133,22 @@ impl Follower<'_, '_> {
         if self.report_at > now {
             wake_at = wake_at.min(self.report_at);
         }
+        if self.pause_at.is_some_and(|at| at <= now) && self.pipeline.is_empty() {
+            // An event that is ready shows that the time went into printing.
+            if let Some(next) = self.reader.ready(consumer, Duration::MAX) {
+                return Ok(next);
+            }
+            self.pause_at = None;
+            self.release()?;
+            self.options.waiting_hint.into_iter().for_each(hint);
+        } else if self.release_at.is_some_and(|at| at <= now) {
+            self.release()?;
+        }
+        wake_at = [self.pause_at, self.release_at]
+            .into_iter()
+            .flatten()
+            .filter(|at| *at > now)
+            .fold(wake_at, Duration::min);
         match self.reader.ready(consumer, wake_at) {
             Some(next) => Ok(next),
             None if !self.pipeline.is_empty() => self.print_oldest_job().map(|()| Next::Time),
@@ -126,11 +156,18 @@ impl Follower<'_, '_> {
         }
     }
 
+    fn release(&mut self) -> std::io::Result<()> {
+        self.release_at = None;
+        self.reader.output.write_all(&self.reader.sink.renderer.held_output())?;
+        self.reader.output.flush_all()
+    }
+
     fn handle(&mut self, event: ConsumerEvent) -> anyhow::Result<()> {
         match &event {
             ConsumerEvent::Data(fetched) => {
                 self.check_continuity(fetched)?;
                 self.take_around_gaps(fetched)?;
+                self.pause_at = self.pause_at.map(|_| self.reader.clock.elapsed() + PAUSE);
             }
             // A message follows the records that arrived before it, and offsets may begin again after it.
             _ => self.print_all()?,

@@ -29,6 +29,8 @@ pub(crate) struct Notices {
     last_warnings: BTreeMap<TopicPartition, String>,
     has_failed: bool,
     has_damage: bool,
+    /// Whether one of the failures was a corrupt batch.
+    pub(crate) has_corruption: bool,
 }
 
 impl Notices {
@@ -42,6 +44,7 @@ impl Notices {
             last_warnings: BTreeMap::new(),
             has_failed: false,
             has_damage: false,
+            has_corruption: false,
         }
     }
 
@@ -149,6 +152,7 @@ impl Notices {
 
     /// Reports a partition that has failed permanently.
     fn failed(&mut self, partition: &TopicPartition, error: &ConsumeError, output: &mut Output) {
+        self.has_corruption |= error.is_corruption();
         match error {
             ConsumeError::Corrupt { next, .. } => {
                 self.has_failed = true;
@@ -173,9 +177,15 @@ impl Notices {
     }
 
     /// Converts a failure to print `fetched` into the command's error.
-    pub(crate) fn explain(&self, error: PrintError, fetched: &Fetched, output: &mut Output) -> anyhow::Error {
+    pub(crate) fn explain(
+        &mut self,
+        error: PrintError,
+        fetched: &Fetched,
+        output: &mut Output,
+    ) -> anyhow::Error {
         let Fetched { topic, partition, .. } = fetched;
         let PrintError::Damaged { offset, .. } = error else { return error.in_partition(topic, *partition) };
+        self.has_corruption = true;
         let mut ends = batches(&fetched.batches).map_while(Result::ok).map(|one| one.header.next_offset().0);
         let remedy = self.remedy(topic, *partition, ends.find(|end| *end > offset));
         output.error(format_args!("{}; {remedy}", error.in_partition(topic, *partition)));

@@ -295,7 +295,7 @@ mod tests {
         selection.filters.extend(pattern.map(|pattern| Filter::parse(pattern).unwrap()));
         if selects {
             selection.filters.push(Filter::parse("!3,").unwrap());
-            selection.conditions = Conditions::compile(&[".ms > 2".to_owned()]).unwrap();
+            selection.conditions = Conditions::compile(&[".ms > 2".to_owned()], None).unwrap();
         }
         let required = selection.required_bytes().map(|bytes| Finder::new(&bytes).into_owned());
         let mut sink = Sink::new(Renderer::new(format, selection), count_max);

@@ -99,6 +99,9 @@ impl Range {
                 });
             }
         }
+        if let Some(time_ms) = parse_utc(text, now_ms).ok().filter(|_| !text.contains('@')) {
+            return Ok(Self::beginning_at(Start::TimeMs(time_ms)));
+        }
         match text.contains('@').then(|| parse_utc("", now_ms)) {
             Some(Err(UnitError { expected, .. })) => Err(format!("{text:?}: {EXPECTED}; TIME is {expected}")),
             _ => Err(format!("{text:?}: {EXPECTED}")),

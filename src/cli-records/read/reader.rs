@@ -75,6 +75,10 @@ impl Reader<'_> {
         };
         // A cursor is saved at the end, so every request to stop must lead there.
         let interrupt = Interrupt::listen(&runtime, sink.cursor.is_some());
+        // A cursor moves past the records that the renderer has taken.
+        if sink.cursor.is_none() {
+            sink.renderer.hold_output();
+        }
         let mut reader = Reader {
             runtime: &runtime,
             source,

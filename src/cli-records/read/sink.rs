@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use klamm_cli_base::format::output::FormatError;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::{LogRecord, Renderer};
+use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer};
 use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
 use klamm_query::QueryError;
@@ -393,7 +393,7 @@ impl Sink {
             FormatError::Encoding(why) => return Err(PrintError::Format { offset, why }),
             FormatError::Record(why) => why,
             FormatError::Query(error @ QueryError::NotJson) => {
-                format!("{error}; '--schemas' decodes Avro and Protobuf")
+                format!("{error}; {NOT_JSON_REMEDY}")
             }
             FormatError::Query(error) if error.is_of_record() => {
                 format!("{error}; to print it, omit '--where' and JSON fields in the format")

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use klamm_cli_base::exit::usage;
-use klamm_cli_base::partitions::{no_such_topic, parse_ranges};
+use klamm_cli_base::partitions::parse_ranges;
 use klamm_client::Topics;
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition};
@@ -50,9 +50,10 @@ pub(crate) fn existing(
     let topics = reader.runtime.block_on(existing_topics(requested, &reader.source))?;
     for missing in requested.named.keys().filter(|topic| !topics.contains(*topic)) {
         if ends {
-            bail!(no_such_topic(missing.as_str()));
+            bail!(reader.runtime.block_on(reader.source.no_such_topic(missing)));
         }
-        reader.output.warn(format_args!("topic {missing} does not exist; waiting for it"));
+        let near = reader.runtime.block_on(reader.source.did_you_mean(missing));
+        reader.output.warn(format_args!("topic {missing} does not exist; waiting for it{near}"));
     }
     let found = partitions_of(&topics, requested, ends, reader)?;
     readable(found, ends, reader)

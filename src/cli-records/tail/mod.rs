@@ -232,8 +232,12 @@ fn tail(
     let discovery = Discovery::start(&reader.source, requested, DISCOVERY_INTERVAL);
     // Partitions may have appeared while the existing records were printed.
     discovery.refresh();
-    let options =
-        follow::Options { discovery: Some(discovery), window: args.window, report_interval: Duration::ZERO };
+    let options = follow::Options {
+        discovery: Some(discovery),
+        window: args.window,
+        report_interval: Duration::ZERO,
+        waiting_hint: None,
+    };
     follow::print(reader, spans.iter().map(|span| span.assignment(span.latest, None)).collect(), options)
 }
 

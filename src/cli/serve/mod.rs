@@ -200,7 +200,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     unprotected::warn(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()));
     metrics::warn_if_public(&config);
     for dir in &config.log_dirs {
-        check_dir_argument(dir)?;
+        check_dir_argument(dir)?.inspect(|warning| tracing::warn!("{warning}"));
         unwritable_partition(dir).inspect(|why| tracing::error!("{why}"));
     }
     let (config, own) = prepare(config, tls, users)?;

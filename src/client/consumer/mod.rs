@@ -115,6 +115,9 @@ pub enum ConsumeError {
     /// The log directory cannot be read.
     #[error("{0}")]
     Unreadable(String),
+    /// The same, because a segment has a corrupt batch. The text has the remedies.
+    #[error("{0}")]
+    CorruptSegment(String),
     /// A corrupt batch in a log directory.
     #[error("the batch at or after offset {offset} is corrupt: {source}")]
     Damaged { offset: i64, source: BatchError },
@@ -126,6 +129,12 @@ pub enum ConsumeError {
         next: Option<i64>,
         why: String,
     },
+}
+
+impl ConsumeError {
+    pub fn is_corruption(&self) -> bool {
+        matches!(self, Self::CorruptSegment(_) | Self::Damaged { .. } | Self::Corrupt { .. })
+    }
 }
 
 /// Reads assigned partitions. Dropping it stops its tasks.

@@ -248,7 +248,7 @@ impl PartitionReader {
         if damage.kind == DamageKind::Corrupt && !self.skips_corrupt {
             let partition = self.assignment.partition.partition;
             let offset = self.position;
-            return Err(unreadable(format_args!(
+            return Err(ConsumeError::CorruptSegment(format!(
                 "{}. 'klamm consume --skip-damaged' prints every intact batch, and 'klamm consume -p {partition} \
                  -o {offset}' continues after this one",
                 self.directory.finding_of(damage).text

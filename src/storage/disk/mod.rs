@@ -23,6 +23,7 @@ mod region;
 mod stats;
 mod whole_file;
 
+use std::alloc::{GlobalAlloc, Layout, System};
 use std::fmt;
 use std::fs;
 use std::io;
@@ -31,6 +32,7 @@ use std::ops::Deref;
 use std::os::unix::fs::{FileExt, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
@@ -604,6 +606,58 @@ extern "C" fn note_stdout() {
 /// Whether the process was started without a standard output. By `main`, Rust has opened /dev/null in its place.
 pub fn was_stdout_closed() -> bool {
     WAS_STDOUT_CLOSED.load(Ordering::Relaxed)
+}
+
+static LACK_OF_MEMORY: OnceLock<&str> = OnceLock::new();
+
+/// From now on, an allocation that fails prints `message` and exits with 1, where Rust would abort. It is for commands that
+/// only read, and whose memory grows with the data: any allocation of any thread can be the one that fails.
+pub fn explain_lack_of_memory(message: &'static str) {
+    LACK_OF_MEMORY.get_or_init(|| message);
+}
+
+/// The system's allocator, with [`explain_lack_of_memory`].
+pub struct Allocator;
+
+#[inline]
+fn checked(memory: *mut u8) -> *mut u8 {
+    if memory.is_null()
+        && let Some(message) = LACK_OF_MEMORY.get()
+    {
+        // SAFETY: `write` only reads the message, and neither call allocates.
+        unsafe {
+            libc::write(libc::STDERR_FILENO, message.as_ptr().cast(), message.len());
+            libc::_exit(1);
+        }
+    }
+    memory
+}
+
+// SAFETY: every call is passed to the system's allocator as it is, and its result is returned unless the process ends.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller keeps the same contract.
+        checked(unsafe { System.alloc(layout) })
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: as above.
+        checked(unsafe { System.alloc_zeroed(layout) })
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, memory: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        // SAFETY: as above.
+        checked(unsafe { System.realloc(memory, layout, size) })
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
+        // SAFETY: as above.
+        unsafe { System.dealloc(memory, layout) }
+    }
 }
 
 #[cfg(test)]

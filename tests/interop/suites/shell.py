@@ -3,7 +3,9 @@
 import csv
 import io
 import json
+import math
 import os
+import random
 import re
 import subprocess
 from pathlib import Path
@@ -14,7 +16,9 @@ from suites.transactions import read, read_settled
 ROTATIONS = ["create", "create\ncompress", "create\ncompress\ndelaycompress", "copytruncate", "copytruncate\ncompress", "nocreate",
              "create\ncompress\nextension .log", "create\ndateext\ndateformat -%s\ncompress"]
 PROGRAMS = [".", ".s", "{id, n: (.n * 2)}", "[.id, .s, .n, null] | @csv", "[.id, .s] | @tsv", ".tags[]", '"\\(.id / 2) \\(.tags)"',
-            "select(.id | IN(1, 3)) | .id", "to_entries | map(.key) | join(\",\")", ".s | @base64", "INDEX(.tags[]; .)"]
+            "select(.id | IN(1, 3)) | .id", "to_entries | map(.key) | join(\",\")", ".s | @base64", "INDEX(.tags[]; .)",
+            '.meta.host = "x" | .c.d += 1', "del(.id, .tags[0, 1])", "pick(.tags[1], .no.such)", '.tags[] |= select(. != "a")',
+            'setpath(["l", 2, "a"]; .n) | delpaths([["s"], ["l", 0]])', "reduce .tags[] as $tag (null; .[$tag] += 1)"]
 VALUES = [{"id": 1, "s": 'say "hi",\tthen\\', "n": 1.5, "tags": ["a", "b"]}, {"id": 2, "s": "größe\nzwei", "n": -3, "tags": []}]
 
 
@@ -84,6 +88,27 @@ def exchanges_csv_with_python(directory: Path) -> None:
         expect(dialect, list(csv.reader(io.StringIO(printed, newline=""))), rows)
 
 
+def answers_as_duckdb_does(folder: Path, seed: int) -> None:
+    folder.mkdir()
+    draw = random.Random(seed)
+    with open(folder / "sales.csv", "w", newline="") as file:
+        amounts = ("" if draw.random() < 0.1 else f"{draw.lognormvariate(5, 2) - 50:,.2f}" for _ in range(20_000))
+        rows = ([draw.choice(["01067", "10115"]), draw.choice("abc"), amount] for amount in amounts)
+        csv.writer(file).writerows([["zip", "kind", "amount"], *rows])
+    klamm_out("produce", "t", "--csv", folder / "sales.csv", "--types", "auto", "-d", folder / "data")
+    flags = [word for flag in ("--sum", "--min", "--max", "--mean") for word in (flag, ".amount")]
+    ours = klamm_out("count", "t", "--by", ".zip", "--by", ".kind", *flags, "--percentiles", "50,99=.amount", "-d", folder / "data")
+    sql = """select zip, kind, count(*), sum(a), min(a), max(a), avg(a), quantile_disc(a, 0.5), quantile_disc(a, 0.99)
+             from (select *, replace(amount, ',', '')::decimal(18, 2) as a from read_csv('sales.csv', all_varchar = true))
+             group by all order by 3 desc, 1, 2"""
+    command = [f"{peer('analysis')}/duckdb", "-csv", "-noheader", "-c", sql]
+    theirs = subprocess.run(command, cwd=folder, stdout=subprocess.PIPE, text=True, check=True).stdout
+    for our_row, their_row in zip(csv.reader(ours.decode().splitlines(), "excel-tab"), csv.reader(theirs.splitlines()), strict=True):
+        expect("the exact figures", our_row[:6], their_row[:6])
+        for our_figure, their_figure, error in zip(our_row[6:], their_row[6:], (1e-12, 1e-3, 1e-3), strict=True):
+            expect(f"{our_figure} is near {their_figure}", math.isclose(float(our_figure), float(their_figure), rel_tol=error), True)
+
+
 def runs_the_examples_of_the_manual(folder: Path) -> None:
     folder.mkdir()
     (folder / "klamm").symlink_to(Path(klamm()).resolve())
@@ -99,6 +124,8 @@ def cases(world: World, book: Book) -> None:
     directory = world.folder / "shell"
     book.case("--jq prints what jq prints", prints_what_jq_prints, directory)
     book.case("CSV goes from Python's writer to its reader unchanged", exchanges_csv_with_python, directory)
+    for seed in world.some(range(10), 1):
+        book.case(f"count answers as DuckDB does, seed {seed}", answers_as_duckdb_does, world.folder / f"table-{seed}", seed)
     book.case("the manual's pipes into DuckDB, Parquet and pandas work", runs_the_examples_of_the_manual, world.folder / "analysis")
     kafka = world.broker("kafka")
     for kind, to in (("directory", ("-d", str(directory))), ("kafka", ("-b", kafka.bootstrap))):

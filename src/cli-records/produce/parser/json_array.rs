@@ -4,12 +4,15 @@ use std::borrow::Cow;
 
 use klamm_cli_base::format::InputRecord;
 use klamm_json::scan::{self, StringError};
+use klamm_query::is_deeper;
 
 use super::{Place, Receiver, Taken};
 use crate::produce::error::SendError;
 
 /// A deeper element is not sent; checking it would take much of the stack.
 const DEPTH_MAX: usize = 1_000;
+const TOO_DEEP: &str = "the next element is nested more than 1000 levels deep; the rest was not sent";
+const NOT_JSON: &str = "the next element is not JSON in UTF-8; the rest was not sent";
 
 /// What may come next in the input.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -57,7 +60,8 @@ pub(super) fn take(
                     return Ok(Taken::of(bytes.len() - rest.len()));
                 }
                 if !scan::is_valid(element, DEPTH_MAX) || str::from_utf8(element).is_err() {
-                    return malformed(rest, "the next element is not JSON in UTF-8; the rest was not sent");
+                    let why = if is_deeper(element, DEPTH_MAX) { TOO_DEEP } else { NOT_JSON };
+                    return malformed(rest, why);
                 }
                 value.push(b'\n');
                 let json = Cow::Borrowed(&value[..value.len() - 1]);

@@ -10,7 +10,7 @@ use klamm_cli_base::format::input::{Delimited, Resume, Splitter, Take};
 use klamm_cli_base::schemas::Encoder;
 
 use self::csv::CsvParser;
-pub(super) use self::csv::{CsvOptions, Layout, parse_separator};
+pub(super) use self::csv::{CsvOptions, Layout, Survey, Types};
 use self::json_array::Expected;
 pub(super) use self::json_array::is_array;
 use super::error::SendError;
@@ -25,7 +25,7 @@ pub(super) struct Syntax {
 }
 
 /// Input whose records depend on what precedes them, so that no [`Splitter`] can parse it.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) enum Structure {
     Csv(CsvOptions),
     JsonArray,
@@ -35,6 +35,11 @@ impl Syntax {
     /// What ends each record, unless that depends on the structure.
     pub(super) fn terminator(&self) -> Option<&[u8]> {
         self.splitter.terminator().filter(|_| self.structure.is_none())
+    }
+
+    pub(super) fn csv(&self) -> Option<&CsvOptions> {
+        let Some(Structure::Csv(options)) = &self.structure else { return None };
+        Some(options)
     }
 
     /// What messages count.
@@ -118,7 +123,7 @@ impl<'a> Parser<'a> {
     /// `schema` is that of the values. A parser that `is_lenient` is for input that cannot be corrected and sent again: it
     /// goes on at the next line where another would refuse the rest.
     pub(super) fn new(syntax: &'a Syntax, schema: Option<&'a Encoder>, is_lenient: bool) -> Self {
-        let state = match syntax.structure {
+        let state = match &syntax.structure {
             None => State::Split,
             Some(Structure::Csv(options)) => State::Csv(CsvParser::new(options, schema, is_lenient)),
             Some(Structure::JsonArray) => State::JsonArray(Expected::default()),
@@ -156,6 +161,19 @@ impl<'a> Parser<'a> {
     /// Whether this is a table whose header has not been read yet.
     pub(super) fn lacks_header(&self) -> bool {
         matches!(&self.state, State::Csv(csv) if csv.layout().is_none())
+    }
+
+    /// Like [`Self::take`], but only notes what the cells of a table say about its types. `None` if that is impossible.
+    pub(super) fn survey(&mut self, bytes: &[u8], is_last: bool, survey: &mut Survey) -> Option<usize> {
+        let State::Csv(csv) = &mut self.state else { return None };
+        csv.survey(bytes, is_last, survey)
+    }
+
+    /// Lets the survey of the whole input choose the types.
+    pub(super) fn set_survey(&mut self, survey: Survey) {
+        if let State::Csv(csv) = &mut self.state {
+            csv.set_survey(survey);
+        }
     }
 
     /// Continues a table below its header.

@@ -1,24 +1,55 @@
-//! `--key-field` and `--timestamp-field`: takes a record's key and timestamp from its JSON value.
+//! `--key-field` and `--timestamp-field`: takes a record's key and timestamp from its value.
 
 use std::borrow::Cow;
 
 use jiff::Timestamp;
 use jiff::fmt::{rfc2822, strtime};
 use klamm_cli_base::format::InputRecord;
-use klamm_query::{Query, QueryError};
-use klamm_types::parse_time;
+use klamm_cli_base::output::warn_directly;
+use klamm_query::{LineFormat, Query, QueryError};
+use klamm_types::{parse_time, plural};
 
 use super::record::Fixed;
 use crate::read::flags::compile_query;
 
 /// The longest part of a field that an error quotes.
 const QUOTED_CHARS_MAX: usize = 60;
+const YEAR_MS: i64 = 365 * 86_400_000;
 
 #[derive(Debug, Default)]
 pub(in crate::produce) struct Fields {
     key: Option<Field>,
     timestamp: Option<Field>,
     empty_is_null: bool,
+    /// Whether the values are lines of text, which are sent whatever they have.
+    reads_lines: bool,
+}
+
+/// What the fields of earlier lines leave for later ones.
+#[derive(Default)]
+pub(super) struct Lines {
+    pub(super) previous_ms: Option<i64>,
+    misfits: u64,
+    /// The warning for the first, until it is taken.
+    warning: Option<String>,
+}
+
+impl Lines {
+    fn add_misfit(&mut self, why: impl FnOnce() -> String) {
+        self.misfits += 1;
+        if self.misfits == 1 {
+            self.warning = Some(format!("{}; such lines are sent with the time of the line before", why()));
+        }
+    }
+
+    pub(super) fn take_warning(&mut self) -> Option<String> {
+        self.warning.take()
+    }
+
+    pub(super) fn summary(&self) -> Option<String> {
+        (self.misfits > 1)
+            .then(|| format!("{} did not fit, and were sent anyway", plural(self.misfits, "line")))
+    }
 }
 
 #[derive(Debug)]
@@ -37,17 +68,17 @@ pub(super) enum FieldError {
 }
 
 impl Field {
-    fn new(flag: &str, text: &str, as_json: bool) -> anyhow::Result<Self> {
+    fn new(flag: &str, text: &str, lines: Option<&LineFormat>, as_json: bool) -> anyhow::Result<Self> {
         let given = format!("{flag} {text}");
-        let mut query = compile_query(flag, text)?;
+        let mut query = compile_query(flag, text, lines)?;
         if as_json {
-            query = compile_query(flag, &format!("first({text}\n) | values | tojson"))?;
+            query = compile_query(flag, &format!("first({text}\n) | values | tojson"), lines)?;
         }
         Ok(Self { given, query })
     }
 
-    fn find(&self, value: Option<&[u8]>) -> Result<Option<Vec<u8>>, FieldError> {
-        self.query.find(value).map_err(|error: QueryError| {
+    fn find(&self, value: Option<&[u8]>, now_ms: i64) -> Result<Option<Vec<u8>>, FieldError> {
+        self.query.find(value, now_ms).map_err(|error: QueryError| {
             if error.is_of_record() {
                 FieldError::OfRecord(format!("'{}': {error}", self.given))
             } else {
@@ -59,7 +90,11 @@ impl Field {
     fn missing(&self, value: Option<&[u8]>, default_flag: &str) -> FieldError {
         let is_json =
             value.is_some_and(|value| serde_json::from_slice::<serde::de::IgnoredAny>(value).is_ok());
-        let why = if is_json { "the field is missing or null" } else { "the value is not JSON" };
+        let why = if is_json {
+            "the field is missing or null"
+        } else {
+            "the value is not JSON; '-R' and '--parse' read lines of text"
+        };
         FieldError::OfRecord(format!(
             "'{}': {why}; {default_flag} sets a default for such records",
             self.given
@@ -72,12 +107,21 @@ impl Fields {
     pub(in crate::produce) fn new(
         key: Option<&str>,
         timestamp: Option<&str>,
+        lines: Option<&LineFormat>,
         key_is_json: bool,
         empty_is_null: bool,
     ) -> anyhow::Result<Self> {
+        if let Some(lines) = lines.filter(|_| key.or(timestamp).is_none()) {
+            warn_directly(format_args!(
+                "'{lines}' has no effect without '--key-field' or '--timestamp-field', since each record is the line as it is"
+            ));
+        }
         Ok(Self {
-            key: key.map(|text| Field::new("--key-field", text, key_is_json)).transpose()?,
-            timestamp: timestamp.map(|text| Field::new("--timestamp-field", text, false)).transpose()?,
+            reads_lines: lines.is_some(),
+            key: key.map(|text| Field::new("--key-field", text, lines, key_is_json)).transpose()?,
+            timestamp: timestamp
+                .map(|text| Field::new("--timestamp-field", text, lines, false))
+                .transpose()?,
             empty_is_null,
         })
     }
@@ -86,23 +130,44 @@ impl Fields {
         self.key.is_none() && self.timestamp.is_none()
     }
 
-    /// Sets the fields that the value has. For the others, the record or `fixed` must have a default.
-    pub(super) fn fill(&self, record: &mut InputRecord<'_>, fixed: &Fixed) -> Result<(), FieldError> {
+    /// Sets the fields that the value has. For the others, the record or `fixed` must have a default, unless it is a line.
+    pub(super) fn fill(
+        &self,
+        record: &mut InputRecord<'_>,
+        fixed: &Fixed,
+        now_ms: i64,
+        lines: &mut Lines,
+    ) -> Result<(), FieldError> {
+        match self.fill_found(record, fixed, now_ms) {
+            Err(FieldError::OfRecord(why)) if self.reads_lines => {
+                lines.add_misfit(|| why);
+                record.timestamp_ms = record.timestamp_ms.or(lines.previous_ms);
+            }
+            filled => filled?,
+        }
+        lines.previous_ms = record.timestamp_ms.filter(|_| self.reads_lines);
+        Ok(())
+    }
+
+    fn fill_found(&self, record: &mut InputRecord<'_>, fixed: &Fixed, now_ms: i64) -> Result<(), FieldError> {
         let value = record.value.as_deref();
         if let Some(field) = &self.key {
-            match field.find(value)? {
+            match field.find(value, now_ms)? {
                 Some(key) => {
                     record.key = (!(self.empty_is_null && key.is_empty())).then_some(Cow::Owned(key));
                 }
-                None if record.key.is_some() || fixed.has_key => {}
+                None if record.key.is_some() || fixed.has_key || self.reads_lines => {}
                 None => return Err(field.missing(value, "-k")),
             }
         }
         if let Some(field) = &self.timestamp {
-            match field.find(value)? {
+            match field.find(value, now_ms)? {
                 Some(text) => {
                     let text = String::from_utf8_lossy(&text);
                     record.timestamp_ms = Some(time_ms(&text).ok_or_else(|| not_a_time(field, &text))?);
+                }
+                None if self.reads_lines => {
+                    return Err(FieldError::OfRecord(format!("'{}' finds nothing", field.given)));
                 }
                 None if record.timestamp_ms.or(fixed.timestamp_ms).is_some() => {}
                 None => return Err(field.missing(value, "--timestamp")),
@@ -110,13 +175,23 @@ impl Fields {
         }
         Ok(())
     }
+
+    /// The warning for a time that has been taken from a field.
+    pub(super) fn time_warning(&self, timestamp_ms: i64) -> Option<String> {
+        let field = self.timestamp.as_ref().filter(|_| timestamp_ms < YEAR_MS)?;
+        Some(format!(
+            "'{}' gives a time in 1970, because a small number counts as seconds; for a spreadsheet's day number, write \
+             '(.FIELD - 25569) * 86400'",
+            field.given
+        ))
+    }
 }
 
 fn not_a_time(field: &Field, text: &str) -> FieldError {
     let start: String = text.chars().take(QUOTED_CHARS_MAX).collect();
     FieldError::OfRecord(format!(
         "'{}': {start:?} is not a time since 1970; expected ISO 8601, RFC 2822, or a number of seconds, \
-         milliseconds, microseconds or nanoseconds",
+         milliseconds, microseconds or nanoseconds; '.FIELD | strptime(\"%d.%m.%Y\") | mktime' reads other forms",
         field.given
     ))
 }
@@ -144,8 +219,16 @@ fn time_ms(text: &str) -> Option<i64> {
 
 /// The spellings of databases, mail, web servers and `date`. One whose day and month could be swapped is not among them.
 fn exported_time_ms(text: &str) -> Option<i64> {
-    const FORMATS: [&str; 6] =
-        ["%F %T%.f", "%FT%T%.f", "%F %R", "%Y/%m/%d %T%.f", "%d/%b/%Y:%T", "%a %b %e %T %Y"];
+    const FORMATS: [&str; 8] = [
+        "%F %T%.f",
+        "%FT%T%.f",
+        "%F %R",
+        "%Y/%m/%d %T%.f",
+        "%Y/%m/%d %R",
+        "%Y/%m/%d",
+        "%d/%b/%Y:%T",
+        "%a %b %e %T %Y",
+    ];
     if let Ok(time) = rfc2822::DateTimeParser::new().parse_timestamp(text) {
         return Some(time.as_millisecond());
     }
@@ -160,7 +243,9 @@ fn exported_time_ms(text: &str) -> Option<i64> {
         words.pop();
     }
     let rest = words.join(" ").replace(',', ".");
-    let local = FORMATS.iter().find_map(|format| strtime::parse(format, &rest).ok()?.to_datetime().ok())?;
+    let local = FORMATS.iter().find_map(|format| strtime::parse(format, &rest).ok()?.to_datetime().ok());
+    // `03/04/26` is not a day of the year 3.
+    let local = local.filter(|local| local.year() >= 1969)?;
     format!("{local}{}", offset.unwrap_or("Z")).parse().ok().map(Timestamp::as_millisecond)
 }
 
@@ -212,6 +297,7 @@ mod tests {
             assert_eq!(time_ms(text), Some(1_700_000_000_000), "{text}");
         }
         assert_eq!([time_ms("0"), time_ms("2000")], [Some(0), Some(2_000_000)]);
+        assert_eq!([time_ms("2023/11/14"), time_ms("2023/11/14 00:00")], [time_ms("2023-11-14"); 2]);
     }
 
     #[test]
@@ -239,8 +325,8 @@ mod tests {
 
     #[test]
     fn a_key_for_a_schema_is_json() {
-        let field = Field::new("--key-field", ".user # a comment", true).unwrap();
-        assert_eq!(field.find(Some(br#"{"user":"a"}"#)), Ok(Some(br#""a""#.to_vec())));
-        assert_eq!(field.find(Some(b"{}")), Ok(None));
+        let field = Field::new("--key-field", ".user # a comment", None, true).unwrap();
+        assert_eq!(field.find(Some(br#"{"user":"a"}"#), 0), Ok(Some(br#""a""#.to_vec())));
+        assert_eq!(field.find(Some(b"{}"), 0), Ok(None));
     }
 }

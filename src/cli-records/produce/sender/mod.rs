@@ -104,6 +104,7 @@ pub(super) struct Sender<'a> {
     now_ms: i64,
     /// Whether what has been read of the current input cannot be read again.
     is_pipe: bool,
+    lines: fields::Lines,
     warnings: Warnings,
 }
 
@@ -147,6 +148,7 @@ impl<'a> Sender<'a> {
             pace: options.rate.map(Pace::new),
             now_ms: 0,
             is_pipe: false,
+            lines: fields::Lines::default(),
             warnings: Warnings::default(),
         })
     }
@@ -173,6 +175,11 @@ impl<'a> Sender<'a> {
         self.reporter.begin_input(name, skipped);
         self.is_pipe = is_pipe;
         self.warnings.counts_returns = self.options.strips_returns.is_some();
+    }
+
+    /// The time for lines that have none, until one has. A shipper stores it with its position.
+    pub(super) fn line_time_ms(&mut self) -> &mut Option<i64> {
+        &mut self.lines.previous_ms
     }
 
     /// Says why the current input does not seem to be lines of text.
@@ -306,6 +313,7 @@ impl<'a> Sender<'a> {
                 self.reporter.sent()
             ));
         }
+        self.lines.summary().into_iter().for_each(|summary| self.output.warn(summary));
         self.reporter.conclude(self.output);
         if let Some((topic, size)) = self.reporter.take_oversize() {
             let advice = self.limit.advice(self.session, &topic, size, &self.options.target);
@@ -432,8 +440,15 @@ impl<'a> Sender<'a> {
     /// Appends the record, or returns why that is impossible.
     fn append(&mut self, record: &mut InputRecord<'_>) -> Result<Result<(), String>, SendError> {
         let SendOptions { fields, fixed, encoders, .. } = self.options;
-        match fields.fill(record, fixed) {
-            Ok(()) => {}
+        match fields.fill(record, fixed, self.now_ms, &mut self.lines) {
+            Ok(()) if fields.is_empty() => {}
+            Ok(()) => {
+                let is_due = !self.warnings.has_told_of_seconds;
+                let of_time =
+                    record.timestamp_ms.filter(|_| is_due).and_then(|time_ms| fields.time_warning(time_ms));
+                self.warnings.has_told_of_seconds |= of_time.is_some();
+                self.lines.take_warning().or(of_time).inspect(|warning| self.warn(Place::NextLine, warning));
+            }
             Err(FieldError::OfRecord(why)) => return Ok(Err(why)),
             Err(FieldError::OfQuery(why)) => {
                 return Err(anyhow!("{}: {why}", self.name(Place::NextLine)).into());

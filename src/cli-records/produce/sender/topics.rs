@@ -3,8 +3,8 @@
 use anyhow::anyhow;
 use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::denial::explain;
-use klamm_cli_base::output::Output;
-use klamm_cli_base::topics::single_replica_warning;
+use klamm_cli_base::output::{Output, hint, takes_hints};
+use klamm_cli_base::topics::{did_you_mean, names_in, single_replica_warning};
 use klamm_client::denial::is_denial;
 use klamm_client::{Producer, TopicHandle};
 
@@ -37,6 +37,10 @@ pub(super) fn open(
         prepared.map_err(|error| error.downcast().map_or_else(SendError::Permanent, not_created))?;
     }
     let topic = runtime.block_on(producer.open_topic(name)).map_err(not_created)?;
+    if !exists && takes_hints() {
+        let similar = runtime.block_on(names_in(cluster));
+        hint(format_args!("created topic {name}{}", did_you_mean(name, &similar)));
+    }
     if !exists
         && producer.replication_factor(topic) == 1
         && let Some(warning) = single_replica_warning(cluster, name)

@@ -197,6 +197,7 @@ impl Found {
             is_live: false,
             is_only_header: false,
             csv: None,
+            line_time_ms: None,
             evidence: Evidence::default(),
         })
     }

@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::anyhow;
 pub(super) use dry_run::run as dry_run;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
@@ -119,7 +119,8 @@ impl Shipping {
             let is_missing = !pattern.is_glob() && !Path::new(text).exists();
             let waiting = if self.follows { "; waiting for it" } else { "" };
             if is_missing && !self.follows {
-                bail!("{text}: no such file; '--follow' waits for it");
+                let error = anyhow!("{text}: no such file; '--follow' waits for it");
+                return Err(super::feed::with_order_hint(error, Some(&self.topic)));
             } else if is_missing {
                 output.warn(format_args!("{text} does not exist yet{waiting}"));
             } else if listing::list(std::slice::from_ref(pattern), &BTreeMap::new(), self.is_text)?.is_empty()

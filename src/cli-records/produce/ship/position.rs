@@ -112,6 +112,9 @@ pub(super) struct Position {
     pub(super) is_only_header: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) csv: Option<Layout>,
+    /// With `--parse`, the time of the last line, for a next one that has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) line_time_ms: Option<i64>,
     /// It is stored beside the position, where a restore finds it.
     #[serde(skip)]
     pub(super) evidence: Evidence,

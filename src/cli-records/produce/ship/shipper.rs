@@ -21,7 +21,7 @@ use super::ending::Ending;
 use super::held::HeldFiles;
 use super::look::{self, FamilyLook};
 use super::notice::{Notice, Notices};
-use super::position::Family;
+use super::position::{Family, Position};
 use super::reading::{Format, ReadError, Reading, give_up};
 use super::store::Stored;
 use super::topic::PositionsTopic;
@@ -383,7 +383,10 @@ impl<'a> Shipper<'a> {
             }
             let Some(position) = positions.stored.position(root, entry.id) else { break };
             self.report(ending.waiting(&entry.file.path, position));
-            if was_unsent && position.csv.is_some() {
+            if was_unsent
+                && position.csv.is_some()
+                && self.format.syntax.csv().is_some_and(|it| it.names.is_none() && it.skipped_lines == 0)
+            {
                 self.report(new_header_warning(family, index, &positions.stored));
             }
         }
@@ -407,7 +410,12 @@ impl<'a> Shipper<'a> {
         let mut synced_bytes = position.sent_bytes;
         loop {
             self.sender.note_time();
-            let step = |position: &mut _| (reading.step(position, &mut self.sender), position.sent_bytes);
+            let step = |position: &mut Position| {
+                *self.sender.line_time_ms() = position.line_time_ms.or(*self.sender.line_time_ms());
+                let has_more = reading.step(position, &mut self.sender);
+                position.line_time_ms = self.sender.line_time_ms().filter(|_| position.sent_bytes > 0);
+                (has_more, position.sent_bytes)
+            };
             let Some((has_more, sent_bytes)) = positions.stored.change(root, entry.id, step) else {
                 return Ok(());
             };

@@ -13,7 +13,9 @@ use klamm_cli_base::denial;
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::output::takes_hints;
 use klamm_cli_base::partitions::no_such_topic;
+use klamm_cli_base::topics::{did_you_mean, names_in};
 use klamm_cli_base::transactions::hidden::HighWatermarks;
 use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_client::{
@@ -125,6 +127,22 @@ impl Source {
         }
     }
 
+    pub(crate) async fn no_such_topic(&self, topic: &TopicName) -> String {
+        no_such_topic(topic.as_str()) + &self.did_you_mean(topic).await
+    }
+
+    /// Empty unless a person reads the messages.
+    pub(crate) async fn did_you_mean(&self, topic: &TopicName) -> String {
+        let known = match self {
+            _ if !takes_hints() => Vec::new(),
+            Self::Cluster { cluster, .. } => names_in(cluster).await,
+            Self::Directory { directory, .. } => {
+                directory.topics().into_iter().flatten().map(|view| view.topic).collect()
+            }
+        };
+        did_you_mean(topic.as_str(), &known)
+    }
+
     /// The partitions of `topics` in the inclusive `ranges`, or all if there are no ranges.
     pub(crate) async fn partitions(
         &self,
@@ -136,9 +154,14 @@ impl Source {
             let existing = match self {
                 Self::Cluster { cluster, .. } => {
                     let metadata = cluster.topic(topic.as_str(), false).await;
-                    let metadata = metadata.map_err(|error| match error.code() {
-                        Some(ErrorCode::UnknownTopicOrPartition) => anyhow!(no_such_topic(topic.as_str())),
-                        _ => denial::explain(error, cluster.options(), "read", &format!("topic:{topic}")),
+                    if metadata
+                        .as_ref()
+                        .is_err_and(|error| error.code() == Some(ErrorCode::UnknownTopicOrPartition))
+                    {
+                        anyhow::bail!(self.no_such_topic(topic).await);
+                    }
+                    let metadata = metadata.map_err(|error| {
+                        denial::explain(error, cluster.options(), "read", &format!("topic:{topic}"))
                     })?;
                     metadata.partitions.iter().map(|partition| partition.partition).collect()
                 }
@@ -146,7 +169,10 @@ impl Source {
                     if ranges.is_empty() {
                         directory.report_partitions_elsewhere(topic.as_str());
                     }
-                    directory.partitions_of(topic.as_str()).with_context(|| no_such_topic(topic.as_str()))?
+                    match directory.partitions_of(topic.as_str()) {
+                        Some(partitions) => partitions,
+                        None => anyhow::bail!(self.no_such_topic(topic).await),
+                    }
                 }
             };
             let count = existing.len();

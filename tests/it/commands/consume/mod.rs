@@ -7,7 +7,10 @@ mod damaged;
 mod directories;
 mod following;
 mod get;
+mod lines;
 mod selection;
+mod slips;
+mod statistics;
 mod tail;
 mod terminal;
 

@@ -9,6 +9,7 @@ mod messages;
 mod pace;
 mod shipping;
 mod sizes;
+mod table_flags;
 mod tables;
 
 use std::io::{Seek as _, Write as _};

@@ -62,6 +62,7 @@ pages! {
     serving_a_backup: "docs/serving-a-backup.md",
     shipping: "docs/shipping.md",
     tailing: "docs/tailing.md",
+    text_logs: "docs/text-logs.md",
     tour: "docs/tour.md",
     transactions: "docs/transactions.md",
 }

@@ -1,87 +1,220 @@
-//! Turns the cells of a row into JSON, by the types of a schema or else by their text.
+//! Turns the cells of a row into JSON, by the types of a schema or of their columns, or else by their text.
 
 use csv::ByteRecord;
 use klamm_cli_base::csv::unescaped;
-use klamm_cli_base::format::json::write_string;
+use klamm_cli_base::output::cut;
 use klamm_cli_base::schemas::FieldTypes;
-use klamm_json::scan;
+use klamm_json::{is_plain_number, scan, write_string};
 use klamm_types::plural;
 
 use super::rows::{has_stray_quote, line_count};
+use super::types::{self, ColumnType, Wanted};
 use super::{NOT_UTF8, Table};
 
-/// Most programs that read JSON would round a longer integer.
-const INTEGER_DIGITS_MAX: usize = 15;
+/// How much of a cell a message quotes.
+const QUOTED_COLUMNS_MAX: usize = 40;
 const NESTED_DEPTH_MAX: usize = 200;
 
 pub(super) struct Column {
-    name: String,
+    pub(super) name: String,
     /// `"NAME":`
     label: Vec<u8>,
+    pub(super) wanted: Option<Wanted>,
+    /// Those of the schema.
     types: Option<FieldTypes>,
 }
 
 impl Column {
-    pub(super) fn new(name: &str, types: Option<FieldTypes>) -> Self {
+    pub(super) fn new(name: &str, wanted: Option<Wanted>, types: Option<FieldTypes>) -> Self {
         let mut label = Vec::new();
         write_string(name, &mut label);
         label.push(b':');
-        Self { name: name.to_owned(), label, types }
+        Self { name: name.to_owned(), label, wanted, types }
     }
 }
 
-/// Appends the object of the row that is written as `text`. Returns a warning, or why the row is no record.
-pub(super) fn write_object(
-    table: &mut Table,
+/// Empty cells at the end do not count.
+pub(super) fn has_width(row: &ByteRecord, width: usize) -> bool {
+    row.len() >= width && row.iter().skip(width).all(|cell| cell.trim_ascii().is_empty())
+}
+
+/// A byte-order mark in the middle of the input begins another file.
+pub(super) fn is_header(table: &Table<'_>, row: &ByteRecord) -> bool {
+    row.as_slice().starts_with("\u{feff}".as_bytes())
+        || row.iter().eq(table.columns.iter().map(|it| it.name.as_bytes()))
+}
+
+/// Fails if the row that is written as `text` does not have the table's form.
+fn check_row(
+    table: &mut Table<'_>,
     row: &ByteRecord,
     text: &[u8],
-    out: &mut Vec<u8>,
-) -> Result<Option<String>, String> {
-    if has_stray_quote(text, table.layout.separator) {
+    warnings: &mut Vec<String>,
+) -> Result<(), String> {
+    let (separator, width) = (table.layout.separator, table.columns.len());
+    let has_quotes = !table.options.is_unquoted && memchr::memchr(b'"', text).is_some();
+    let lines = || text.trim_ascii_end().split(|byte| *byte == b'\n');
+    if has_quotes && has_stray_quote(text, separator) {
         return Err(format!(
-            "text follows a closing quote in this row of {}; a quote is missing, or one inside a cell is not doubled",
+            "text follows a closing quote in this row of {}; a quote is missing, or one inside a cell is not doubled; \
+             '--no-quotes' reads quotes as text",
             plural(line_count(text.trim_ascii_end()) + 1, "line")
         ));
     }
-    let not_utf8 = || format!("the row {NOT_UTF8}");
-    let width = table.columns.len();
-    if row.len() != width
-        && (row.len() < width || row.iter().skip(width).any(|cell| !cell.trim_ascii().is_empty()))
-    {
-        let hint = format!("; a cell that contains '{}' needs quotes", table.layout.separator.escape_ascii());
-        let hint = if row.len() > width { hint.as_str() } else { "" };
+    let has_late_quote = has_quotes && row.iter().any(|cell| cell.starts_with(b" \""));
+    if !has_width(row, width) {
+        let hint = match row.len() > width {
+            true if has_late_quote => "; a quote after a space is text, so remove the space".to_owned(),
+            true => format!("; a cell that contains '{}' needs quotes", separator.escape_ascii()),
+            false => String::new(),
+        };
         return Err(format!("the row has {}, and the header {width}{hint}", plural(row.len(), "cell")));
     }
+    let is_row = |line: &[u8]| memchr::memchr_iter(separator, line).count() + 1 == width;
+    if table.watches.quotes && has_quotes && width > 1 && lines().nth(1).is_some() && lines().all(is_row) {
+        table.watches.quotes = false;
+        warnings.push(format!(
+            "a quoted cell joins {} that each look like a row into one record; '--no-quotes' reads quotes as text",
+            plural(lines().count(), "line")
+        ));
+    } else if table.watches.quotes && has_late_quote && table.layout.is_spaced {
+        table.watches.quotes = false;
+        warnings.push("a quote after a space is text, and is sent with its cell".to_owned());
+    }
+    Ok(())
+}
+
+/// Appends the object of the row that is written as `text`, or returns why the row is no record.
+pub(super) fn write_object(
+    table: &mut Table<'_>,
+    row: &ByteRecord,
+    text: &[u8],
+    out: &mut Vec<u8>,
+    warnings: &mut Vec<String>,
+) -> Result<(), String> {
+    check_row(table, row, text, warnings)?;
+    let not_utf8 = || format!("the row {NOT_UTF8}");
     let all = str::from_utf8(row.as_slice()).map_err(|_| not_utf8())?;
-    // A byte-order mark in the middle of the input begins another file.
-    let is_header =
-        all.starts_with('\u{feff}') || row.iter().eq(table.columns.iter().map(|it| it.name.as_bytes()));
-    let mut warning = is_header.then(|| {
-        "the row repeats the header, and is sent as a record; name several files instead of joining them"
-            .to_owned()
-    });
+    let is_header = is_header(table, row);
+    if is_header {
+        let remedy = match table.options.names {
+            Some(_) => "with '--names', a header needs '--skip-lines 1'",
+            None => "name several files instead of joining them",
+        };
+        warnings.push(format!("the row repeats the header, and is sent as a record; {remedy}"));
+    }
+    let width = table.columns.len();
     out.push(b'{');
-    for (index, column) in table.columns.iter().enumerate() {
+    for index in 0..width {
         let cell = row.range(index).and_then(|range| all.get(range)).ok_or_else(not_utf8)?;
         let cell = if table.layout.is_spaced { cell.strip_prefix(' ').unwrap_or(cell) } else { cell };
-        out.extend_from_slice(&column.label);
-        let with_point =
-            (table.has_decimal_commas || table.watches_commas).then(|| with_point(cell)).flatten();
-        match with_point {
-            Some(number) if table.has_decimal_commas => write_cell(&number, cell, column.types, out),
-            Some(_) => {
-                table.watches_commas = false;
-                warning =
-                    Some(format!("{cell} is sent as text; '--decimal-comma' reads such cells as numbers"));
-                write_cell(cell, cell, column.types, out);
+        out.extend_from_slice(&table.columns[index].label);
+        match table.layout.types[index] {
+            _ if is_header => write_cell(cell, cell, table.columns[index].types, out),
+            ColumnType::Any | ColumnType::AnyNumbers | ColumnType::AnyTexts | ColumnType::AnyMixed => {
+                write_untyped(table, index, cell, out, warnings);
             }
-            // Beside decimal commas, a point separates thousands.
-            None if table.has_decimal_commas && cell.contains('.') => write_cell("", cell, column.types, out),
-            None => write_cell(cell, cell, column.types, out),
+            _ => write_of_column(table, index, cell, out, warnings)?,
         }
         out.push(if index + 1 < width { b',' } else { b'}' });
     }
-    Ok(warning)
+    Ok(())
+}
+
+/// For a column that `--types` says nothing of.
+#[inline]
+fn write_untyped(
+    table: &mut Table<'_>,
+    index: usize,
+    cell: &str,
+    out: &mut Vec<u8>,
+    warnings: &mut Vec<String>,
+) {
+    let (column, start) = (&table.columns[index], out.len());
+    let has_decimal_commas = table.options.has_decimal_commas;
+    match has_decimal_commas.then(|| with_point(cell)).flatten() {
+        Some(number) => write_cell(&number, cell, column.types, out),
+        // Beside decimal commas, a point separates thousands.
+        None if has_decimal_commas && cell.contains('.') => write_cell("", cell, column.types, out),
+        None => write_cell(cell, cell, column.types, out),
+    }
+    let is_text = out[start] == b'"';
+    let has_comma =
+        || cell.contains(',') && (with_point(cell).is_some() || types::number(cell, true).is_some());
+    if is_text && table.watches.decimal_commas && has_comma() {
+        table.watches.decimal_commas = false;
+        let flag = if cell.contains('.') { "--types auto" } else { "--decimal-comma" };
+        warnings.push(format!("{cell} is sent as text; '{flag}' reads such cells as numbers"));
+    }
+    let kind = &mut table.layout.types[index];
+    match (*kind, is_text) {
+        _ if column.types.is_some() => {}
+        (ColumnType::Any, true) => *kind = ColumnType::AnyTexts,
+        (ColumnType::Any, false) => *kind = ColumnType::AnyNumbers,
+        (ColumnType::AnyNumbers, true) | (ColumnType::AnyTexts, false) => {
+            *kind = ColumnType::AnyMixed;
+            if let Some(left) = table.watches.mixed_columns.checked_sub(1) {
+                table.watches.mixed_columns = left;
+                warnings.push(mixed_warning(&column.name, cell));
+            }
+        }
+        _ => {}
+    }
+}
+
+#[cold]
+fn mixed_warning(column: &str, cell: &str) -> String {
+    let example = if cell.is_empty() {
+        "an empty cell, which is text".to_owned()
+    } else {
+        cut(cell, QUOTED_COLUMNS_MAX)
+    };
+    format!(
+        "column {column} has both numbers and text (here {example}), and comparisons take any text for greater than a \
+         number; '--types auto' gives each column one type"
+    )
+}
+
+/// A cell that does not have a type which was given is an error. One that does not have a chosen type is text.
+fn write_of_column(
+    table: &mut Table<'_>,
+    index: usize,
+    cell: &str,
+    out: &mut Vec<u8>,
+    warnings: &mut Vec<String>,
+) -> Result<(), String> {
+    let (Column { name, wanted, .. }, kind) = (&table.columns[index], table.layout.types[index]);
+    let is_given = matches!(wanted, Some(Wanted::Number | Wanted::Boolean));
+    let (trimmed, has_comma) = (cell.trim(), kind == ColumnType::NumberWithComma);
+    let json = match kind {
+        ColumnType::Text => {
+            write_string(unescaped(cell), out);
+            return Ok(());
+        }
+        _ if trimmed.is_empty() => Some("null".to_owned()),
+        ColumnType::Boolean => types::boolean(trimmed).map(str::to_owned),
+        _ if is_given => {
+            types::ungrouped(&unescaped(trimmed).replace(' ', "'"), has_comma).and_then(|it| any_number(&it))
+        }
+        _ => types::number(trimmed, has_comma),
+    };
+    if let Some(json) = json {
+        out.extend_from_slice(json.as_bytes());
+        return Ok(());
+    }
+    let expected = if kind == ColumnType::Boolean { "true or false" } else { "a number" };
+    let why = format!("{:?} in column {name} is not {expected}", cut(cell, QUOTED_COLUMNS_MAX));
+    if is_given {
+        return Err(format!("{why}; '--types {name}=text' takes any cell"));
+    }
+    if let Some(left) = table.watches.mixed_columns.checked_sub(1) {
+        table.watches.mixed_columns = left;
+        warnings.push(format!(
+            "{why} like the earlier cells, and is sent as text; '--types auto,{name}=text' sends all so"
+        ));
+    }
+    write_string(unescaped(cell), out);
+    Ok(())
 }
 
 /// Whether a row that is written as `text` has no data. Spaces in quotes are data, and so is a lone `""`.
@@ -102,7 +235,7 @@ fn with_point(cell: &str) -> Option<String> {
 #[inline]
 fn write_cell(number: &str, cell: &str, types: Option<FieldTypes>, out: &mut Vec<u8>) {
     match types {
-        None if is_plain_number(number) => out.extend_from_slice(number.as_bytes()),
+        None if is_plain_number(number.as_bytes()) => out.extend_from_slice(number.as_bytes()),
         None => write_string(unescaped(cell), out),
         Some(types) => write_typed(number, cell, types, out),
     }
@@ -110,11 +243,11 @@ fn write_cell(number: &str, cell: &str, types: Option<FieldTypes>, out: &mut Vec
 
 /// A cell that has none of the types is written as a string, which the schema then rejects by name.
 fn write_typed(number: &str, cell: &str, types: FieldTypes, out: &mut Vec<u8>) {
-    let truth = ["true", "false"].into_iter().find(|truth| cell.eq_ignore_ascii_case(truth));
+    let truth = types::boolean(cell);
     let is_nested = || cell.starts_with(['[', '{']) && scan::is_valid(cell.as_bytes(), NESTED_DEPTH_MAX);
     if types.null && cell.is_empty() {
         out.extend_from_slice(b"null");
-    } else if types.number && is_plain_number(number) {
+    } else if types.number && is_plain_number(number.as_bytes()) {
         out.extend_from_slice(number.as_bytes());
     } else if let Some(truth) = truth.filter(|_| types.boolean) {
         out.extend_from_slice(truth.as_bytes());
@@ -129,21 +262,6 @@ fn write_typed(number: &str, cell: &str, types: FieldTypes, out: &mut Vec<u8>) {
 
 fn is_json_number(text: &str) -> bool {
     scan::number(text.as_bytes()).is_ok_and(<[u8]>::is_empty)
-}
-
-/// Whether the text is a JSON number, and is unlikely to be an identifier such as `12E3`.
-#[inline]
-fn is_plain_number(text: &str) -> bool {
-    if !text.starts_with(|first: char| first.is_ascii_digit() || first == '-') || !is_json_number(text) {
-        return false;
-    }
-    let unsigned = text.strip_prefix('-').unwrap_or(text).as_bytes();
-    let digits = unsigned.iter().take_while(|byte| byte.is_ascii_digit()).count();
-    match &unsigned[digits..] {
-        [] => digits <= INTEGER_DIGITS_MAX && text != "-0",
-        [b'e' | b'E', b'0'..=b'9', ..] => false,
-        _ => true,
-    }
 }
 
 /// The JSON for a number in any spelling, such as `007`, `+5` or `.5`.

@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 
 use klamm_cli_base::csv::{SEPARATORS, named_separator, unescaped};
+use klamm_types::plural;
 
 use super::rows::{Rows, line_count};
-use super::{Layout, NOT_UTF8};
+use super::{CsvOptions, Layout, NOT_UTF8};
 
 /// The number of rows that are examined.
 const SAMPLE_ROWS: usize = 40;
+/// So many are searched for a table below a first row of one column.
+const SEARCHED_ROWS: usize = 1_000;
 const TITLE_ROWS_MAX: usize = 10;
 
 #[derive(Debug)]
@@ -34,65 +37,175 @@ struct Sample {
     is_tolerant: bool,
 }
 
-/// `None` if more input is needed. An input without any row has a header without names. If the search `is_lenient`, bad rows
-/// do not disturb it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Search {
+    Strict,
+    /// Bad rows do not disturb it.
+    Lenient,
+    /// Also lenient, in rows that have been sent already.
+    Continued,
+}
+
+/// `None` if more input is needed. An input without any row has a header without names.
 pub(super) fn find(
     bytes: &[u8],
     is_last: bool,
-    given: Option<u8>,
-    is_lenient: bool,
+    options: &CsvOptions,
+    search: Search,
 ) -> Result<Option<Header>, String> {
-    if !is_lenient {
-        check_encoding(bytes)?;
+    let mut start = lines_of(bytes).take(options.skipped_lines).map(<[u8]>::len).sum();
+    if options.skipped_lines > 0 && start == bytes.len() {
+        return after_skipping_all(bytes, is_last, options.skipped_lines);
     }
-    let first_line = bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')).next().unwrap_or_default();
+    if search == Search::Strict {
+        check_encoding(bytes, start)?;
+    }
+    let first_line = lines_of(&bytes[start..]).next().unwrap_or_default();
     let named = named_separator(String::from_utf8_lossy(first_line).trim_end_matches(['\n', '\r']));
-    let start = if named.is_some() { first_line.len() } else { 0 };
-    let separators = match given.or(named.map(|named| named as u8)) {
+    start += if named.is_some() { first_line.len() } else { 0 };
+    let separators = match options.separator.or(named.map(|named| named as u8)) {
         Some(only) => vec![only],
         None => SEPARATORS.map(|separator| separator as u8).to_vec(),
     };
-    let sample = |separator: &u8| Sample::of(&bytes[start..], is_last, *separator);
-    let mut samples: Vec<Sample> = separators.iter().map(sample).collect();
+    let samples_from = |start: usize| -> Vec<Sample> {
+        separators
+            .iter()
+            .map(|separator| Sample::of(bytes, start, is_last, *separator, options, SAMPLE_ROWS))
+            .collect()
+    };
+    let mut samples = samples_from(start);
+    if let Some(names) = &options.names {
+        return Ok((is_last || !samples[0].rows.is_empty()).then(|| without_header(&samples, names, start)));
+    }
+    let comments: Vec<&[u8]> = lines_of(&bytes[start..]).take_while(|line| line.starts_with(b"#")).collect();
+    let is_table = |(sample, index): (&Sample, usize)| sample.header().is_some() && sample.is_regular(index);
+    // One such line may be the header.
+    let mut has_comments = search != Search::Continued
+        && (comments.len() > 1 || (comments.len() == 1 && !choose(&samples).is_ok_and(is_table)));
+    if has_comments {
+        let below = samples_from(start + comments.iter().map(|line| line.len()).sum::<usize>());
+        if !is_last && below.iter().any(Sample::is_too_short) {
+            return Ok(None);
+        }
+        has_comments =
+            choose(&below).is_ok_and(|found| is_table(found) && found.0.rows[found.1].has_only_names());
+        samples = if has_comments { below } else { samples };
+    }
     if !is_last && samples.iter().any(Sample::is_too_short) {
         return Ok(None);
     }
-    let is_table = |(sample, index): (&Sample, usize)| sample.header().is_some() && sample.is_regular(index);
-    if is_lenient && !choose(&samples).is_ok_and(is_table) {
+    if search != Search::Strict && !choose(&samples).is_ok_and(is_table) {
         samples.iter_mut().for_each(|sample| sample.is_tolerant = true);
     }
     let (sample, index) = choose(&samples)?;
-    let Some(row) = sample.rows.get(index) else {
+    if sample.header().is_none() && search != Search::Continued {
+        check_single_column(bytes, &samples)?;
+        if search == Search::Strict {
+            check_single_column(
+                bytes,
+                &[Sample::of(bytes, start, is_last, sample.separator, options, SEARCHED_ROWS)],
+            )?;
+        }
+    }
+    if index >= sample.rows.len() {
         let is_empty = bytes[start..].iter().all(|byte| byte.is_ascii_whitespace() || b",;".contains(byte));
-        let names = is_empty.then(Vec::new).ok_or("a quote in the header is never closed")?;
-        let layout = Layout { separator: b',', names, is_spaced: false };
-        return Ok(Some(Header { layout, length: bytes.len(), warnings: vec![] }));
-    };
-    let length = start + row.end;
-    check_encoding(&bytes[..length])?;
-    let line = line_count(bytes[..length].trim_ascii_end()) + 1;
+        return is_empty
+            .then(|| Some(empty(bytes)))
+            .ok_or_else(|| "a quote in the header is never closed".to_owned());
+    }
+    header_at(bytes, start, sample, index, has_comments).map(Some)
+}
+
+fn after_skipping_all(bytes: &[u8], is_last: bool, skipped_lines: usize) -> Result<Option<Header>, String> {
+    if is_last && (1..skipped_lines).contains(&lines_of(bytes).count()) {
+        return Err(format!("it has fewer than the {} of '--skip-lines'", plural(skipped_lines, "line")));
+    }
+    Ok(is_last.then(|| empty(bytes)))
+}
+
+/// Each with its line ending, which is a lone carriage return if there is no other.
+fn lines_of(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let ending = if memchr::memchr(b'\n', bytes).is_some() { b'\n' } else { b'\r' };
+    bytes.split_inclusive(move |byte| *byte == ending)
+}
+
+/// The number of the line in which `row` ends.
+fn line_of(bytes: &[u8], row: &Row) -> u64 {
+    line_count(bytes[..row.end].trim_ascii_end()) + 1
+}
+
+fn empty(bytes: &[u8]) -> Header {
+    let layout = Layout { separator: b',', names: Vec::new(), is_spaced: false, types: Vec::new() };
+    Header { layout, length: bytes.len(), warnings: Vec::new() }
+}
+
+/// The separator is the one that gives most rows a cell for each name.
+fn without_header(samples: &[Sample], names: &[String], length: usize) -> Header {
+    let fitting = |sample: &&Sample| sample.rows.iter().filter(|row| row.fits(names.len())).count();
+    let separator = samples.iter().rev().max_by_key(fitting).map_or(b',', |sample| sample.separator);
+    let layout = Layout { separator, is_spaced: false, names: names.to_vec(), types: Vec::new() };
+    Header { layout, length, warnings: Vec::new() }
+}
+
+fn header_at(
+    bytes: &[u8],
+    start: usize,
+    sample: &Sample,
+    index: usize,
+    has_comments: bool,
+) -> Result<Header, String> {
+    let row = &sample.rows[index];
+    check_encoding(&bytes[..row.end], start)?;
+    let line = line_of(bytes, row);
     let names = names_of(row).map_err(|why| {
         format!(
-            "the header in line {line} {why}; if that line is a title, remove it with 'tail -n +{}'",
-            line + 1
+            "the header in line {line} {why}; '--skip-lines {line} --names {}' gives the columns other names; if that \
+             line is a title, '--skip-lines {line}' alone leaves it out",
+            suggested_names(row)
         )
     })?;
     let is_spaced = names.len() > 1 && row.cells[1..names.len()].iter().all(|cell| cell.starts_with(' '));
-    let mut warnings = warnings(&names, line, index > 0);
+    let mut warnings = warnings(&names, line, index > 0 || has_comments);
     warnings.extend(sample.may_be_title(index).then(|| {
         format!(
-            "line {line} is taken as the header, although the next row looks like one; if it is a title, remove it \
-             with 'tail -n +{}'",
-            line + 1
+            "line {line} is taken as the header, although the next row looks like one; if it is a title, \
+             '--skip-lines {line}' leaves it out"
         )
     }));
-    Ok(Some(Header { layout: Layout { separator: sample.separator, is_spaced, names }, length, warnings }))
+    let layout = Layout { separator: sample.separator, is_spaced, names, types: Vec::new() };
+    Ok(Header { layout, length: row.end, warnings })
 }
 
-fn check_encoding(bytes: &[u8]) -> Result<(), String> {
-    match str::from_utf8(bytes) {
+/// Fails if the first row has one column only because it is a title.
+fn check_single_column(bytes: &[u8], samples: &[Sample]) -> Result<(), String> {
+    for sample in samples {
+        let split: Vec<&Row> = sample.rows.iter().filter(|row| row.cells.len() > 1).collect();
+        let is_table = |rows: &[Row]| {
+            rows.iter().all(|row| row.cells.len() > 1 && row.cells.len() == rows[0].cells.len())
+        };
+        // The first separator is the one that would be used, and such rows would be refused.
+        let is_used = sample.separator == samples[0].separator;
+        let splits_most = split.len() * 2 >= sample.rows.len().max(2);
+        if splits_most || (is_used && sample.rows.windows(3).any(is_table)) {
+            let width = split[split.len() / 2].cells.len();
+            let header = split.iter().find(|row| row.cells.len() == width).unwrap_or(&split[0]);
+            let other = if sample.separator == b',' { "tab" } else { "," };
+            return Err(format!(
+                "its first row has one column, and others have '{}'; '--skip-lines {}' leaves out a title above the \
+                 header, or give '--separator {other}' if there is only one column",
+                sample.separator.escape_ascii(),
+                line_of(bytes, header) - 1
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// What precedes `start` is not read.
+fn check_encoding(bytes: &[u8], start: usize) -> Result<(), String> {
+    match str::from_utf8(&bytes[start..]) {
         Err(error) if error.error_len().is_some() => {
-            Err(format!("line {} {NOT_UTF8}", line_count(&bytes[..error.valid_up_to()]) + 1))
+            Err(format!("line {} {NOT_UTF8}", line_count(&bytes[..start + error.valid_up_to()]) + 1))
         }
         _ => Ok(()),
     }
@@ -113,18 +226,7 @@ fn choose(samples: &[Sample]) -> Result<(&Sample, usize), String> {
             shown(second)
         ));
     }
-    let splits_most = |sample: &&Sample| {
-        sample.rows.iter().filter(|row| row.cells.len() > 1).count() * 2 >= sample.rows.len().max(2)
-    };
-    match (tables.first(), samples[1..].iter().find(splits_most)) {
-        (Some(table), _) => Ok(*table),
-        (None, Some(sample)) => Err(format!(
-            "its first row has one column, and others have '{}'; remove a title above the header, or give \
-             '--separator ,' if there is only one column",
-            shown(sample)
-        )),
-        (None, None) => Ok((&samples[0], 0)),
-    }
+    Ok(tables.first().copied().unwrap_or((&samples[0], 0)))
 }
 
 impl Row {
@@ -136,6 +238,10 @@ impl Row {
         self.cells.iter().all(|cell| !cell.starts_with(' ') && cell.parse::<f64>().is_err())
     }
 
+    fn fits(&self, width: usize) -> bool {
+        (self.width()..=self.cells.len()).contains(&width)
+    }
+
     /// The number of cells without empty ones at the end.
     fn width(&self) -> usize {
         self.cells.iter().rposition(|cell| !cell.trim().is_empty()).map_or(0, |last| last + 1)
@@ -143,13 +249,20 @@ impl Row {
 }
 
 impl Sample {
-    fn of(bytes: &[u8], is_last: bool, separator: u8) -> Self {
+    fn of(
+        bytes: &[u8],
+        start: usize,
+        is_last: bool,
+        separator: u8,
+        options: &CsvOptions,
+        rows_max: usize,
+    ) -> Self {
         let mut sample = Self { separator, rows: Vec::new(), is_tolerant: false };
-        let mut rows = Rows::new(bytes, is_last, separator);
-        while let Some((row, place)) = rows.next().filter(|_| sample.rows.len() < SAMPLE_ROWS) {
+        let mut rows = Rows::new(&bytes[start..], is_last, separator, options.is_unquoted);
+        while let Some((row, place)) = rows.next().filter(|_| sample.rows.len() < rows_max) {
             let cells = row.iter().map(|cell| String::from_utf8_lossy(cell).into_owned()).collect();
-            let follows_gap = sample.rows.last().is_some_and(|before| before.end < place.start);
-            let row = Row { cells, follows_gap, end: place.end };
+            let follows_gap = sample.rows.last().is_some_and(|before| before.end < start + place.start);
+            let row = Row { cells, follows_gap, end: start + place.end };
             if row.filled() > 0 {
                 sample.rows.push(row);
             }
@@ -201,7 +314,7 @@ impl Sample {
     fn is_regular(&self, header: usize) -> bool {
         let width = self.rows[header].width();
         let rows = &self.rows[header + 1..];
-        let unfit = rows.iter().filter(|row| !(row.width()..=row.cells.len()).contains(&width)).count();
+        let unfit = rows.iter().filter(|row| !row.fits(width)).count();
         unfit == 0 || (self.is_tolerant && unfit * 2 <= rows.len())
     }
 }
@@ -222,6 +335,26 @@ fn names_of(row: &Row) -> Result<Vec<String>, String> {
     Ok(names)
 }
 
+/// An argument of `--names` that differs from the header as little as it can.
+fn suggested_names(row: &Row) -> String {
+    const NAMED_MAX: usize = 30;
+    let mut names = Vec::<String>::new();
+    for (number, cell) in (1..).zip(&row.cells[..row.width().min(NAMED_MAX)]) {
+        let name = cell.trim().replace([',', '"', '\''], "");
+        names.push(match name.as_str() {
+            "" => format!("column{number}"),
+            _ if names.contains(&name) => format!("{name}_{number}"),
+            _ => name,
+        });
+    }
+    let list = names.join(",") + if row.width() > NAMED_MAX { ",…" } else { "" };
+    if list.chars().all(|it| it.is_alphanumeric() || "_,.-…".contains(it)) {
+        list
+    } else {
+        format!("\"{list}\"")
+    }
+}
+
 fn warnings(names: &[String], line: u64, has_title: bool) -> Vec<String> {
     let mut warnings = Vec::new();
     if has_title {
@@ -230,13 +363,15 @@ fn warnings(names: &[String], line: u64, has_title: bool) -> Vec<String> {
     let is_number = |name: &&String| name.starts_with(char::is_numeric) && name.parse::<f64>().is_ok();
     if let Some(number) = names.iter().find(is_number) {
         warnings.push(format!(
-            "line {line} is taken as the header and not sent, although {number} looks like data"
+            "line {line} is taken as the header and not sent, although {number} looks like data; '--names a,b' reads a \
+             table that has no header"
         ));
     }
     if let [only] = names
-        && only.contains([',', ';', '\t', '|'])
+        && let Some(other) = only.chars().find(|character| ",;\t|".contains(*character))
     {
-        warnings.push(format!("there is only one column, {only:?}; '--separator' chooses another separator"));
+        let other = other.escape_default();
+        warnings.push(format!("there is only one column, {only:?}; --separator '{other}' splits it"));
     }
     warnings
 }
@@ -246,7 +381,7 @@ mod tests {
     use super::*;
 
     fn header(text: &str) -> Result<(char, String), String> {
-        let layout = find(text.as_bytes(), true, None, false)?.unwrap().layout;
+        let layout = find(text.as_bytes(), true, &CsvOptions::default(), Search::Strict)?.unwrap().layout;
         Ok((layout.separator.into(), layout.names.join("|")))
     }
 
@@ -260,7 +395,9 @@ mod tests {
             ("Sales;;\n;;\na;b;c\n1;2;3\n", ';', "a|b|c"),
             ("Sales, March\n\na,b,c\n1,2,3\n", ',', "a|b|c"),
             ("Sales, March\na;b;c\n1;2;3\n", ';', "a|b|c"),
-            ("name\nSmith, John\nDoe, Jane\n", ',', "name"),
+            ("name\nSmith, John\nAnn\nBo\n", ',', "name"),
+            ("# by a, b\n# on c, d\nid,name\n1,x\n", ',', "id|name"),
+            ("#id,name\n1,x\n2,y\n", ',', "#id|name"),
             (",a\n0,x\n", ',', "|a"),
             ("\n\n", ',', ""),
         ] {
@@ -271,14 +408,23 @@ mod tests {
     #[test]
     fn a_bad_row_does_not_mislead_a_lenient_search() {
         for text in [&b"Sales\na,b\n1,2\n3,4,5\n6,7\n"[..], b"a,b\ncaf\xe9,2\n", b"a,b\n1,2,3\n4,5\n"] {
-            assert_eq!(find(text, false, None, true).unwrap().unwrap().layout.names, ["a", "b"], "{text:?}");
+            assert_eq!(
+                find(text, false, &CsvOptions::default(), Search::Lenient).unwrap().unwrap().layout.names,
+                ["a", "b"],
+                "{text:?}"
+            );
         }
     }
 
     #[test]
     fn a_header_that_may_be_a_title_is_pointed_out() {
-        let warns =
-            |text: &str| !find(text.as_bytes(), true, None, false).unwrap().unwrap().warnings.is_empty();
+        let warns = |text: &str| {
+            !find(text.as_bytes(), true, &CsvOptions::default(), Search::Strict)
+                .unwrap()
+                .unwrap()
+                .warnings
+                .is_empty()
+        };
         assert!(
             [",Sales\nid,name\n1,Anna\n", "Report\n\nname\nAnna\n", "Account:;DE12\nDay;Sum\nMon;5\n"]
                 .map(warns)
@@ -291,7 +437,8 @@ mod tests {
     fn what_is_ambiguous_is_refused_with_its_cause() {
         for (text, cause) in [
             ("a,b;c\n1,2;3\n", "--separator"),
-            ("a,b,a\n1,2,3\n", "twice"),
+            ("a,b,a\n1,2,3\n", "twice; '--skip-lines 1 --names a,b,a_3'"),
+            ("Sales\nfor May\nid,name\n1,Ann\n2,Bo\nTotal: 2 rows\n", "'--skip-lines 2'"),
             ("a,,c\n1,2,3\n", "column 2"),
             ("Sales\n2025;2026\n1;2\n", "title"),
             ("\"a,b\n1,2\n", "never closed"),

@@ -3,66 +3,85 @@
 mod cells;
 mod header;
 mod rows;
+mod types;
 
 use std::borrow::Cow;
 
 use cells::Column;
+use header::Search;
 use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::schemas::Encoder;
 use rows::{Rows, line_count};
 use serde::{Deserialize, Serialize};
+pub(in crate::produce) use types::Types;
+use types::{ColumnType, Evidence, Wanted};
 
 use super::{Place, Receiver, Taken};
 use crate::produce::error::SendError;
 
+/// So many columns of an input get a warning that they have both numbers and text.
+const MIXED_COLUMNS_MAX: usize = 10;
 const NOT_UTF8: &str =
     "is not UTF-8; if the file was saved on Windows, 'iconv -f WINDOWS-1252 -t UTF-8' converts it";
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Default)]
 pub(in crate::produce) struct CsvOptions {
     /// `None` finds it in each input.
     pub(in crate::produce) separator: Option<u8>,
     pub(in crate::produce) has_decimal_commas: bool,
+    /// Whether a quote is a character like any other.
+    pub(in crate::produce) is_unquoted: bool,
+    pub(in crate::produce) skipped_lines: usize,
+    /// With these, an input has no header.
+    pub(in crate::produce) names: Option<Vec<String>>,
+    pub(in crate::produce) types: Types,
 }
 
-/// The value of `--separator`.
-pub(in crate::produce) fn parse_separator(text: &str) -> Result<u8, &'static str> {
-    match text.as_bytes() {
-        b"\\t" | b"tab" => Ok(b'\t'),
-        [byte] if !matches!(byte, b'"' | b'\n' | b'\r') => Ok(*byte),
-        _ => Err("expected one character, such as ';' or '\\t'"),
-    }
-}
-
-/// What the header of an input says about its rows. A shipper stores it with its position.
+/// What the start of an input says about its rows. A shipper stores it with its position.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::produce) struct Layout {
     separator: u8,
     /// Whether a space follows each separator.
     is_spaced: bool,
     names: Vec<String>,
+    #[serde(default)]
+    types: Vec<ColumnType>,
 }
 
 /// How the rows of one input become objects.
-struct Table {
+struct Table<'a> {
+    options: &'a CsvOptions,
     layout: Layout,
     columns: Vec<Column>,
-    has_decimal_commas: bool,
-    /// Whether a number with a decimal comma is still to be pointed out.
-    watches_commas: bool,
+    watches: Watches,
+}
+
+/// What is still to be pointed out in an input.
+#[derive(Default)]
+struct Watches {
+    decimal_commas: bool,
+    quotes: bool,
+    mixed_columns: usize,
 }
 
 pub(super) struct CsvParser<'a> {
-    options: CsvOptions,
+    options: &'a CsvOptions,
     schema: Option<&'a Encoder>,
     is_lenient: bool,
     /// `None` before the header.
-    table: Option<Table>,
+    table: Option<Table<'a>>,
+    survey: Survey,
+}
+
+/// What an earlier pass over the whole input has found in each column. Without one, the rows at hand choose the types.
+#[derive(Default)]
+pub(in crate::produce) struct Survey {
+    columns: Option<Vec<Evidence>>,
 }
 
 impl<'a> CsvParser<'a> {
-    pub(super) fn new(options: CsvOptions, schema: Option<&'a Encoder>, is_lenient: bool) -> Self {
-        Self { options, schema, is_lenient, table: None }
+    pub(super) fn new(options: &'a CsvOptions, schema: Option<&'a Encoder>, is_lenient: bool) -> Self {
+        Self { options, schema, is_lenient, table: None, survey: Survey::default() }
     }
 
     pub(super) fn layout(&self) -> Option<&Layout> {
@@ -71,25 +90,60 @@ impl<'a> CsvParser<'a> {
 
     pub(super) fn set_layout(&mut self, layout: Layout) {
         let separator = self.options.separator.unwrap_or(layout.separator);
-        self.table = Some(Table { watches_commas: false, ..self.table_of(Layout { separator, ..layout }) });
+        let mut table = self.table_of(Layout { separator, ..layout });
+        table.watches.decimal_commas = false;
+        self.table = Some(table);
     }
 
     pub(super) fn find_layout(&mut self, head: &[u8]) -> Result<(), String> {
-        if let Some(header) = header::find(head, true, self.options.separator, self.is_lenient)? {
+        if let Some(header) = header::find(head, true, self.options, Search::Continued)? {
             self.set_layout(header.layout);
         }
         Ok(())
     }
 
-    fn table_of(&self, layout: Layout) -> Table {
-        let types = |name: &str| self.schema.and_then(|schema| schema.field_types(name));
-        let has_decimal_commas = self.options.has_decimal_commas;
-        Table {
-            columns: layout.names.iter().map(|name| Column::new(name, types(name))).collect(),
-            has_decimal_commas,
-            watches_commas: layout.separator != b',' && !has_decimal_commas,
-            layout,
+    fn table_of(&self, mut layout: Layout) -> Table<'a> {
+        let options = self.options;
+        layout.types.resize(layout.names.len(), ColumnType::default());
+        let mut columns = Vec::new();
+        for (name, kind) in layout.names.iter().zip(&mut layout.types) {
+            let wanted = options.types.of(name);
+            *kind = kind.with(wanted);
+            columns.push(Column::new(name, wanted, self.schema.and_then(|schema| schema.field_types(name))));
         }
+        let decimal_commas = layout.separator != b',' && !options.has_decimal_commas;
+        let watches =
+            Watches { decimal_commas, quotes: !options.is_unquoted, mixed_columns: MIXED_COLUMNS_MAX };
+        Table { options, layout, columns, watches }
+    }
+
+    /// Returns the header, unless more input is needed.
+    fn read_header(&mut self, bytes: &[u8], is_last: bool) -> Result<Option<header::Header>, String> {
+        let search = if self.is_lenient { Search::Lenient } else { Search::Strict };
+        let Some(header) = header::find(bytes, is_last, self.options, search)? else { return Ok(None) };
+        let names = &header.layout.names;
+        let unknown =
+            self.options.types.named.iter().find(|(name, _)| !names.is_empty() && !names.contains(name));
+        if let Some((name, _)) = unknown {
+            return Err(format!(
+                "'--types' names the column {name:?}, but its columns are {}",
+                names.join(", ")
+            ));
+        }
+        self.table = Some(self.table_of(header.layout.clone()));
+        Ok(Some(header))
+    }
+
+    /// Adds every complete row of `bytes` to `survey`, and returns their length. `None` if the header is refused.
+    pub(super) fn survey(&mut self, bytes: &[u8], is_last: bool, survey: &mut Survey) -> Option<usize> {
+        let header = if self.table.is_none() { self.read_header(bytes, is_last).ok()? } else { None };
+        let start = header.map_or(0, |header| header.length);
+        let Some(table) = &self.table else { return Some(0) };
+        Some(start + table.examine(&bytes[start..], is_last, survey.columns.get_or_insert_default()))
+    }
+
+    pub(super) fn set_survey(&mut self, survey: Survey) {
+        self.survey = survey;
     }
 
     /// Passes on every complete row of `bytes`.
@@ -99,32 +153,89 @@ impl<'a> CsvParser<'a> {
         is_last: bool,
         receiver: &mut dyn Receiver,
     ) -> Result<Taken, SendError> {
-        if let Some(table) = &mut self.table {
-            return take_rows(table, bytes, is_last, receiver);
+        let mut start = 0;
+        if self.table.is_none() {
+            let header = match self.read_header(bytes, is_last) {
+                Ok(Some(header)) => header,
+                Ok(None) => return Ok(Taken::of(0)),
+                Err(why) => return Ok(Taken::until(0, Place::Input, why)),
+            };
+            start = header.length;
+            header.warnings.iter().for_each(|warning| receiver.warn(Place::Input, warning));
+            receiver.skip(line_count(&bytes[..start]));
+            receiver.header(&bytes[..start])?;
         }
-        let header = match header::find(bytes, is_last, self.options.separator, self.is_lenient) {
-            Ok(Some(header)) => header,
-            Ok(None) => return Ok(Taken::of(0)),
-            Err(why) => return Ok(Taken::until(0, Place::Input, why)),
-        };
-        let (text, rows) = bytes.split_at(header.length);
-        header.warnings.iter().for_each(|warning| receiver.warn(Place::Input, warning));
-        receiver.skip(line_count(text));
-        receiver.header(text)?;
-        let table = self.table_of(header.layout);
-        let taken = take_rows(self.table.insert(table), rows, is_last, receiver)?;
-        Ok(Taken { length: text.len() + taken.length, ..taken })
+        let Some(table) = &mut self.table else { return Ok(Taken::of(start)) };
+        let rows = &bytes[start..];
+        if table.layout.types.contains(&ColumnType::Auto) {
+            let mut sample = Vec::new();
+            if self.survey.columns.is_none() {
+                table.examine(rows, is_last, &mut sample);
+            }
+            table.choose_types(self.survey.columns.as_ref().unwrap_or(&sample), receiver);
+        }
+        let taken = take_rows(table, rows, is_last, receiver)?;
+        Ok(Taken { length: start + taken.length, ..taken })
+    }
+}
+
+impl Table<'_> {
+    fn rows<'b>(&self, bytes: &'b [u8], is_last: bool) -> Rows<'b> {
+        Rows::new(bytes, is_last, self.layout.separator, self.options.is_unquoted)
+    }
+
+    /// Adds the cells of the columns that have no type yet. Returns the length of the complete rows.
+    fn examine(&self, bytes: &[u8], is_last: bool, evidence: &mut Vec<Evidence>) -> usize {
+        evidence.resize(self.columns.len(), Evidence::default());
+        let mut rows = self.rows(bytes, is_last);
+        let mut length = 0;
+        while let Some((row, place)) = rows.next() {
+            length = place.end;
+            if !cells::has_width(row, self.columns.len()) || cells::is_header(self, row) {
+                continue;
+            }
+            let open = row
+                .iter()
+                .zip(&mut *evidence)
+                .zip(&self.layout.types)
+                .filter(|(_, it)| **it == ColumnType::Auto);
+            open.for_each(|((cell, evidence), _)| evidence.add(&String::from_utf8_lossy(cell)));
+        }
+        length
+    }
+
+    fn choose_types(&mut self, evidence: &[Evidence], receiver: &mut dyn Receiver) {
+        let columns = self.layout.types.iter_mut().zip(&self.columns).zip(evidence);
+        for ((kind, column), evidence) in columns.filter(|((kind, _), _)| **kind == ColumnType::Auto) {
+            let is_ambiguous;
+            (*kind, is_ambiguous) = evidence.choose(column.wanted, self.options.has_decimal_commas);
+            let name = &column.name;
+            let how = if column.wanted == Some(Wanted::Number) {
+                "is read with decimal points; '--decimal-comma' reads it with decimal commas".to_owned()
+            } else {
+                format!(
+                    "is sent as text; '--types auto,{name}=number' reads it with decimal points, and '--decimal-comma' \
+                         with decimal commas"
+                )
+            };
+            if is_ambiguous {
+                let warning =
+                    format!("in column {name}, a mark may separate thousands or a fraction, so it {how}");
+                receiver.warn(Place::Input, &warning);
+            }
+        }
     }
 }
 
 fn take_rows(
-    table: &mut Table,
+    table: &mut Table<'_>,
     bytes: &[u8],
     is_last: bool,
     receiver: &mut dyn Receiver,
 ) -> Result<Taken, SendError> {
-    let mut rows = Rows::new(bytes, is_last, table.layout.separator);
+    let mut rows = table.rows(bytes, is_last);
     let mut value = Vec::new();
+    let mut warnings = Vec::new();
     let mut taken = 0;
     while let Some((row, place)) = rows.next() {
         let text = &bytes[place.clone()];
@@ -134,12 +245,12 @@ fn take_rows(
         // A row has the number of its first line.
         receiver.skip(line_count(&bytes[taken..place.start]));
         value.clear();
-        match (!cells::is_empty(row, text)).then(|| cells::write_object(table, row, text, &mut value)) {
+        match (!cells::is_empty(row, text))
+            .then(|| cells::write_object(table, row, text, &mut value, &mut warnings))
+        {
             None => receiver.skip(1),
-            Some(Ok(warning)) => {
-                if let Some(warning) = warning {
-                    receiver.warn(Place::NextLine, &warning);
-                }
+            Some(Ok(())) => {
+                warnings.drain(..).for_each(|warning| receiver.warn(Place::NextLine, &warning));
                 let mut record = InputRecord { value: Some(Cow::Borrowed(&value)), ..Default::default() };
                 receiver.record(&mut record, text)?;
             }
@@ -152,7 +263,7 @@ fn take_rows(
     receiver.skip(line_count(&bytes[taken..taken + blank]));
     taken += blank;
     if is_last && taken < bytes.len() {
-        let why = "a quote is never closed, so this row and the rest were not sent";
+        let why = "a quote is never closed, so this row and the rest were not sent; '--no-quotes' reads quotes as text";
         return Ok(Taken::until(taken, Place::NextLine, why));
     }
     Ok(Taken::of(taken))

@@ -27,12 +27,13 @@ pub(super) struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    pub(super) fn new(bytes: &'a [u8], is_last: bool, separator: u8) -> Self {
+    pub(super) fn new(bytes: &'a [u8], is_last: bool, separator: u8, is_unquoted: bool) -> Self {
         let last_line_end: &[u8] = if is_last { b"\n" } else { b"" };
         let reader = ReaderBuilder::new()
             .has_headers(false)
             .flexible(true)
             .delimiter(separator)
+            .quoting(!is_unquoted)
             .buffer_capacity(BUFFER_BYTES)
             .from_reader(bytes.chain(last_line_end).chain(Unfinished));
         Self { bytes, is_last, reader, row: ByteRecord::new(), end: 0 }

@@ -1,0 +1,279 @@
+//! `klamm count`: prints the number of selected records and statistics of their fields, in all or for each group.
+
+mod print;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use jiff::tz::TimeZone;
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::render::{Counter, Counts, Group, Measure, Statistic};
+use klamm_cli_base::schemas::RegistryArgs;
+use klamm_query::{LineFormat, Printed};
+use klamm_storage::disk::explain_lack_of_memory;
+use klamm_types::{Order as _, parse_duration, plural};
+
+use self::print::{Column, Report};
+use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup, compile_query};
+use crate::read::range::Range;
+use crate::read::reader::Reader;
+use crate::read::times::TimeFlags;
+use crate::read::{follow, topics};
+
+const PERCENTILES: [f64; 4] = [50.0, 90.0, 95.0, 99.0];
+
+/// Count records, in all or by a field and by time.
+///
+/// count reads every record up to the current end, so it is exact with transactions, trims and compaction. It selects
+/// records as 'klamm consume' and 'klamm tail' do.
+///
+/// With --by or --per, a terminal gets a bar chart, and with statistics a table. A pipe gets one row for each group,
+/// without a header: the period, the values, the count, and then the sums, minima, maxima, means and percentiles,
+/// separated by tabs. Groups without records are left out.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+TIME is as for 'klamm tail'.
+
+Exit codes: 0 success, 1 failure or a record was skipped, 3 damage was found and no count is printed, 130 interrupted.
+
+Examples:
+  klamm count orders
+  klamm count logs --by .level --since 1h
+  klamm count '^logs-' --where '.level == \"error\"' --per 1m
+  klamm count web --parse combined --by .method --by .path --top 10 --sum .bytes
+  klamm count logs --per 1h --mean .ms --percentiles 50,99.9=.ms
+  klamm count logs --by '$partition' --json -d /var/lib/klamm")]
+pub struct Args {
+    /// Topics (orders), partitions (orders:0,2-4), or patterns that begin with ^ (^orders-)
+    #[arg(required = true, value_name = "TOPIC")]
+    topics: Vec<String>,
+
+    /// Count by a jq expression, such as .level or $key. If repeated, by each combination. The most frequent value comes
+    /// first. A record counts once for each result, and as null if the expression fails on it
+    #[arg(long, value_name = "FIELD", help_heading = OUTPUT_HEADING)]
+    by: Vec<String>,
+
+    /// Count by periods of the local time: 1m, 1h, 1d. Weeks begin on Mondays
+    #[arg(long, value_name = "DURATION", value_parser = parse_period, help_heading = OUTPUT_HEADING)]
+    per: Option<Duration>,
+
+    /// Only the N most frequent values of each period. Without --by, the N periods with the most records
+    #[arg(long, value_name = "N", help_heading = OUTPUT_HEADING)]
+    top: Option<usize>,
+
+    /// Also print the exact sum of a field. Like the next four flags, it may be repeated, and leaves out null
+    #[arg(long, value_name = "FIELD", help_heading = OUTPUT_HEADING)]
+    sum: Vec<String>,
+
+    /// Also print the least number of a field
+    #[arg(long, value_name = "FIELD", help_heading = OUTPUT_HEADING)]
+    min: Vec<String>,
+
+    /// Also print the greatest number of a field
+    #[arg(long, value_name = "FIELD", help_heading = OUTPUT_HEADING)]
+    max: Vec<String>,
+
+    /// Also print the mean of a field
+    #[arg(long, value_name = "FIELD", help_heading = OUTPUT_HEADING)]
+    mean: Vec<String>,
+
+    /// Also print percentiles of a field. They are 50,90,95,99 unless a list precedes it: 50,99.9=.ms. Each is one of the
+    /// numbers, and within 0.1 percent of the exact one
+    #[arg(long, alias = "percentile", value_name = "[LIST=]FIELD", help_heading = OUTPUT_HEADING)]
+    percentiles: Vec<String>,
+
+    /// Print one JSON object per line. It has time, value (values for several --by), count, and sum, min, max, mean, p50
+    /// and so on; one that is given for several fields is named like sum(.a)
+    #[arg(long, help_heading = OUTPUT_HEADING)]
+    json: bool,
+
+    /// Only these partitions: 0,2-4. It applies to the topics that do not list their own
+    #[arg(short, long, value_name = "LIST", help_heading = SELECTION_HEADING)]
+    partitions: Option<String>,
+
+    #[command(flatten)]
+    times: TimeFlags,
+
+    #[command(flatten)]
+    filters: FilterFlags,
+
+    /// Include open and aborted transactions. This is isolation.level=read_uncommitted
+    #[arg(long, help_heading = SELECTION_HEADING)]
+    uncommitted: bool,
+
+    #[command(flatten)]
+    registry: RegistryArgs,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+fn parse_period(text: &str) -> Result<Duration, String> {
+    let period = parse_duration(text).map_err(|error| error.to_string())?;
+    if period < Duration::from_millis(1) { Err("expected at least 1ms".to_owned()) } else { Ok(period) }
+}
+
+/// The fields whose numbers are gathered, and what is printed of them.
+fn measures(args: &Args, lines: Option<&LineFormat>) -> anyhow::Result<(Vec<Measure>, Vec<Column>)> {
+    let mut wanted: Vec<(&str, &str, Statistic)> = Vec::new();
+    for (flag, fields, statistic) in [
+        ("--sum", &args.sum, Statistic::Sum),
+        ("--min", &args.min, Statistic::Min),
+        ("--max", &args.max, Statistic::Max),
+        ("--mean", &args.mean, Statistic::Mean),
+    ] {
+        wanted.extend(fields.iter().map(|field| (flag, field.as_str(), statistic)));
+    }
+    for text in &args.percentiles {
+        let (percents, field) =
+            parse_percentiles(text).map_err(|why| usage(format!("'--percentiles {text}': {why}")))?;
+        wanted.extend(
+            percents.into_iter().map(|percent| ("--percentiles", field, Statistic::Percentile(percent))),
+        );
+    }
+    let (mut measures, mut columns) = (Vec::<Measure>::new(), Vec::<Column>::new());
+    for (flag, field, statistic) in wanted {
+        let known = columns.iter().find(|column| column.field == field).map(|column| column.measure);
+        let measure = known.unwrap_or(measures.len());
+        if known.is_none() {
+            measures.push(Measure { query: compile_query(flag, field, lines)?, statistics: Vec::new() });
+        }
+        measures[measure].statistics.push(statistic);
+        columns.push(Column { field: field.to_owned(), measure, statistic });
+    }
+    Ok((measures, columns))
+}
+
+fn parse_percentiles(text: &str) -> Result<(Vec<f64>, &str), &'static str> {
+    const EXPECTED: &str = "expected a field, or numbers from 0 to 100 and a field, as in 50,99.9=.ms";
+    if !text.starts_with(|first: char| first.is_ascii_digit()) {
+        return Ok((PERCENTILES.to_vec(), text));
+    }
+    let (list, field) = text.split_once('=').ok_or(EXPECTED)?;
+    let percent = |text: &str| text.trim().parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
+    Ok((list.split(',').map(percent).collect::<Option<_>>().ok_or(EXPECTED)?, field))
+}
+
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
+    let times = args.times.parse(output)?;
+    let lines = args.filters.lines.format()?;
+    let by = args
+        .by
+        .iter()
+        .map(|text| compile_query("--by", text, lines.as_ref()))
+        .collect::<anyhow::Result<Vec<_>>>()?;
+    let (measures, columns) = measures(args, lines.as_ref())?;
+    if args.top.is_some() && by.is_empty() && args.per.is_none() {
+        return Err(usage("'--top' chooses among groups: give '--by FIELD' or '--per DURATION'"));
+    }
+    let has_fields = !(by.is_empty() && measures.is_empty());
+    let setup = Setup {
+        format: &FormatFlags::default(),
+        filters: &args.filters,
+        registry: &args.registry,
+        connection: &args.connection,
+        count: None,
+        is_uncommitted: args.uncommitted,
+        is_for_people: false,
+        reads_json: has_fields || !args.filters.grep.is_empty(),
+    };
+    let report =
+        Report { by: &args.by, per: args.per, columns, zone: TimeZone::system(), is_json: args.json };
+    let is_grouped = has_fields || args.per.is_some();
+    let mut sink = setup.sink(false)?;
+    sink.renderer.selection.filters.extend(times.filter());
+    sink.renderer.set_counter(is_grouped.then(|| Counter::new(by, measures, args.per, report.zone.clone())));
+    explain_lack_of_memory(
+        "error: not enough memory for the groups; count by fewer or coarser values, or in parts with '--since', '--until' or \
+         '--where'\n",
+    );
+    setup.run(sink, output, |mut config, sink, output| {
+        args.connection.timeout.limit_reading(&mut config.client);
+        let mut is_corrupt = false;
+        let exit = Reader::run(&args.connection, None, config, sink, output, |reader| {
+            let mut partitions = topics::required(&requested, true, reader)?;
+            let offline = reader.take_offline(&mut partitions);
+            reader.skip(offline);
+            let spans = reader.spans(partitions, &Range::beginning_at(times.start()))?;
+            let assignments = spans.iter().map(|span| span.assignment(span.start, Some(span.latest)));
+            let read = follow::print(reader, assignments.collect(), follow::Options::TO_END);
+            is_corrupt = reader.notices.has_corruption;
+            read
+        });
+        if is_corrupt {
+            output.error(format_args!(
+                "the count is incomplete: {} could be read",
+                plural(sink.printed, "selected record")
+            ));
+            return Ok(Exit::Damage);
+        }
+        let exit = exit?;
+        match exit {
+            Exit::Interrupted => {}
+            _ if is_grouped => print_groups(args, &report, &sink.renderer.take_counts(), output)?,
+            _ if args.json => output.json(&serde_json::json!({ "count": sink.printed }))?,
+            _ => output.line(sink.printed)?,
+        }
+        Ok(exit)
+    })
+}
+
+fn print_groups(
+    args: &Args,
+    report: &Report<'_>,
+    counts: &Counts,
+    output: &mut Output,
+) -> std::io::Result<()> {
+    let mut groups = counts.sorted();
+    let warnings = warnings(report, counts, &groups);
+    match args.top {
+        Some(top) if args.by.is_empty() => {
+            groups.order_by_key(|group| std::cmp::Reverse(group.count()));
+            groups.truncate(top);
+        }
+        Some(top) => {
+            let periods = groups.chunk_by(|one, other| one.start_ms() == other.start_ms());
+            groups = periods.flat_map(|period| period.iter().take(top)).copied().collect();
+        }
+        None => {}
+    }
+    report.print(&groups, output)?;
+    warnings.into_iter().for_each(|warning| output.warn(warning));
+    Ok(())
+}
+
+fn warnings(report: &Report<'_>, counts: &Counts, groups: &[Group<'_>]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let failed = |index: usize| {
+        let failures = counts.failures.get(index)?;
+        Some((plural(failures.count, "record"), failures.first.as_ref()?))
+    };
+    for (index, field) in report.by.iter().enumerate() {
+        let flag = if report.by.len() > 1 { format!("--by {field}") } else { "--by".to_owned() };
+        if let Some((records, first)) = failed(index) {
+            warnings.push(format!("'{flag}' counted {records} as null on which it failed, first at {first}"));
+        } else if !groups.is_empty()
+            && groups.iter().all(|group| group.values().nth(index) == Some(Printed::NULL))
+        {
+            warnings.push(format!(
+                "'--by {field}' is null for every record; 'klamm consume TOPIC -c 1' shows their fields"
+            ));
+        }
+    }
+    let mut seen = BTreeSet::new();
+    for Column { field, measure, statistic } in
+        report.columns.iter().filter(|column| seen.insert(column.measure))
+    {
+        if let Some((records, first)) = failed(report.by.len() + measure) {
+            warnings.push(format!("the statistics of {field} leave out {records}, first at {first}"));
+        } else if !groups.is_empty()
+            && groups.iter().all(|it| it.numbers()[*measure].result(*statistic) == "null")
+        {
+            warnings.push(format!("{field} is null for every record"));
+        }
+    }
+    warnings
+}

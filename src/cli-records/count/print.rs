@@ -1,0 +1,211 @@
+//! Prints the groups of `count`: as a bar chart or a table on a terminal, and otherwise as rows or JSON.
+
+use std::io::{self, Write as _};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use klamm_cli_base::output::{Output, Table, columns_of, cut};
+use klamm_cli_base::render::{Group, Numbers, Statistic};
+use klamm_json::write_string;
+use klamm_query::{Printed, tsv_cell};
+
+/// The last character of a bar, by eighths.
+const BAR_ENDS: [&str; 8] = ["", "▏", "▎", "▍", "▌", "▋", "▊", "▉"];
+/// A terminal gets a mean with so many significant digits, or with all before the point.
+const MEAN_DIGITS: i32 = 6;
+
+pub(super) struct Report<'a> {
+    pub(super) by: &'a [String],
+    pub(super) per: Option<Duration>,
+    pub(super) columns: Vec<Column>,
+    pub(super) zone: TimeZone,
+    pub(super) is_json: bool,
+}
+
+pub(super) struct Column {
+    pub(super) field: String,
+    /// The index of the field among those that are measured.
+    pub(super) measure: usize,
+    pub(super) statistic: Statistic,
+}
+
+/// What is printed of a group.
+struct Row<'a> {
+    start_ms: i64,
+    values: Vec<Printed<'a>>,
+    count: u64,
+    /// As JSON.
+    results: Vec<String>,
+}
+
+impl Report<'_> {
+    pub(super) fn print(&self, groups: &[Group<'_>], output: &mut Output) -> io::Result<()> {
+        let has_groups = !self.by.is_empty() || self.per.is_some();
+        let of_nothing = (groups.is_empty() && !has_groups).then(|| {
+            let results =
+                self.columns.iter().map(|column| Numbers::default().result(column.statistic)).collect();
+            Row { start_ms: 0, values: Vec::new(), count: 0, results }
+        });
+        let rows = groups.iter().map(|group| self.row(*group)).chain(of_nothing);
+        if output.is_terminal() && !self.is_json {
+            return self.show(&rows.collect::<Vec<_>>(), output);
+        }
+        let names = self.names();
+        let mut line = Vec::new();
+        for row in rows {
+            line.clear();
+            let time = self.per.map(|_| self.time(row.start_ms, "%FT%T%.f%:z").replace("+00:00", "Z"));
+            if self.is_json {
+                write_object(time.as_deref(), &row, &names, &mut line)?;
+            } else {
+                write_row(time.as_deref(), &row, &mut line)?;
+            }
+            if output.is_terminal() {
+                output.line(String::from_utf8_lossy(line.trim_ascii_end()))?;
+            } else {
+                output.write_all(&line)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn row<'g>(&self, group: Group<'g>) -> Row<'g> {
+        let results =
+            self.columns.iter().map(|column| group.numbers()[column.measure].result(column.statistic));
+        Row {
+            start_ms: group.start_ms(),
+            values: group.values().collect(),
+            count: group.count(),
+            results: results.collect(),
+        }
+    }
+
+    /// A name has its field only where it is needed.
+    fn names(&self) -> Vec<String> {
+        let name = |column: &Column| {
+            let kind = match column.statistic {
+                Statistic::Sum => "sum".to_owned(),
+                Statistic::Min => "min".to_owned(),
+                Statistic::Max => "max".to_owned(),
+                Statistic::Mean => "mean".to_owned(),
+                Statistic::Percentile(percent) => format!("p{percent}"),
+            };
+            let is_only = self.columns.iter().filter(|it| it.statistic == column.statistic).count() == 1;
+            if is_only { kind } else { format!("{kind}({})", column.field) }
+        };
+        self.columns.iter().map(name).collect()
+    }
+
+    fn time(&self, time_ms: i64, format: &str) -> String {
+        let time = Timestamp::from_millisecond(time_ms).map(|time| time.to_zoned(self.zone.clone()));
+        time.map_or_else(|_| time_ms.to_string(), |time| time.strftime(format).to_string())
+    }
+
+    /// The period and the values, for a person.
+    fn labels(&self, row: &Row<'_>) -> Vec<String> {
+        let time_format = self.per.map(|per| match per.as_millis() {
+            ms if ms.is_multiple_of(86_400_000) => "%F",
+            ms if ms.is_multiple_of(60_000) => "%F %R",
+            ms if ms.is_multiple_of(1_000) => "%F %T",
+            _ => "%F %T%.3f",
+        });
+        let values = row.values.iter().map(|value| match value.bytes() {
+            b"" => "\"\"".to_owned(),
+            text => String::from_utf8_lossy(text).into_owned(),
+        });
+        time_format.map(|format| self.time(row.start_ms, format)).into_iter().chain(values).collect()
+    }
+
+    fn show(&self, rows: &[Row<'_>], output: &mut Output) -> io::Result<()> {
+        if rows.is_empty() {
+            output.info("no records");
+            return Ok(());
+        }
+        if self.columns.is_empty() {
+            return self.chart(rows, output.line_columns()).iter().try_for_each(|line| output.line(line));
+        }
+        let fields = self.by.iter().map(|field| cut(field, output.line_columns() / 4));
+        let names = self.names().into_iter().map(|name| {
+            let (kind, field) = name.split_at(name.find('(').unwrap_or(name.len()));
+            format!(">{}{}", kind.to_uppercase(), cut(field, output.line_columns() / 4))
+        });
+        let headings =
+            self.per.map(|_| "TIME".to_owned()).into_iter().chain(fields).chain([">COUNT".to_owned()]);
+        let headings: Vec<String> = headings.chain(names).collect();
+        let mut table = Table::new(headings.iter().map(String::as_str));
+        for row in rows {
+            let results =
+                row.results.iter().zip(&self.columns).map(|(result, column)| match result.parse() {
+                    Ok(mean) if column.statistic == Statistic::Mean => rounded(mean),
+                    _ => result.clone(),
+                });
+            table.row(self.labels(row).into_iter().chain([row.count.to_string()]).chain(results));
+        }
+        output.table(&table)
+    }
+
+    /// The lines of a bar chart that is `screen` columns wide. A label takes up to half of that.
+    fn chart(&self, rows: &[Row<'_>], screen: usize) -> Vec<String> {
+        let labels: Vec<String> =
+            rows.iter().map(|row| cut(&self.labels(row).join("  "), screen / 2)).collect();
+        let label_columns = labels.iter().map(|label| columns_of(label)).max().unwrap_or(0);
+        let most = rows.iter().map(|row| row.count).max().unwrap_or(1);
+        let count_columns = most.to_string().len();
+        let bar_columns = screen.saturating_sub(label_columns + count_columns + 4) as u64;
+        let line = |(label, row): (&String, &Row<'_>)| {
+            let eighths = (row.count * bar_columns * 8 / most).max(1) as usize;
+            let padding = " ".repeat(label_columns - columns_of(label));
+            let bar = "█".repeat(eighths / 8) + BAR_ENDS[eighths % 8];
+            format!("{label}{padding}  {:>count_columns$} {bar}", row.count)
+        };
+        labels.iter().zip(rows).map(line).collect()
+    }
+}
+
+fn rounded(mean: f64) -> String {
+    let magnitude = if mean == 0.0 { 0 } else { mean.abs().log10().floor() as i32 };
+    let text = format!("{mean:.*}", usize::try_from(MEAN_DIGITS - 1 - magnitude).unwrap_or(0));
+    if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').to_owned() } else { text }
+}
+
+fn write_row(time: Option<&str>, row: &Row<'_>, line: &mut Vec<u8>) -> io::Result<()> {
+    for cell in time.map(|time| Printed::String(time.as_bytes())).iter().chain(&row.values) {
+        match cell {
+            Printed::String(text) => tsv_cell(text, line),
+            Printed::Json(json) => line.extend_from_slice(json),
+        }
+        line.push(b'\t');
+    }
+    write!(line, "{}", row.count)?;
+    row.results.iter().try_for_each(|result| write!(line, "\t{result}"))?;
+    writeln!(line)
+}
+
+fn write_object(time: Option<&str>, row: &Row<'_>, names: &[String], line: &mut Vec<u8>) -> io::Result<()> {
+    line.push(b'{');
+    if let Some(time) = time {
+        write!(line, "\"time\":\"{time}\",")?;
+    }
+    let (start, end) = match row.values.len() {
+        0 => ("", ""),
+        1 => ("\"value\":", ","),
+        _ => ("\"values\":[", "],"),
+    };
+    line.extend_from_slice(start.as_bytes());
+    for (index, value) in row.values.iter().enumerate() {
+        line.extend((index > 0).then_some(b','));
+        let text = String::from_utf8_lossy(value.bytes());
+        match value {
+            Printed::String(_) => write_string(&text, line),
+            Printed::Json(_) => line.extend_from_slice(text.as_bytes()),
+        }
+    }
+    write!(line, "{end}\"count\":{}", row.count)?;
+    for (name, result) in names.iter().zip(&row.results) {
+        line.push(b',');
+        write_string(name, line);
+        write!(line, ":{result}")?;
+    }
+    writeln!(line, "}}")
+}

@@ -1,0 +1,232 @@
+//! `-R` and `--parse`: presents a line of text to a query as JSON.
+
+mod combined;
+mod logfmt;
+mod syslog;
+
+use std::fmt;
+
+use jiff::tz::TimeZone;
+use klamm_json::{is_plain_number, write_string};
+use regex::bytes::Regex;
+
+const MONTHS: [&[u8; 3]; 12] =
+    [b"Jan", b"Feb", b"Mar", b"Apr", b"May", b"Jun", b"Jul", b"Aug", b"Sep", b"Oct", b"Nov", b"Dec"];
+
+/// How a value that is not JSON is read.
+#[derive(Debug, Clone)]
+pub enum LineFormat {
+    /// As one string.
+    Raw,
+    Combined,
+    /// With the zone of times that name none.
+    Syslog(TimeZone),
+    Logfmt,
+    /// Its named groups are the fields.
+    Pattern(Regex),
+}
+
+impl LineFormat {
+    /// The argument of `--parse`.
+    pub fn parse(text: &str, zone: impl FnOnce() -> TimeZone) -> Result<Self, String> {
+        const EXPECTED: &str = r"expected combined, syslog, logfmt, or a regular expression with named groups, such as '(?<ms>\d+) ms'";
+        match text {
+            "combined" | "common" => Ok(Self::Combined),
+            "syslog" => Ok(Self::Syslog(zone())),
+            "logfmt" => Ok(Self::Logfmt),
+            _ => {
+                let pattern = Regex::new(text).map_err(|error| error.to_string())?;
+                let has_names = pattern.capture_names().flatten().next().is_some();
+                has_names.then_some(Self::Pattern(pattern)).ok_or_else(|| EXPECTED.to_owned())
+            }
+        }
+    }
+
+    /// `None` if they depend on the line.
+    pub fn field_names(&self) -> Option<Vec<&str>> {
+        match self {
+            Self::Combined => Some(combined::FIELDS.to_vec()),
+            Self::Syslog(_) => Some(syslog::FIELDS.to_vec()),
+            Self::Pattern(pattern) => Some(pattern.capture_names().flatten().collect()),
+            Self::Raw | Self::Logfmt => None,
+        }
+    }
+
+    /// Appends `line` as JSON, with at least the `wanted` fields; by default, with all. Returns false if it does not fit. A
+    /// time without a year is taken to be from the year before `now_ms`.
+    #[inline]
+    pub fn write_json(&self, line: &[u8], now_ms: i64, wanted: Option<&[String]>, out: &mut Vec<u8>) -> bool {
+        let text = line.strip_suffix(b"\n").unwrap_or(line);
+        let text = text.strip_suffix(b"\r").unwrap_or(text);
+        let start = out.len();
+        let mut object = Object { wanted, out };
+        let fits = match self {
+            Self::Raw => {
+                write_text(line, out);
+                return true;
+            }
+            Self::Combined => combined::parse(text, &mut object),
+            Self::Syslog(zone) => syslog::parse(text, zone, now_ms, &mut object),
+            Self::Logfmt => logfmt::parse(text, &mut object),
+            Self::Pattern(pattern) => parse_groups(text, pattern, &mut object),
+        };
+        // Each member has begun with a comma.
+        match out.get_mut(start) {
+            Some(first) => *first = b'{',
+            None => out.push(b'{'),
+        }
+        out.push(b'}');
+        fits.is_some()
+    }
+}
+
+impl fmt::Display for LineFormat {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Raw => "-R",
+            Self::Combined => "--parse combined",
+            Self::Syslog(_) => "--parse syslog",
+            Self::Logfmt => "--parse logfmt",
+            Self::Pattern(_) => "--parse",
+        })
+    }
+}
+
+fn parse_groups(line: &[u8], pattern: &Regex, object: &mut Object<'_>) -> Option<()> {
+    let groups = pattern.captures(line)?;
+    for (name, group) in pattern.capture_names().zip(groups.iter()) {
+        if let Some(out) = name.and_then(|name| object.member(name.as_bytes())) {
+            write_value(group.map(|group| group.as_bytes()), out);
+        }
+    }
+    Some(())
+}
+
+/// The members that are being written.
+struct Object<'a> {
+    wanted: Option<&'a [String]>,
+    out: &'a mut Vec<u8>,
+}
+
+impl Object<'_> {
+    /// Begins a member, if it is wanted. The caller appends its value.
+    #[inline]
+    fn member(&mut self, name: &[u8]) -> Option<&mut Vec<u8>> {
+        if self.wanted.is_some_and(|wanted| !wanted.iter().any(|it| it.as_bytes() == name)) {
+            return None;
+        }
+        self.out.push(b',');
+        write_text(name, self.out);
+        self.out.push(b':');
+        Some(self.out)
+    }
+
+    /// A string, or null.
+    #[inline]
+    fn text(&mut self, name: &str, text: Option<&[u8]>) {
+        match (self.member(name.as_bytes()), text) {
+            (Some(out), Some(text)) => write_text(text, out),
+            (Some(out), None) => out.extend_from_slice(b"null"),
+            (None, _) => {}
+        }
+    }
+
+    /// A number if it looks like one.
+    #[inline]
+    fn value(&mut self, name: &str, text: Option<&[u8]>) {
+        if let Some(out) = self.member(name.as_bytes()) {
+            write_value(text, out);
+        }
+    }
+}
+
+fn write_text(text: &[u8], out: &mut Vec<u8>) {
+    match str::from_utf8(text) {
+        Ok(text) => write_string(text, out),
+        Err(_) => write_string(&String::from_utf8_lossy(text), out),
+    }
+}
+
+fn write_value(text: Option<&[u8]>, out: &mut Vec<u8>) {
+    match text {
+        None => out.extend_from_slice(b"null"),
+        Some(number) if is_plain_number(number) => out.extend_from_slice(number),
+        Some(text) => write_text(text, out),
+    }
+}
+
+/// Logs write a dash for what they do not know.
+fn known(field: &[u8]) -> Option<&[u8]> {
+    (field != b"-").then_some(field)
+}
+
+/// The text up to the next space, and what follows that.
+#[inline]
+fn word(text: &[u8]) -> (&[u8], &[u8]) {
+    match text.iter().position(|byte| *byte == b' ') {
+        Some(at) => (&text[..at], &text[at + 1..]),
+        None => (text, &[]),
+    }
+}
+
+/// What is between the quotes at the start of `text`, still escaped, and what follows them.
+#[inline]
+fn quoted(text: &[u8]) -> Option<(&[u8], &[u8])> {
+    let text = text.strip_prefix(b"\"")?;
+    let mut from = 0;
+    loop {
+        let at = from + memchr::memchr2(b'"', b'\\', text.get(from..)?)?;
+        if text[at] == b'"' {
+            return Some((&text[..at], &text[at + 1..]));
+        }
+        from = at + 2;
+    }
+}
+
+fn is_digits(text: &[u8]) -> bool {
+    !text.is_empty() && text.iter().all(u8::is_ascii_digit)
+}
+
+/// From 1.
+fn month(name: &[u8]) -> Option<i8> {
+    MONTHS.iter().zip(1..).find(|(known, _)| **known == name).map(|(_, number)| number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 2026-01-02T00:00:00Z.
+    const NOW_MS: i64 = 1_767_312_000_000;
+
+    pub(super) fn json(format: &str, line: &str) -> Option<String> {
+        let format = LineFormat::parse(format, || TimeZone::fixed(jiff::tz::offset(1))).unwrap();
+        let mut out = Vec::new();
+        format.write_json(line.as_bytes(), NOW_MS, None, &mut out).then(|| String::from_utf8(out).unwrap())
+    }
+
+    #[test]
+    fn named_groups_are_fields() {
+        let pattern = r"^(?<id>\w+) (took )?(?P<ms>[\d.]+)(?<unit>ms)?$";
+        assert_eq!(json(pattern, "007 took 1.50\r").unwrap(), r#"{"id":"007","ms":1.50,"unit":null}"#);
+        assert_eq!(json(pattern, "other text"), None);
+        assert!(LineFormat::parse("nginx", || TimeZone::UTC).unwrap_err().contains("combined"));
+    }
+
+    #[test]
+    fn any_beginning_of_a_line_gives_json_or_does_not_fit() {
+        for (format, line) in [
+            (
+                "combined",
+                r#"::1 - a b [01/Jan/2026:09:30:00 +0100] "GET /\"\x41 HTTP/1.1" 200 5 "-" "b\\" 0.1"#,
+            ),
+            ("syslog", r#"<165>1 2026-01-01T09:30:00Z h app 7 ID [a@1 k="v\]" k="w"][b] text"#),
+            ("syslog", "<13>Jan  1 09:30:00 h app[7]: text"),
+            ("logfmt", r#"a=1 b="x \"y\" \u00e4" c d= "#),
+        ] {
+            for text in (0..=line.len()).filter_map(|length| json(format, &line[..length])) {
+                assert!(klamm_json::scan::is_valid(text.as_bytes(), 3), "{text}");
+            }
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Syslog messages, as they are sent and as rsyslog writes them to files.
+//!
+//! ```text
+//! <PRIORITY>1 TIME HOST APP PID MSGID [ID NAME="VALUE"] MESSAGE     RFC 5424
+//! <PRIORITY>Mon DD HH:MM:SS HOST APP[PID]: MESSAGE                  RFC 3164; a file has no priority
+//! YYYY-MM-DDTHH:MM:SS.FFFFFF+ZZ:ZZ HOST APP[PID]: MESSAGE           rsyslog's file format
+//! ```
+
+use jiff::Timestamp;
+use jiff::civil::{Date, Time};
+use jiff::tz::TimeZone;
+
+use super::{Object, is_digits, known, month, quoted, word, write_text};
+
+pub(super) const FIELDS: [&str; 9] =
+    ["time", "host", "app", "pid", "msgid", "data", "message", "facility", "severity"];
+const PRIORITY_MAX: u8 = 191;
+/// A time without a year may be this far ahead, for a clock or a zone that is wrong.
+const AHEAD_MS_MAX: i64 = 7 * 86_400_000;
+
+pub(super) fn parse(line: &[u8], zone: &TimeZone, now_ms: i64, object: &mut Object<'_>) -> Option<()> {
+    let (priority, rest) = match line.strip_prefix(b"<") {
+        Some(rest) => {
+            let (digits, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'>')?);
+            (Some(number::<u8>(digits).filter(|it| *it <= PRIORITY_MAX)?), &rest[1..])
+        }
+        None => (None, line),
+    };
+    match rest.strip_prefix(b"1 ") {
+        Some(rest) => parse_structured(rest, object)?,
+        None => {
+            let rest = parse_time(rest, zone, now_ms, object)?;
+            parse_tagged(rest, object);
+        }
+    }
+    for (name, part) in [("facility", priority.map(|it| it / 8)), ("severity", priority.map(|it| it % 8))] {
+        object.value(name, part.map(|it| it.to_string()).as_deref().map(str::as_bytes));
+    }
+    Some(())
+}
+
+fn number<T: std::str::FromStr>(digits: &[u8]) -> Option<T> {
+    str::from_utf8(digits).ok().filter(|_| is_digits(digits))?.parse().ok()
+}
+
+fn is_iso_time(text: &[u8]) -> bool {
+    matches!(text, [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, b'T', _, _, b':', ..])
+}
+
+/// Returns what follows the time.
+fn parse_time<'a>(text: &'a [u8], zone: &TimeZone, now_ms: i64, object: &mut Object<'_>) -> Option<&'a [u8]> {
+    let (first, rest) = word(text);
+    if is_iso_time(first) {
+        object.text("time", Some(first));
+        return Some(rest);
+    }
+    let (day, rest) = word(rest.trim_ascii_start());
+    let (time, rest) = word(rest);
+    let (month, day) = (month(first)?, number(day).filter(|day| (1..=31).contains(day))?);
+    let time: Time = str::from_utf8(time).ok().filter(|time| time.contains(':'))?.parse().ok()?;
+    if let Some(out) = object.member(b"time") {
+        let latest = Timestamp::from_millisecond(now_ms.saturating_add(AHEAD_MS_MAX)).ok()?;
+        let year = zone.to_datetime(latest).year();
+        let in_year = |year| Date::new(year, month, day).ok()?.to_datetime(time).to_zoned(zone.clone()).ok();
+        // Leap years are up to eight years apart.
+        let time = (year - 8..=year).rev().filter_map(in_year).find(|time| time.timestamp() <= latest)?;
+        write_text(time.strftime("%FT%T%.f%:z").to_string().as_bytes(), out);
+    }
+    Some(rest)
+}
+
+/// `HOST APP[PID]: MESSAGE`. A local message has no host, and some have no tag.
+fn parse_tagged(text: &[u8], object: &mut Object<'_>) {
+    let (first, rest) = word(text);
+    let is_tag = first.ends_with(b":") && !first.ends_with(b"::");
+    let (host, rest) = if is_tag { (None, text) } else { (Some(first), rest) };
+    let (tag, message) = match word(rest) {
+        ([tag @ .., b':'], message) => (Some(tag), message),
+        // rsyslog writes no colon for a message that has arrived as RFC 5424.
+        (tag @ [b'a'..=b'z' | b'A'..=b'Z' | b'/', ..], message) => (Some(tag), message),
+        _ => (None, rest),
+    };
+    let with_pid = tag.and_then(|tag| {
+        let tag = tag.strip_suffix(b"]")?;
+        tag.iter().rposition(|byte| *byte == b'[').map(|at| (&tag[..at], &tag[at + 1..]))
+    });
+    object.text("host", host);
+    object.text("app", with_pid.map(|(app, _)| app).or(tag));
+    object.value("pid", with_pid.map(|(_, pid)| pid));
+    object.text("msgid", None);
+    object.text("data", None);
+    object.text("message", Some(message));
+}
+
+fn parse_structured(text: &[u8], object: &mut Object<'_>) -> Option<()> {
+    let (time, mut rest) = word(text);
+    object.text("time", Some(known(time)).filter(|time| time.is_none_or(is_iso_time))?);
+    for name in ["host", "app", "pid", "msgid"] {
+        let field;
+        (field, rest) = word(rest);
+        if name == "pid" { object.value(name, known(field)) } else { object.text(name, known(field)) }
+    }
+    let mut data = Vec::new();
+    let rest = match rest.strip_prefix(b"-") {
+        Some(rest) => rest,
+        None => write_elements(rest, &mut data)?,
+    };
+    if let Some(out) = object.member(b"data") {
+        out.extend_from_slice(if data.is_empty() { b"null" } else { &data });
+    }
+    // rsyslog keeps the space after a tag's colon.
+    let message = rest.strip_prefix(b"  ").or_else(|| rest.strip_prefix(b" ")).unwrap_or(rest);
+    object.text("message", Some(message.strip_prefix("\u{feff}".as_bytes()).unwrap_or(message)));
+    Some(())
+}
+
+/// Writes the structured data as an object of objects, and returns what follows it.
+fn write_elements<'a>(mut text: &'a [u8], out: &mut Vec<u8>) -> Option<&'a [u8]> {
+    let name =
+        |text: &'a [u8], ends: &[u8]| Some(text.split_at(text.iter().position(|byte| ends.contains(byte))?));
+    while let Some(element) = text.strip_prefix(b"[") {
+        let (id, mut rest) = name(element, b" ]")?;
+        out.push(if out.is_empty() { b'{' } else { b',' });
+        write_text(id, out);
+        out.extend_from_slice(b":{");
+        while let Some(parameter) = rest.strip_prefix(b" ") {
+            let (key, after) = name(parameter, b"=")?;
+            let value;
+            (value, rest) = quoted(&after[1..])?;
+            out.extend((out.last() != Some(&b'{')).then_some(b','));
+            write_text(key, out);
+            out.push(b':');
+            write_text(&unescape(value), out);
+        }
+        out.push(b'}');
+        text = rest.strip_prefix(b"]")?;
+    }
+    out.first()?;
+    out.push(b'}');
+    Some(text)
+}
+
+fn unescape(mut text: &[u8]) -> Vec<u8> {
+    let mut plain = Vec::with_capacity(text.len());
+    while let [b'\\', byte @ (b'"' | b'\\' | b']'), rest @ ..] | [byte, rest @ ..] = text {
+        plain.push(*byte);
+        text = rest;
+    }
+    plain
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::json;
+
+    #[test]
+    fn every_form_has_the_same_fields() {
+        assert_eq!(
+            json(
+                "syslog",
+                "<165>1 2026-01-01T09:30:00.3Z h app - ID7 [a@1 k=\"v\\]\" l=\"2\"][b] \u{feff}text"
+            )
+            .unwrap(),
+            r#"{"time":"2026-01-01T09:30:00.3Z","host":"h","app":"app","pid":null,"msgid":"ID7","#.to_owned()
+                + r#""data":{"a@1":{"k":"v]","l":"2"},"b":{}},"message":"text","facility":20,"severity":5}"#
+        );
+        for (line, part) in [
+            (
+                "<13>Jan  1 09:30:00 h sshd[7]: a: b",
+                r#"2026-01-01T09:30:00+01:00","host":"h","app":"sshd","pid":7,"#,
+            ),
+            ("Dec 31 23:59:59 cron: a", r#"2025-12-31T23:59:59+01:00","host":null,"app":"cron","pid":null,"#),
+            ("Feb 29 00:00:00 h -- MARK --", r#"2024-02-29T00:00:00+01:00","host":"h","app":null,"#),
+            (
+                "2026-01-01T09:30:00.000001+00:00 h kernel: [1.5] up",
+                r#""message":"[1.5] up","facility":null"#,
+            ),
+        ] {
+            assert!(json("syslog", line).unwrap().contains(part), "{:?}", json("syslog", line));
+        }
+        for line in ["", "  at Main.run", "<999>Jan  1 09:30:00 h a: b", "1 apple", "May 5 apples"] {
+            assert_eq!(json("syslog", line), None, "{line}");
+        }
+    }
+}

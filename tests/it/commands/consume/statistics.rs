@@ -1,0 +1,60 @@
+//! `count` with several fields, statistics, and too little memory.
+
+use std::process::Command;
+
+use super::{Target, on_both};
+use crate::support::{KLAMM, run};
+
+#[test]
+fn groups_are_combinations_and_have_statistics() {
+    on_both(|target| {
+        let rows = [
+            ("a", "1", "0.10"),
+            ("a", "1", "0.20"),
+            ("a", "2", "null"),
+            ("b", "1", "\"7\""),
+            ("a", "1", "9007199254740993"),
+        ];
+        target.produce(
+            &["t"],
+            rows.map(|(k, n, x)| format!("{{\"k\":\"{k}\",\"n\":{n},\"x\":{x}}}\n")).concat(),
+        );
+        let count =
+            |flags: &str| target.run(&[&["count", "t"], &flags.split(' ').collect::<Vec<_>>()[..]].concat());
+        let grouped = count("--by .k --by .n --min .x --sum .x --percentiles 50=.x");
+        assert!(grouped.err.contains("leave out 1 record, first at offset 3"), "{grouped:?}");
+        assert_eq!(
+            grouped.succeeded(),
+            "a\t1\t3\t9007199254740993.30\t0.10\t0.2\na\t2\t1\tnull\tnull\tnull\nb\t1\t1\tnull\tnull\tnull\n"
+        );
+        assert_eq!(
+            count("--by .k --by .n --top 1 --max .x --max .n --mean .n --json").succeeded(),
+            "{\"values\":[\"a\",1],\"count\":3,\"max(.x)\":9007199254740993,\"max(.n)\":1,\"mean\":1}\n"
+        );
+        assert_eq!(count("--where false --sum .n").succeeded(), "0\tnull\n");
+        assert!(count("--by .stauts").err.contains("null for every record"));
+        assert!(count("--where .x>1").err.contains("compared a string with a number"));
+        assert_eq!(count("--where .x==1").err, "");
+        count("--top 3").failed(2);
+    });
+}
+
+#[test]
+fn threads_add_up_to_the_same_statistics() {
+    let home = tempfile::tempdir().unwrap();
+    let target = Target::dir(home.path());
+    target.produce(&["t"], (1..=40_000).map(|number| format!("{}.5\n", number % 1_000)).collect::<String>());
+    let flags =
+        ["count", "t", "--sum", ".", "--min", ".", "--max", ".", "--mean", ".", "--percentiles", "50,99.9=."];
+    assert_eq!(target.run(&flags).succeeded(), "40000\t20000000.0\t0.5\t999.5\t500\t499.5\t998.5\n");
+}
+
+#[test]
+fn too_many_groups_for_the_memory_are_an_error_with_a_remedy() {
+    let home = tempfile::tempdir().unwrap();
+    Target::dir(home.path()).produce(&["t"], "1\n".repeat(2_000));
+    let script =
+        format!(r#"ulimit -d 500000; exec {KLAMM} count t --by '"x" * 1000000 + "\($offset)"' -d ."#);
+    let output = run(Command::new("sh").args(["-c", &script]).current_dir(home.path()));
+    assert!(output.out.is_empty() && output.failed(1).contains("not enough memory for the groups"));
+}

@@ -1,0 +1,82 @@
+//! The flags of `--csv`: types, irregular files, and the way back.
+
+use super::LogDir;
+
+/// The exit code, the messages and the records.
+fn import(text: &str, flags: &str) -> (i32, String, String) {
+    let dir = LogDir::new();
+    let output = dir
+        .klamm(&format!("produce t --csv {flags}").split_whitespace().collect::<Vec<_>>(), text.as_bytes());
+    (
+        output.code.unwrap(),
+        output.err,
+        dir.klamm(&["consume", "t", "-e", "-D", ""], b"").out.replace('"', "'"),
+    )
+}
+
+#[test]
+fn a_table_is_read_as_its_flags_say_or_its_problem_is_named() {
+    let comments = format!("{}a,b\n1,2\n", "# one, two\n".repeat(50));
+    let title = format!("{}a,b\n1,2\n3,4\n", "title\n".repeat(50));
+    for (text, flags, code, message, records) in [
+        (
+            "a\n1\n\"\"\n2\nx\n",
+            "",
+            0,
+            "stdin:3: column a has both numbers and text",
+            "{'a':1}{'a':''}{'a':2}{'a':'x'}",
+        ),
+        ("a,b\n,07\n\"1,250.5\",8\n", "--types auto", 0, "", "{'a':null,'b':'07'}{'a':1250.5,'b':'8'}"),
+        ("a;b\n2.000;1\n", "--types auto,b=text", 0, "may separate thousands", "{'a':'2.000','b':'1'}"),
+        ("a\n2.000\n", "--types auto --decimal-comma", 0, "", "{'a':2000}"),
+        ("a\n007\nN/A\n", "--types number", 1, "stdin:3: \"N/A\" in column a is not a number", "{'a':7}"),
+        ("a\n1\n", "--types b=text", 1, "its columns are a", ""),
+        ("a\n1\n", "--types a=int", 2, "not a type", ""),
+        ("a\tb\n1\t\"x\n2\ty\"\n", "", 0, "'--no-quotes'", r"{'a':1,'b':'x\n2\ty'}"),
+        ("a\tb\n1\t\"x\" y\n", "--no-quotes", 0, "", r"{'a':1,'b':'\'x\' y'}"),
+        ("a|b\n1|2\n", "", 0, "--separator '|'", "{'a|b':'1|2'}"),
+        ("Sales\na,b\n1,2\nTotal: 1 row\n", "", 1, "'--skip-lines 1'", ""),
+        (&comments, "", 0, "the header is in line 51", "{'a':1,'b':2}"),
+        (&title, "", 1, "'--skip-lines 50'", ""),
+        (&title, "--skip-lines 50", 0, "", "{'a':1,'b':2}{'a':3,'b':4}"),
+        ("a,a\n1,2\n", "", 1, "'--skip-lines 1 --names a,a_2'", ""),
+        ("a;a\n1;2\n", "--skip-lines 1 --names a,b", 0, "", "{'a':1,'b':2}"),
+        ("t\n46085.39\n", "--timestamp-field .t", 0, "a time in 1970", "{'t':46085.39}"),
+    ] {
+        let (found_code, said, found) = import(text, flags);
+        assert_eq!((found_code, &*found), (code, records), "{text:?} {flags}: {said}");
+        assert!(
+            said.contains(message) && (said.is_empty() || !message.is_empty()),
+            "{text:?} {flags}: {said}"
+        );
+    }
+}
+
+#[test]
+fn the_last_row_of_a_file_has_a_say_in_the_types_and_a_shipper_keeps_them() {
+    let (dir, home) = (LogDir::new(), tempfile::tempdir().unwrap());
+    let file = home.path().join("a.csv");
+    let path = file.to_str().unwrap();
+    std::fs::write(&file, format!("a,b\n{}1,x\n", format!("{},5\n", "y".repeat(1_000)).repeat(1_500)))
+        .unwrap();
+    dir.produce(&["whole", path, "--csv", "--types", "auto"], b"");
+    assert_eq!(dir.klamm(&["count", "whole", "--by", ".b | type"], b"").succeeded(), "string\t1501\n");
+    let mut text = "a,b\n".to_owned();
+    for row in ["01,\n", "2,\"1,5\"\n", "3,2.000\n"] {
+        text += row;
+        std::fs::write(&file, &text).unwrap();
+        dir.produce(&["shipped", "--resume", path, "--csv", "--types", "auto"], b"");
+    }
+    assert_eq!(dir.consume("shipped", "%s"), r#"{"a":"01","b":null}{"a":"2","b":1.5}{"a":"3","b":2000}"#);
+}
+
+#[test]
+fn a_table_goes_back_as_it_came_or_in_columns() {
+    let dir = LogDir::new();
+    let table = "\u{feff}name;sum\n漢, jr;-5,00\n\"a;\tb\";\nx;1250,5\n";
+    dir.produce(&["t", "--csv", "--types", "auto"], table.as_bytes());
+    let print = |flags: &[&str]| dir.klamm(&[&["consume", "t", "-e"], flags].concat(), b"").succeeded();
+    assert_eq!(print(&["--csv", "--separator", ";", "--decimal-comma", "--bom"]), table);
+    assert_eq!(print(&["--columns", "sum", "--decimal-comma"]), "sum\n\"-5,00\"\n\"\"\n\"1250,5\"\n");
+    assert_eq!(print(&["--align"]), "name       sum\n漢, jr   -5.00\na;\\tb\nx       1250.5\n");
+}
