@@ -13,7 +13,7 @@ pub struct LineFlags {
 
     /// Read lines as combined, syslog, logfmt or a regex. jq expressions then see the line's fields; the record stays
     /// the line. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path,
-    /// protocol, status, bytes, referer, agent and rest. syslog has time, host, app, pid, msgid, data, message, facility and
+    /// protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and
     /// severity. A regular expression has its named groups: (?<ms>\d+)
     #[arg(long, value_name = "FORMAT", allow_hyphen_values = true, conflicts_with = "raw_input")]
     parse: Option<String>,

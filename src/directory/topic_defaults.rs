@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use klamm_config::{BrokerConfig, RecordedDefaults, TOPIC_DEFAULTS_FILE};
-use klamm_metadata::Image;
+use klamm_config::{BrokerConfig, CLEANUP_POLICY, CleanupPolicy, RecordedDefaults, TOPIC_DEFAULTS_FILE};
+use klamm_metadata::{ConfigResource, Image};
 use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties};
 use klamm_storage::disk::{Disk, read_small};
 
@@ -16,6 +16,12 @@ pub fn broker_config(disk: &dyn Disk, dir: &Path, image: &Image, broker: Option<
         Some(recorded) => image.broker_config(&config.with_recorded(&recorded), broker),
         None => image.broker_config(&config, broker),
     }
+}
+
+/// Whether the policy of `topic` compacts it. One that has none of its own is compacted `by_default`.
+pub fn is_compacted(image: &Image, topic: &str, by_default: impl FnOnce() -> bool) -> bool {
+    let configs = image.configs(&ConfigResource::topic(topic));
+    configs.get(CLEANUP_POLICY).map_or_else(by_default, |policy| CleanupPolicy::parse(policy).compact)
 }
 
 /// Whether `dir` has recorded all defaults with which it is served.

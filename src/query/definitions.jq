@@ -34,6 +34,8 @@ def from_entries:
     | if $key | isstring | not then error("cannot use \($key | tojson) as a key") end
     | .[$key] = ($entry | if has("value") then .value else .Value end));
 
+def with_entries(change): to_entries | map(change) | from_entries;
+
 def trimstr($affix): ltrimstr($affix) | rtrimstr($affix);
 
 def IN(candidates): . as $value | any(candidates; . == $value);

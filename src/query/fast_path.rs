@@ -63,6 +63,15 @@ impl FastPath {
         &self.names
     }
 
+    /// The member that is the whole query.
+    #[inline]
+    pub(crate) fn only_member(&self) -> Option<&str> {
+        match &self.expression {
+            Some(Expression::Path(index, keys)) if keys.is_empty() => Some(&self.names[*index]),
+            _ => None,
+        }
+    }
+
     /// Checks all of `object`, and finds the named members.
     pub(crate) fn scan<'a>(&self, object: &'a [u8]) -> Option<Members<'a>> {
         find_members(object, &self.names)
@@ -165,7 +174,8 @@ impl Expression {
 
 impl<'a> Scalar<'a> {
     /// `json` is a checked value. `None` for arrays, objects and strings with escapes.
-    fn of(json: &'a [u8]) -> Option<Self> {
+    #[inline]
+    pub(crate) fn of(json: &'a [u8]) -> Option<Self> {
         match json {
             [b'"', text @ .., b'"'] => (!text.contains(&b'\\')).then_some(Self::String(text)),
             [b'[' | b'{', ..] => None,
@@ -180,6 +190,7 @@ impl<'a> Scalar<'a> {
     }
 
     /// What jaq prints; `None` for an integer that it would write in another way.
+    #[inline]
     pub(crate) fn text(self) -> Option<Option<&'a [u8]>> {
         match self {
             Self::Null => Some(None),
@@ -190,6 +201,7 @@ impl<'a> Scalar<'a> {
     }
 
     /// Like [`Self::text`], with the type.
+    #[inline]
     pub(crate) fn printed(self) -> Option<Printed<'a>> {
         match self {
             Self::String(text) => Some(Printed::String(text)),

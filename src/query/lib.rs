@@ -13,7 +13,7 @@ mod print;
 mod results;
 mod syntax;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,8 +29,8 @@ use klamm_record::RecordRef;
 use limits::{Budget, on_large_stack, within_budget};
 pub use limits::{DEPTH_MAX, is_deeper};
 pub use lines::LineFormat;
-pub use print::tsv_cell;
-pub use results::{Input, Printed};
+pub use print::{Printed, tsv_cell};
+pub use results::Input;
 
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
 const SHORT_QUERY_BYTES: usize = 128;
@@ -43,6 +43,11 @@ const REWRITTEN: &str = "_query";
 
 /// The variables that give a query the rest of the record.
 const VARIABLES: [&str; 6] = ["$topic", "$partition", "$key", "$offset", "$timestamp", "$headers"];
+
+thread_local! {
+    /// For the JSON of a line.
+    static BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
 
 /// Why a query has no result for a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -289,16 +294,15 @@ impl Query {
         now_ms: i64,
         work: impl FnOnce(&[u8]) -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
-        thread_local! {
-            static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
-        }
         let Some(format) = &self.lines else { return work(value) };
-        let mut json = BUFFER.take();
-        json.clear();
-        let fits = format.write_json(value, now_ms, self.names(), &mut json);
-        let result = if fits { work(&json) } else { Err(QueryError::Misfit) };
-        BUFFER.set(json);
-        result
+        BUFFER.with_borrow_mut(|json| {
+            json.clear();
+            if format.write_json(value, now_ms, self.names(), json) {
+                work(json)
+            } else {
+                Err(QueryError::Misfit)
+            }
+        })
     }
 
     /// The members of `json` that the query names, if it reads nothing else.

@@ -9,6 +9,24 @@ use klamm_json::{scan, write_string};
 
 use crate::{Limited, numbers};
 
+/// One result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Printed<'a> {
+    /// Without quotes and escapes.
+    String(&'a [u8]),
+    /// Any other value, as compact JSON.
+    Json(&'a [u8]),
+}
+
+impl<'a> Printed<'a> {
+    pub const NULL: Self = Self::Json(b"null");
+
+    pub fn bytes(self) -> &'a [u8] {
+        let (Self::String(bytes) | Self::Json(bytes)) = self;
+        bytes
+    }
+}
+
 /// Appends compact JSON. jaq's own text has numbers such as `2.0` and `NaN`, any value as a key, and strings of bytes.
 pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
     match value {
@@ -28,7 +46,7 @@ pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
         }
         Val::BStr(bytes) => write_string(&String::from_utf8_lossy(bytes), out),
         Val::TStr(bytes) if str::from_utf8(bytes).is_err() => {
-            write_string(&String::from_utf8_lossy(bytes), out)
+            write_string(&String::from_utf8_lossy(bytes), out);
         }
         Val::Arr(items) => {
             out.push(b'[');

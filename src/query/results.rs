@@ -3,7 +3,8 @@
 use jaq_json::Val;
 use klamm_record::HeaderRef;
 
-use crate::{Query, QueryError, Results, message, print, text};
+use crate::fast_path::{FastPath, Scalar};
+use crate::{BUFFER, Printed, Query, QueryError, Results, message, print, text};
 
 /// What a query sees of a record: its value, and the rest through variables.
 #[derive(Debug, Clone, Copy)]
@@ -15,24 +16,6 @@ pub struct Input<'a> {
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
     pub headers: &'a [HeaderRef<'a>],
-}
-
-/// One result.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Printed<'a> {
-    /// Without quotes and escapes.
-    String(&'a [u8]),
-    /// Any other value, as compact JSON.
-    Json(&'a [u8]),
-}
-
-impl<'a> Printed<'a> {
-    pub const NULL: Self = Self::Json(b"null");
-
-    pub fn bytes(self) -> &'a [u8] {
-        let (Self::String(bytes) | Self::Json(bytes)) = self;
-        bytes
-    }
 }
 
 impl Input<'_> {
@@ -88,11 +71,23 @@ impl Query {
         mut each: impl FnMut(Printed<'_>),
     ) -> Result<Result<(), String>, QueryError> {
         match input.value.filter(|_| self.reads_value()) {
+            Some(line) if self.field_of(line, input.timestamp_ms, &mut each) => Ok(Ok(())),
             Some(value) => {
                 self.on_json(value, input.timestamp_ms, |json| self.each_of(json, input, &mut each))
             }
             None => self.each_of(b"null", input, &mut each),
         }
+    }
+
+    /// The short way for a query that is just one field of a line. Returns false if the general way is needed.
+    #[inline]
+    fn field_of(&self, line: &[u8], now_ms: i64, each: &mut impl FnMut(Printed<'_>)) -> bool {
+        let Some(format) = &self.lines else { return false };
+        let Some(name) = self.fast_path.as_deref().and_then(FastPath::only_member) else { return false };
+        BUFFER.with_borrow_mut(|json| {
+            format.write_field(line, now_ms, name, json)
+                && Scalar::of(json).and_then(Scalar::printed).map(each).is_some()
+        })
     }
 
     #[inline]

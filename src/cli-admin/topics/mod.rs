@@ -9,9 +9,10 @@ mod show;
 
 use clap::Subcommand;
 use klamm_cli_base::exit::Exit;
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, takes_hints};
 use klamm_cli_base::partitions::{hidden_topic, no_such_topic};
 use klamm_cli_base::topics::TopicView;
+use klamm_cli_base::topics::did_you_mean;
 use klamm_client::{Cluster, Topics};
 use klamm_protocol::ErrorCode;
 use regex::Regex;
@@ -66,7 +67,12 @@ pub struct Selection {
 impl Selection {
     /// Applies the selection to the existing topics, given as (name, is internal).
     fn choose<'a>(&self, existing: impl IntoIterator<Item = (&'a str, bool)>) -> Selected {
-        let mut selected = Selected { names: Vec::new(), missing: self.topics.clone(), hidden: Vec::new() };
+        let mut selected = Selected {
+            names: Vec::new(),
+            missing: self.topics.clone(),
+            hidden: Vec::new(),
+            others: Vec::new(),
+        };
         for (name, is_internal) in existing {
             let named = self.topics.iter().any(|topic| topic == name);
             selected.missing.retain(|topic| topic != name);
@@ -77,6 +83,8 @@ impl Selection {
             };
             if named || matched {
                 selected.names.push(name.to_owned());
+            } else {
+                selected.others.push(name.to_owned());
             }
         }
         selected
@@ -96,6 +104,8 @@ struct Selected {
     missing: Vec<String>,
     /// An error message for each named topic that the client is not authorized to describe.
     hidden: Vec<String>,
+    /// The topics that are not selected.
+    others: Vec<String>,
 }
 
 impl Selected {
@@ -119,7 +129,8 @@ impl Selected {
     /// Reports each named topic that is missing or unauthorized.
     fn report_missing(&self, output: &mut Output) -> Exit {
         for topic in &self.missing {
-            output.error(no_such_topic(topic));
+            let near = if takes_hints() { did_you_mean(topic, &self.others) } else { String::new() };
+            output.error(no_such_topic(topic) + &near);
         }
         for denial in &self.hidden {
             output.error(denial);

@@ -44,7 +44,7 @@ struct Values(Vec<u8>);
 #[derive(Debug, Clone, Default)]
 pub struct Counts {
     /// By the start of the period and the [`Values`]. Such a key can be looked up without an allocation.
-    groups: HashMap<Box<[u8]>, Tally>,
+    groups: HashMap<Box<[u8]>, Tally, foldhash::fast::RandomState>,
     /// For each query of the groups, and then for each measure.
     pub failures: Vec<Failures>,
 }
@@ -130,8 +130,11 @@ impl Counter {
         Self { by, measures, periods, counts: Counts::default(), results, key: Vec::new() }
     }
 
+    #[inline(never)]
     pub(super) fn count(&mut self, input: &Input<'_>) -> Result<(), QueryError> {
-        self.counts.failures.resize_with(self.results.len(), Failures::default);
+        if self.counts.failures.is_empty() {
+            self.counts.failures.resize_with(self.results.len(), Failures::default);
+        }
         let queries = self.by.iter().chain(self.measures.iter().map(|measure| &measure.query));
         for ((query, results), failures) in queries.zip(&mut self.results).zip(&mut self.counts.failures) {
             results.0.clear();
@@ -139,7 +142,7 @@ impl Counter {
                 Ok(Ok(())) => continue,
                 Ok(Err(why)) => failures.add(input, || why),
                 Err(error @ QueryError::NotJson) => {
-                    failures.add(input, || format!("{error}; {NOT_JSON_REMEDY}"))
+                    failures.add(input, || format!("{error}; {NOT_JSON_REMEDY}"));
                 }
                 Err(error) if error.is_of_record() => failures.add(input, || error.to_string()),
                 Err(error) => return Err(error),

@@ -186,9 +186,10 @@ impl Renderer {
         iteration: u64,
         out: &mut Vec<u8>,
     ) -> Result<(), FormatError> {
-        let delimiter = match &self.layout {
+        let delimiter = match &mut self.layout {
             Layout::Value(delimiter) => delimiter,
             Layout::Nothing => return Ok(()),
+            Layout::Counter(counter) => return Ok(counter.count(&record.view(decoded).input())?),
             _ => return self.write(&record.view(decoded), iteration, out),
         };
         out.extend_from_slice(decoded.value.as_deref().or(record.record.value).unwrap_or_default());

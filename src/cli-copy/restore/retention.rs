@@ -61,7 +61,10 @@ pub(super) fn stricter_settings(step: &Step, present: &Settings, given: &Setting
         let own = present.get(key).filter(|_| !given.contains_key(key))?;
         let stored = step.stored.topic.setting(key)?;
         let deletes_more = match key {
-            CLEANUP_POLICY => own.split(',').any(|policy| !stored.contains(policy.trim())),
+            CLEANUP_POLICY => {
+                let [own, stored] = [own.as_str(), stored].map(CleanupPolicy::parse);
+                (own.delete && !stored.delete) || (own.compact && !stored.compact)
+            }
             _ => limit(own) < limit(stored),
         };
         deletes_more.then(|| {

@@ -4,14 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::exit::in_one_line;
-use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 use klamm_directory::read_image;
 use klamm_log_reader::LogReader;
 use klamm_log_reader::verify::{
     Finding, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, Remedy,
 };
 use klamm_metadata::snapshot::SnapshotName;
-use klamm_metadata::{ConfigResource, Image, PartitionRegistration, Replay};
+use klamm_metadata::{Image, PartitionRegistration, Replay};
 use klamm_protocol::messages::leader_change_message::LeaderChangeMessage;
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_protocol::{Decoder, Message};
@@ -129,11 +128,11 @@ fn known(disk: &dyn Disk, image: &Image, directory: &Path) -> KnownMetadata {
     let broker = klamm_directory::topic_defaults::broker_config(disk, directory, image, None);
     let compacts_by_default = broker.topic_defaults.cleanup_policy.compact;
     let topics = image.topics().iter().map(|topic| {
-        let configs = image.configs(&ConfigResource::topic(topic.name.as_str()));
-        let policy = configs.get(CLEANUP_POLICY);
         let known = KnownTopic {
             id: topic.id,
-            is_compacted: policy.map_or(compacts_by_default, |policy| CleanupPolicy::parse(policy).compact),
+            is_compacted: klamm_directory::topic_defaults::is_compacted(image, topic.name.as_str(), || {
+                compacts_by_default
+            }),
             is_tiered: image.is_tiered(topic.name.as_str()),
             created_at: topic.created_at(),
             partitions: topic

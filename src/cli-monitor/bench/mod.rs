@@ -38,7 +38,7 @@ const DURATION_DEFAULT: Duration = Duration::from_secs(10);
 #[command(after_help = "\
 Examples:
   klamm bench produce events --batch 128 --record-size 100 --depth 8 --pid \"$(pgrep -n klamm)\"
-  klamm bench produce events -d /tmp/events --duration 5s
+  klamm topics create events -d /tmp/events && klamm bench produce events -d /tmp/events --duration 5s
   klamm bench consume events --repeat --duration 10s --json
   klamm bench latency events --rate 1000 --end-to-end
   klamm bench transactions events -c 16

@@ -95,7 +95,9 @@ fn leaders_of(
 ) -> anyhow::Result<Vec<PartitionLeader>> {
     let name = topic.name.as_deref().unwrap_or_default();
     if ErrorCode::from_wire(topic.error_code) == ErrorCode::UnknownTopicOrPartition {
-        bail!("topic {name} does not exist: `klamm topics create {name} -p 1` creates it");
+        bail!(
+            "topic {name} does not exist: `klamm topics create {name} -p 1` with the same -b or -d creates it"
+        );
     }
     BrokerError::check(topic.error_code, || format!("topic {name}"), None)?;
     let target = |partition: &MetadataResponsePartition| {

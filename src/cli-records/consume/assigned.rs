@@ -86,7 +86,7 @@ fn consume(options: ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> 
         None if options.ends => Duration::MAX,
         None => CHECK_INTERVAL,
     };
-    let waiting_hint = reader.idle.is_none().then_some("at the end; waiting (-e exits)");
+    let waiting_hint = reader.idle.is_none().then_some(follow::WAITING_HINT);
     follow::print(
         reader,
         assignments,

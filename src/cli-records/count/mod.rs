@@ -5,6 +5,7 @@ mod print;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use clap::builder::RangedU64ValueParser;
 use jiff::tz::TimeZone;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, usage};
@@ -60,7 +61,7 @@ pub struct Args {
     per: Option<Duration>,
 
     /// Only the N most frequent values of each period. Without --by, the N periods with the most records
-    #[arg(long, value_name = "N", help_heading = OUTPUT_HEADING)]
+    #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..), help_heading = OUTPUT_HEADING)]
     top: Option<usize>,
 
     /// Also print the exact sum of a field. Like the next four flags, it may be repeated, and leaves out null

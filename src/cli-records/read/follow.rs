@@ -25,7 +25,8 @@ use super::source::marks::CAUSES;
 use super::source::{Source, from_beginning};
 
 /// Without records for this long, a follower has reached the end.
-const PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const WAITING_HINT: &str = "at the end; waiting (-e exits)";
 /// A follower that is never idle prints its first aligned rows after this long.
 const HOLD_MAX: Duration = Duration::from_secs(2);
 

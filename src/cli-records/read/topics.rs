@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use klamm_cli_base::exit::usage;
-use klamm_cli_base::partitions::parse_ranges;
+use klamm_cli_base::partitions::{parse_ranges, split_position};
 use klamm_client::Topics;
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition};
@@ -34,7 +34,10 @@ pub(crate) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::R
             };
             usage(format!("{error}{hint}"))
         })?;
-        let own = own.map(parse_ranges).transpose().map_err(|error| usage(format!("{argument}: {error}")))?;
+        let hint = split_position(argument)
+            .map(|_| format!("; 'klamm consume {argument}' reads from that position"));
+        let own = own.map(parse_ranges).transpose();
+        let own = own.map_err(|error| usage(format!("{argument}: {error}{}", hint.unwrap_or_default())))?;
         named.entry(topic).or_default().push(own.unwrap_or_else(|| ranges.clone()));
     }
     let pattern = subscription(&pattern_texts, true)?.pattern;

@@ -30,7 +30,7 @@ use klamm_bucket::Location;
 use klamm_client::admin::{
     EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, QuotaEntity, Quotas, ReplicaSize,
 };
-use klamm_config::{BrokerConfig, CLEANUP_POLICY, TopicConfig};
+use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration};
 use klamm_storage::backup::MARKER_FILE;
@@ -218,18 +218,11 @@ impl Directory {
 
     pub fn cleanup_policy(&self, topic: &TopicName) -> CleanupPolicy {
         let is_compacted = self.image.as_ref().map(|image| {
-            match image.configs(&ConfigResource::topic(topic.as_str())).get(CLEANUP_POLICY) {
-                Some(policy) => klamm_config::CleanupPolicy::parse(policy).compact,
-                None => *self.compacts_by_default.get_or_init(|| {
-                    let broker = crate::topic_defaults::broker_config(
-                        &*self.location.disk(),
-                        self.path(),
-                        image,
-                        None,
-                    );
-                    broker.topic_defaults.cleanup_policy.compact
-                }),
-            }
+            let broker =
+                || crate::topic_defaults::broker_config(&*self.location.disk(), self.path(), image, None);
+            let by_default =
+                || *self.compacts_by_default.get_or_init(|| broker().topic_defaults.cleanup_policy.compact);
+            crate::topic_defaults::is_compacted(image, topic.as_str(), by_default)
         });
         match is_compacted {
             _ if topic.is_internal() => CleanupPolicy::Compact,

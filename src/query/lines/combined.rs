@@ -1,56 +1,79 @@
 //! The access log of nginx and Apache, with or without its last two fields.
 //!
 //! ```text
-//! CLIENT IDENT USER [DD/Mon/YYYY:HH:MM:SS +ZZZZ] "METHOD PATH PROTOCOL" STATUS BYTES "REFERER" "AGENT" REST
+//! [VHOST] CLIENT IDENT USER [DD/Mon/YYYY:HH:MM:SS +ZZZZ] "METHOD PATH PROTOCOL" STATUS BYTES "REFERER" "AGENT" REST
 //! ```
 
 use std::io::Write as _;
 
 use super::{Object, is_digits, known, month, quoted, word, write_text};
 
-pub(super) const FIELDS: [&str; 13] = [
+pub(super) const FIELDS: [&str; 14] = [
     "client", "ident", "user", "time", "request", "method", "path", "protocol", "status", "bytes", "referer",
-    "agent", "rest",
+    "agent", "rest", "vhost",
 ];
 const TIME_BYTES: usize = "01/Jan/2026:09:30:00 +0100".len();
 
 #[inline]
 pub(super) fn parse(line: &[u8], object: &mut Object<'_>) -> Option<()> {
-    let (client, rest) = word(line);
-    let (ident, rest) = word(rest);
     // A client chooses its user name, which may have spaces and brackets.
     let is_time_at =
-        |at: &usize| rest.get(at + 1 + TIME_BYTES..).is_some_and(|after| after.starts_with(b"] \""));
-    let at = (1..rest.len()).find(|at| rest[*at] == b'[' && is_time_at(at))?;
-    let (user, time) = (&rest[..at - 1], &rest[at + 1..][..TIME_BYTES]);
-    let (request, rest) = quoted(&rest[at + TIME_BYTES + 3..])?;
+        |at: &usize| line.get(at + 1 + TIME_BYTES..).is_some_and(|after| after.starts_with(b"] \""));
+    let at = memchr::memchr_iter(b'[', line).find(is_time_at)?;
+    let (names, time) = (line[..at].strip_suffix(b" ")?, &line[at + 1..][..TIME_BYTES]);
+    let (request, rest) = quoted(&line[at + TIME_BYTES + 3..])?;
     let (status, rest) = word(rest.strip_prefix(b" ")?);
     let (bytes, rest) = word(rest);
     let month = month(&time[3..6])?;
     if ![status, bytes].into_iter().all(|field| known(field).is_none_or(is_digits)) {
         return None;
     }
-    let browser = quoted(rest).and_then(|(referer, rest)| Some((referer, quoted(rest.strip_prefix(b" ")?)?)));
-    let (referer, (agent, rest)) = browser.unwrap_or((b"-", (b"-", rest)));
-    object.text("client", known(client));
-    object.text("ident", known(ident));
-    escaped(object, "user", known(user));
+    memchr::memchr_iter(b' ', names).nth(1)?;
+    if object.wants(b"client") || object.wants(b"ident") || object.wants(b"user") {
+        let [_, client, ident, user] = split_names(names);
+        object.text("client", known(client));
+        object.text("ident", known(ident));
+        escaped(object, "user", known(user));
+    }
     if let Some(out) = object.member(b"time") {
         write_time(time, month, out);
     }
     escaped(object, "request", known(request));
-    let (method, path, protocol) =
-        parts(request).map_or((None, None, None), |(m, p, v)| (Some(m), Some(p), v));
-    object.text("method", method);
-    escaped(object, "path", path);
-    object.text("protocol", protocol);
+    if object.wants(b"method") || object.wants(b"path") || object.wants(b"protocol") {
+        let parts = parts(request);
+        object.text("method", parts.map(|(method, ..)| method));
+        escaped(object, "path", parts.map(|(_, path, _)| path));
+        object.text("protocol", parts.and_then(|(.., protocol)| protocol));
+    }
     object.value("status", known(status));
     // Apache writes a dash for no bytes.
     object.value("bytes", known(bytes).or(Some(b"0")));
-    escaped(object, "referer", known(referer));
-    escaped(object, "agent", known(agent));
-    object.value("rest", Some(rest.trim_ascii_start()).filter(|rest| !rest.is_empty()));
+    if object.wants(b"referer") || object.wants(b"agent") || object.wants(b"rest") {
+        let browser =
+            quoted(rest).and_then(|(referer, rest)| Some((referer, quoted(rest.strip_prefix(b" ")?)?)));
+        let (referer, (agent, rest)) = browser.unwrap_or((b"-", (b"-", rest)));
+        escaped(object, "referer", known(referer));
+        escaped(object, "agent", known(agent));
+        object.value("rest", Some(rest.trim_ascii_start()).filter(|rest| !rest.is_empty()));
+    }
+    if object.wants(b"vhost") {
+        object.text("vhost", known(split_names(names)[0]));
+    }
     Some(())
+}
+
+/// The virtual host, the client, the ident and the user. The ident is almost always a dash, which shows where the client
+/// ends; a proxy may give a list of them.
+fn split_names(names: &[u8]) -> [&[u8]; 4] {
+    let Some(at) = memchr::memmem::find(names, b" - ") else {
+        let (client, rest) = word(names);
+        let (ident, user) = word(rest);
+        return [b"-", client, ident, user];
+    };
+    match word(&names[..at]) {
+        (vhost, client @ [_, ..]) if !vhost.ends_with(b",") => [vhost, client, b"-", &names[at + 3..]],
+        _ => [b"-", &names[..at], b"-", &names[at + 3..]],
+    }
 }
 
 type Request<'a> = (&'a [u8], &'a [u8], Option<&'a [u8]>);
@@ -82,18 +105,18 @@ fn write_time(time: &[u8], month: i8, out: &mut Vec<u8>) {
     write_text(&iso, out);
 }
 
-/// The escapes stay if the bytes that they stand for are not text.
-#[inline]
+#[inline(always)]
 fn escaped(object: &mut Object<'_>, name: &str, text: Option<&[u8]>) {
-    match (object.member(name.as_bytes()), text) {
-        (Some(out), Some(text)) => {
-            let plain =
-                text.contains(&b'\\').then(|| unescape(text)).filter(|plain| str::from_utf8(plain).is_ok());
-            write_text(plain.as_deref().unwrap_or(text), out);
-        }
-        (Some(out), None) => out.extend_from_slice(b"null"),
-        (None, _) => {}
+    if let Some(out) = object.member(name.as_bytes()) {
+        write_unescaped(text, out);
     }
+}
+
+/// The escapes stay if the bytes that they stand for are not text.
+fn write_unescaped(text: Option<&[u8]>, out: &mut Vec<u8>) {
+    let Some(text) = text else { return out.extend_from_slice(b"null") };
+    let plain = text.contains(&b'\\').then(|| unescape(text)).filter(|plain| str::from_utf8(plain).is_ok());
+    write_text(plain.as_deref().unwrap_or(text), out);
 }
 
 fn unescape(mut text: &[u8]) -> Vec<u8> {
@@ -131,13 +154,21 @@ mod tests {
             .unwrap(),
             r#"{"client":"::1","ident":null,"user":"a [b]","time":"2026-02-01T09:30:00-01:30","#.to_owned()
                 + r#""request":"GET /a b?ä HTTP/1.1","method":"GET","path":"/a b?ä","protocol":"HTTP/1.1","#
-                + r#""status":200,"bytes":5,"referer":null,"agent":"say \"hi\" \"","rest":0.018}"#
+                + r#""status":200,"bytes":5,"referer":null,"agent":"say \"hi\" \"","rest":0.018,"vhost":null}"#
         );
         let common = json("combined", &format!(r#"{start} "\x16\x03\xF0" 400 -"#)).unwrap();
         assert!(
             common.contains(r#""request":"\\x16\\x03\\xF0","method":null,"#)
                 && common.contains(r#""bytes":0,"#)
         );
+        for (names, client) in [("a.org:443 ::1", "::1"), ("10.0.0.1, 10.0.0.2", "10.0.0.1, 10.0.0.2")] {
+            let fields =
+                json("combined", &format!(r#"{names} - - [01/Feb/2026:09:30:00 +0000] "-" 400 0"#)).unwrap();
+            assert!(
+                fields.starts_with(&format!(r#"{{"client":"{client}","ident":null,"user":null,"#)),
+                "{fields}"
+            );
+        }
         for line in ["", "2026/02/01 09:30:00 [error] 7#7: failed", &format!(r#"{start} "GET /" ok 5"#)] {
             assert_eq!(json("combined", line), None, "{line}");
         }

@@ -54,29 +54,41 @@ impl LineFormat {
 
     /// Appends `line` as JSON, with at least the `wanted` fields; by default, with all. Returns false if it does not fit. A
     /// time without a year is taken to be from the year before `now_ms`.
-    #[inline]
     pub fn write_json(&self, line: &[u8], now_ms: i64, wanted: Option<&[String]>, out: &mut Vec<u8>) -> bool {
-        let text = line.strip_suffix(b"\n").unwrap_or(line);
-        let text = text.strip_suffix(b"\r").unwrap_or(text);
+        if matches!(self, Self::Raw) {
+            write_text(line, out);
+            return true;
+        }
         let start = out.len();
-        let mut object = Object { wanted, out };
-        let fits = match self {
-            Self::Raw => {
-                write_text(line, out);
-                return true;
-            }
-            Self::Combined => combined::parse(text, &mut object),
-            Self::Syslog(zone) => syslog::parse(text, zone, now_ms, &mut object),
-            Self::Logfmt => logfmt::parse(text, &mut object),
-            Self::Pattern(pattern) => parse_groups(text, pattern, &mut object),
-        };
+        let fits = self.write_members(line, now_ms, &mut Object { wanted, only: None, out });
         // Each member has begun with a comma.
         match out.get_mut(start) {
             Some(first) => *first = b'{',
             None => out.push(b'{'),
         }
         out.push(b'}');
-        fits.is_some()
+        fits
+    }
+
+    /// Replaces `out` by the JSON of one field. Returns false if the line does not fit, or lacks the field.
+    #[inline]
+    pub(crate) fn write_field(&self, line: &[u8], now_ms: i64, name: &str, out: &mut Vec<u8>) -> bool {
+        out.clear();
+        self.write_members(line, now_ms, &mut Object { wanted: None, only: Some(name.as_bytes()), out })
+            && !out.is_empty()
+    }
+
+    fn write_members(&self, line: &[u8], now_ms: i64, object: &mut Object<'_>) -> bool {
+        let line = line.strip_suffix(b"\n").unwrap_or(line);
+        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        match self {
+            Self::Raw => None,
+            Self::Combined => combined::parse(line, object),
+            Self::Syslog(zone) => syslog::parse(line, zone, now_ms, object),
+            Self::Logfmt => logfmt::parse(line, object),
+            Self::Pattern(pattern) => parse_groups(line, pattern, object),
+        }
+        .is_some()
     }
 }
 
@@ -105,24 +117,40 @@ fn parse_groups(line: &[u8], pattern: &Regex, object: &mut Object<'_>) -> Option
 /// The members that are being written.
 struct Object<'a> {
     wanted: Option<&'a [String]>,
+    /// The one whose value is written by itself.
+    only: Option<&'a [u8]>,
     out: &'a mut Vec<u8>,
 }
 
 impl Object<'_> {
-    /// Begins a member, if it is wanted. The caller appends its value.
-    #[inline]
-    fn member(&mut self, name: &[u8]) -> Option<&mut Vec<u8>> {
-        if self.wanted.is_some_and(|wanted| !wanted.iter().any(|it| it.as_bytes() == name)) {
-            return None;
+    /// Inlined, so that a name is compared as a constant.
+    #[inline(always)]
+    fn wants(&self, name: &[u8]) -> bool {
+        match self.only {
+            Some(only) => only == name,
+            None => self.wanted.is_none_or(|wanted| wanted.iter().any(|it| it.as_bytes() == name)),
         }
-        self.out.push(b',');
-        write_text(name, self.out);
-        self.out.push(b':');
-        Some(self.out)
+    }
+
+    /// Begins a member, if it is wanted. The caller appends its value.
+    #[inline(always)]
+    fn member(&mut self, name: &[u8]) -> Option<&mut Vec<u8>> {
+        self.wants(name).then(|| self.begin(name))
+    }
+
+    fn begin(&mut self, name: &[u8]) -> &mut Vec<u8> {
+        if self.only.is_some() {
+            self.out.clear();
+        } else {
+            self.out.push(b',');
+            write_text(name, self.out);
+            self.out.push(b':');
+        }
+        self.out
     }
 
     /// A string, or null.
-    #[inline]
+    #[inline(always)]
     fn text(&mut self, name: &str, text: Option<&[u8]>) {
         match (self.member(name.as_bytes()), text) {
             (Some(out), Some(text)) => write_text(text, out),
@@ -132,7 +160,7 @@ impl Object<'_> {
     }
 
     /// A number if it looks like one.
-    #[inline]
+    #[inline(always)]
     fn value(&mut self, name: &str, text: Option<&[u8]>) {
         if let Some(out) = self.member(name.as_bytes()) {
             write_value(text, out);
@@ -183,6 +211,7 @@ fn quoted(text: &[u8]) -> Option<(&[u8], &[u8])> {
     }
 }
 
+#[inline]
 fn is_digits(text: &[u8]) -> bool {
     !text.is_empty() && text.iter().all(u8::is_ascii_digit)
 }

@@ -16,7 +16,7 @@ pub(super) const FIELDS: [&str; 9] =
     ["time", "host", "app", "pid", "msgid", "data", "message", "facility", "severity"];
 const PRIORITY_MAX: u8 = 191;
 /// A time without a year may be this far ahead, for a clock or a zone that is wrong.
-const AHEAD_MS_MAX: i64 = 7 * 86_400_000;
+const AHEAD_MS_MAX: i64 = 86_400_000;
 
 pub(super) fn parse(line: &[u8], zone: &TimeZone, now_ms: i64, object: &mut Object<'_>) -> Option<()> {
     let (priority, rest) = match line.strip_prefix(b"<") {

@@ -28,13 +28,11 @@ pub const NO_CLIENT_TIMEOUTS: [&str; 2] = ["-Xdefault.api.timeout.ms=3600000", "
 pub fn klamm() -> Command {
     give_children_default_signals();
     let mut command = Command::new(KLAMM);
-    command
-        .env_remove("KLAMM_BOOTSTRAP")
-        .env_remove("KLAMM_DIR")
-        .env_remove("KLAMM_CLIENT_CONFIG")
-        .env_remove("RUST_BACKTRACE")
-        .env("NO_COLOR", "1")
-        .stdin(Stdio::null());
+    let is_setting = |name: &str| ["KLAMM_", "KAFKA_"].iter().any(|prefix| name.starts_with(prefix));
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_setting)) {
+        command.env_remove(name);
+    }
+    command.env_remove("RUST_BACKTRACE").env("NO_COLOR", "1").stdin(Stdio::null());
     command
 }
 

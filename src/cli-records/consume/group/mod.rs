@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use klamm_cli_base::exit::{Exit, StdoutClosed, in_one_line};
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, hint};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::admin::EARLIEST;
 use klamm_client::{
@@ -28,6 +28,7 @@ use positions::Positions;
 use super::{Args, CommitWhen};
 use crate::member::{GroupSession, membership_failure, next_event};
 use crate::member::{offsets, subscription};
+use crate::read::follow::{PAUSE, WAITING_HINT};
 use crate::read::interrupt::Interrupt;
 use crate::read::notices::Notices;
 use crate::read::sink::{Pause, PrintError, Progress, Sink};
@@ -116,6 +117,7 @@ fn run_member(
         unprinted: None,
         others_end: None,
         has_assignment: false,
+        has_hinted: false,
         commit_from,
         interrupt: Arc::clone(&interrupt),
         clock,
@@ -164,6 +166,8 @@ struct Member<'a> {
     /// With `-e`, the end offsets at the time this member had no partitions.
     others_end: Option<BTreeMap<TopicPartition, i64>>,
     has_assignment: bool,
+    /// Whether a person has been told that the command waits.
+    has_hinted: bool,
     commit_from: Duration,
     notices: Notices,
     retries_forever: bool,
@@ -236,7 +240,9 @@ impl Member<'_> {
         ];
         let until = looks.into_iter().flatten().min();
         let timeout = self.idle.map_or(Duration::MAX, |idle| self.idle_since.saturating_add(idle));
-        let Self { runtime, membership, consumer, clock, interrupt, output, .. } = self;
+        let may_wait_long = self.has_assignment && !self.ends && self.idle.is_none();
+        let pause_at = now + PAUSE;
+        let Self { runtime, membership, consumer, clock, interrupt, output, has_hinted, .. } = self;
         Ok(runtime.block_on(async {
             tokio::select! {
                 biased;
@@ -246,6 +252,11 @@ impl Member<'_> {
                 _ = output.closed() => Next::Time,
                 () = clock.wait_until(timeout), if timeout != Duration::MAX => Next::Idle,
                 () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
+                () = clock.wait_until(pause_at), if may_wait_long && !*has_hinted => {
+                    *has_hinted = true;
+                    hint(WAITING_HINT);
+                    Next::Time
+                }
             }
         }))
     }

@@ -30,6 +30,9 @@ pub(in crate::produce) struct Fields {
 pub(super) struct Lines {
     pub(super) previous_ms: Option<i64>,
     misfits: u64,
+    /// The lines that fit, and those of them that have given a key.
+    fitting: u64,
+    keyed: u64,
     /// The warning for the first, until it is taken.
     warning: Option<String>,
 }
@@ -38,7 +41,8 @@ impl Lines {
     fn add_misfit(&mut self, why: impl FnOnce() -> String) {
         self.misfits += 1;
         if self.misfits == 1 {
-            self.warning = Some(format!("{}; such lines are sent with the time of the line before", why()));
+            self.warning =
+                Some(format!("{}; such lines are sent anyway, with the time of the line before", why()));
         }
     }
 
@@ -46,9 +50,11 @@ impl Lines {
         self.warning.take()
     }
 
-    pub(super) fn summary(&self) -> Option<String> {
-        (self.misfits > 1)
-            .then(|| format!("{} did not fit, and were sent anyway", plural(self.misfits, "line")))
+    pub(super) fn summary(&self, fields: &Fields) -> impl Iterator<Item = String> + use<> {
+        let misfits = (self.misfits > 1)
+            .then(|| format!("{} did not fit, or had no time", plural(self.misfits, "line")));
+        let key = fields.key.as_ref().filter(|_| fields.reads_lines && self.fitting > 0 && self.keyed == 0);
+        misfits.into_iter().chain(key.map(|field| format!("'{}' is null for every line", field.given)))
     }
 }
 
@@ -79,7 +85,9 @@ impl Field {
 
     fn find(&self, value: Option<&[u8]>, now_ms: i64) -> Result<Option<Vec<u8>>, FieldError> {
         self.query.find(value, now_ms).map_err(|error: QueryError| {
-            if error.is_of_record() {
+            if error == QueryError::Misfit {
+                FieldError::OfRecord("the line does not fit '--parse'".to_owned())
+            } else if error.is_of_record() {
                 FieldError::OfRecord(format!("'{}': {error}", self.given))
             } else {
                 FieldError::OfQuery(format!("'{}': {error}", self.given))
@@ -143,8 +151,10 @@ impl Fields {
                 lines.add_misfit(|| why);
                 record.timestamp_ms = record.timestamp_ms.or(lines.previous_ms);
             }
-            filled => filled?,
+            Err(error) => return Err(error),
+            Ok(()) => lines.fitting += 1,
         }
+        lines.keyed += u64::from(record.key.is_some());
         lines.previous_ms = record.timestamp_ms.filter(|_| self.reads_lines);
         Ok(())
     }

@@ -313,7 +313,7 @@ impl<'a> Sender<'a> {
                 self.reporter.sent()
             ));
         }
-        self.lines.summary().into_iter().for_each(|summary| self.output.warn(summary));
+        self.lines.summary(&self.options.fields).for_each(|summary| self.output.warn(summary));
         self.reporter.conclude(self.output);
         if let Some((topic, size)) = self.reporter.take_oversize() {
             let advice = self.limit.advice(self.session, &topic, size, &self.options.target);

@@ -15,7 +15,7 @@ fn check(broker: &Server, dir: &Path, settings: &str, more: &[&str]) -> (i32, Ve
     fs::write(&file, format!("node.id=1\nlog.dirs={}\n{settings}", dir.display())).unwrap();
     let path = file.path().to_str().unwrap();
     let mut command = klamm();
-    command.env_remove("KAFKA_OPTS").args(["check", "--json", "--replace", path, "-b", broker.address()]);
+    command.args(["check", "--json", "--replace", path, "-b", broker.address()]);
     let output = run(command.args(more));
     (output.code.unwrap(), output.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect())
 }

@@ -65,7 +65,7 @@ fn a_shipper_gives_a_line_that_does_not_fit_the_time_of_its_last_run() {
 fn the_templates_of_rsyslog_agree() {
     let home = tempfile::tempdir().unwrap();
     let target = Target::dir(home.path());
-    target.produce(&["t", "--timestamp", "2027-01-02"], RSYSLOG);
+    target.produce(&["t", "--timestamp", "2026-12-29"], RSYSLOG);
     let fields = [
         "consume",
         "t",

@@ -31,6 +31,8 @@ fn only_a_terminal_gets_hints() {
         assert!(!target.run(&["count", "wbe"]).failed(1).contains("did you mean"));
         assert!(first_message(target, &["count", "wbe"]).contains("did you mean web?"));
         assert!(first_message(target, &["produce", "wbe"]).contains("created topic wbe; did you mean web?"));
+        assert!(first_message(target, &["topics", "describe", "weeb"]).contains("did you mean web?"));
+        assert!(first_message(target, &["consume", "web", "-g", "g"]).contains("waiting (-e exits)"));
         assert!(first_message(target, &["consume", "web"]).contains("at the end; waiting (-e exits)"));
     });
 }

@@ -8,10 +8,7 @@ use crate::support::{CommandOutput, Server, run};
 
 fn run_in(cwd: &WorkingDir, line: &[&str], variables: &[(&str, &str)]) -> CommandOutput {
     let mut command = cwd.command(line);
-    run(command
-        .env("XDG_CONFIG_HOME", cwd.path(""))
-        .env_remove("KLAMM_SCHEMAS")
-        .envs(variables.iter().copied()))
+    run(command.env("XDG_CONFIG_HOME", cwd.path("")).envs(variables.iter().copied()))
 }
 
 #[test]

@@ -29,7 +29,16 @@ fn a_table_is_read_as_its_flags_say_or_its_problem_is_named() {
         ("a,b\n,07\n\"1,250.5\",8\n", "--types auto", 0, "", "{'a':null,'b':'07'}{'a':1250.5,'b':'8'}"),
         ("a;b\n2.000;1\n", "--types auto,b=text", 0, "may separate thousands", "{'a':'2.000','b':'1'}"),
         ("a\n2.000\n", "--types auto --decimal-comma", 0, "", "{'a':2000}"),
-        ("a\n007\nN/A\n", "--types number", 1, "stdin:3: \"N/A\" in column a is not a number", "{'a':7}"),
+        (
+            "a\n007\nN/A\nsoon\n",
+            "--types number",
+            1,
+            "stdin:4: \"soon\" in column a is not a number",
+            "{'a':7}{'a':null}",
+        ),
+        ("a\n1\nN/A\n", "--types auto", 0, "text because of the cell \"N/A\"", "{'a':'1'}{'a':'N/A'}"),
+        ("x;1,5\ny;2,5\n", "--names a,b", 1, "both ',' and ';'", ""),
+        ("x;1,5\n", "--names a,b --decimal-comma", 0, "", "{'a':'x','b':1.5}"),
         ("a\n1\n", "--types b=text", 1, "its columns are a", ""),
         ("a\n1\n", "--types a=int", 2, "not a type", ""),
         ("a\tb\n1\t\"x\n2\ty\"\n", "", 0, "'--no-quotes'", r"{'a':1,'b':'x\n2\ty'}"),
@@ -62,12 +71,15 @@ fn the_last_row_of_a_file_has_a_say_in_the_types_and_a_shipper_keeps_them() {
     dir.produce(&["whole", path, "--csv", "--types", "auto"], b"");
     assert_eq!(dir.klamm(&["count", "whole", "--by", ".b | type"], b"").succeeded(), "string\t1501\n");
     let mut text = "a,b\n".to_owned();
-    for row in ["01,\n", "2,\"1,5\"\n", "3,2.000\n"] {
+    for row in ["01,\n", "0,7\n", "1,2.000\n", "2,\"1,5\"\n", "3,2.000\n"] {
         text += row;
         std::fs::write(&file, &text).unwrap();
         dir.produce(&["shipped", "--resume", path, "--csv", "--types", "auto"], b"");
     }
-    assert_eq!(dir.consume("shipped", "%s"), r#"{"a":"01","b":null}{"a":"2","b":1.5}{"a":"3","b":2000}"#);
+    assert_eq!(
+        dir.consume("shipped", "%s"),
+        r#"{"a":"01","b":null}{"a":"0","b":7}{"a":"1","b":"2.000"}{"a":"2","b":1.5}{"a":"3","b":2000}"#
+    );
 }
 
 #[test]

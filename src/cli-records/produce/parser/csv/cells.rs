@@ -1,5 +1,7 @@
 //! Turns the cells of a row into JSON, by the types of a schema or of their columns, or else by their text.
 
+use std::borrow::Cow;
+
 use csv::ByteRecord;
 use klamm_cli_base::csv::unescaped;
 use klamm_cli_base::output::cut;
@@ -8,11 +10,11 @@ use klamm_json::{is_plain_number, scan, write_string};
 use klamm_types::plural;
 
 use super::rows::{has_stray_quote, line_count};
-use super::types::{self, ColumnType, Wanted};
+use super::types::{self, ColumnType, Evidence, Wanted};
 use super::{NOT_UTF8, Table};
 
 /// How much of a cell a message quotes.
-const QUOTED_COLUMNS_MAX: usize = 40;
+pub(super) const QUOTED_COLUMNS_MAX: usize = 40;
 const NESTED_DEPTH_MAX: usize = 200;
 
 pub(super) struct Column {
@@ -22,6 +24,8 @@ pub(super) struct Column {
     pub(super) wanted: Option<Wanted>,
     /// Those of the schema.
     types: Option<FieldTypes>,
+    /// Whether a cell that does not fit its type has been pointed out.
+    has_warned: bool,
 }
 
 impl Column {
@@ -29,7 +33,7 @@ impl Column {
         let mut label = Vec::new();
         write_string(name, &mut label);
         label.push(b':');
-        Self { name: name.to_owned(), label, wanted, types }
+        Self { name: name.to_owned(), label, wanted, types, has_warned: false }
     }
 }
 
@@ -175,6 +179,18 @@ fn mixed_warning(column: &str, cell: &str) -> String {
     )
 }
 
+pub(super) fn mark_warning(Column { name, wanted, .. }: &Column) -> String {
+    let how = if *wanted == Some(Wanted::Number) {
+        "is read with decimal points; '--decimal-comma' reads it with decimal commas".to_owned()
+    } else {
+        format!(
+            "is sent as text; '--types auto,{name}=number' reads it with decimal points, and '--decimal-comma' with \
+             decimal commas"
+        )
+    };
+    format!("in column {name}, a mark may separate thousands or a fraction, so it {how}")
+}
+
 /// A cell that does not have a type which was given is an error. One that does not have a chosen type is text.
 fn write_of_column(
     table: &mut Table<'_>,
@@ -183,38 +199,64 @@ fn write_of_column(
     out: &mut Vec<u8>,
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {
-    let (Column { name, wanted, .. }, kind) = (&table.columns[index], table.layout.types[index]);
-    let is_given = matches!(wanted, Some(Wanted::Number | Wanted::Boolean));
-    let (trimmed, has_comma) = (cell.trim(), kind == ColumnType::NumberWithComma);
-    let json = match kind {
+    let (column, kind) = (&mut table.columns[index], &mut table.layout.types[index]);
+    let is_given = matches!(column.wanted, Some(Wanted::Number | Wanted::Boolean));
+    let (name, trimmed) = (&column.name, cell.trim());
+    let mut warning = None;
+    let json: Option<Cow<'_, str>> = match *kind {
         ColumnType::Text => {
             write_string(unescaped(cell), out);
             return Ok(());
         }
-        _ if trimmed.is_empty() => Some("null".to_owned()),
-        ColumnType::Boolean => types::boolean(trimmed).map(str::to_owned),
-        _ if is_given => {
-            types::ungrouped(&unescaped(trimmed).replace(' ', "'"), has_comma).and_then(|it| any_number(&it))
+        _ if trimmed.is_empty() => Some("null".into()),
+        _ if is_given && types::is_missing(trimmed) => {
+            warning = Some(format!("{trimmed} in column {name} is sent as null"));
+            Some("null".into())
         }
-        _ => types::number(trimmed, has_comma),
+        ColumnType::Boolean => types::boolean(trimmed).map(Cow::from),
+        _ if types::is_integer(trimmed) => Some(trimmed.into()),
+        _ => {
+            let is_ambiguous = settle_mark(kind, trimmed, table.options.has_decimal_commas);
+            warning = is_ambiguous.then(|| mark_warning(column));
+            let has_comma = *kind == ColumnType::NumberWithComma;
+            let in_any_spelling =
+                || any_number(&types::ungrouped(&unescaped(trimmed).replace(' ', "'"), has_comma)?);
+            if is_given {
+                in_any_spelling()
+            } else {
+                types::number(trimmed, has_comma).filter(|_| !is_ambiguous)
+            }
+            .map(Cow::from)
+        }
     };
     if let Some(json) = json {
         out.extend_from_slice(json.as_bytes());
-        return Ok(());
+    } else {
+        let expected = if *kind == ColumnType::Boolean { "true or false" } else { "a number" };
+        let why = format!("{:?} in column {name} is not {expected}", cut(cell, QUOTED_COLUMNS_MAX));
+        if is_given {
+            return Err(format!("{why}; '--types {name}=text' takes any cell"));
+        }
+        let remedy = format!("'--types auto,{name}=text' sends all so");
+        warning.get_or_insert(format!("{why} like the earlier cells, and is sent as text; {remedy}"));
+        write_string(unescaped(cell), out);
     }
-    let expected = if kind == ColumnType::Boolean { "true or false" } else { "a number" };
-    let why = format!("{:?} in column {name} is not {expected}", cut(cell, QUOTED_COLUMNS_MAX));
-    if is_given {
-        return Err(format!("{why}; '--types {name}=text' takes any cell"));
-    }
-    if let Some(left) = table.watches.mixed_columns.checked_sub(1) {
-        table.watches.mixed_columns = left;
-        warnings.push(format!(
-            "{why} like the earlier cells, and is sent as text; '--types auto,{name}=text' sends all so"
-        ));
-    }
-    write_string(unescaped(cell), out);
+    warnings.extend(warning.filter(|_| !std::mem::replace(&mut column.has_warned, true)));
     Ok(())
+}
+
+/// Lets `cell` show the decimal mark of a column that has had only integers. Returns whether it is a number either way.
+fn settle_mark(kind: &mut ColumnType, cell: &str, has_decimal_commas: bool) -> bool {
+    if *kind != ColumnType::Integer {
+        return false;
+    }
+    let mut evidence = Evidence::default();
+    evidence.add(cell);
+    let (shown, doubt) = evidence.choose(Some(Wanted::Number), has_decimal_commas);
+    if doubt.is_none() {
+        *kind = shown;
+    }
+    doubt.is_some()
 }
 
 /// Whether a row that is written as `text` has no data. Spaces in quotes are data, and so is a lone `""`.

@@ -1,18 +1,16 @@
 //! Finds the separator and the header in the first rows of a file, as spreadsheets save it.
 
-use std::collections::BTreeSet;
-
-use klamm_cli_base::csv::{SEPARATORS, named_separator, unescaped};
+use klamm_cli_base::csv::{SEPARATORS, named_separator};
 use klamm_types::plural;
 
-use super::rows::{Rows, line_count};
+use super::rows::line_count;
+use super::sample::{Row, Sample, TITLE_ROWS_MAX, names_of};
 use super::{CsvOptions, Layout, NOT_UTF8};
 
 /// The number of rows that are examined.
 const SAMPLE_ROWS: usize = 40;
 /// So many are searched for a table below a first row of one column.
 const SEARCHED_ROWS: usize = 1_000;
-const TITLE_ROWS_MAX: usize = 10;
 
 #[derive(Debug)]
 pub(super) struct Header {
@@ -20,21 +18,6 @@ pub(super) struct Header {
     /// The number of bytes up to the first row after it.
     pub(super) length: usize,
     pub(super) warnings: Vec<String>,
-}
-
-/// A row that is not empty.
-struct Row {
-    cells: Vec<String>,
-    follows_gap: bool,
-    end: usize,
-}
-
-/// The first rows as one separator splits them.
-struct Sample {
-    separator: u8,
-    rows: Vec<Row>,
-    /// Whether a header only has to fit most rows.
-    is_tolerant: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +48,7 @@ pub(super) fn find(
     start += if named.is_some() { first_line.len() } else { 0 };
     let separators = match options.separator.or(named.map(|named| named as u8)) {
         Some(only) => vec![only],
-        None => SEPARATORS.map(|separator| separator as u8).to_vec(),
+        None => possible_separators(&bytes[start..], options.has_decimal_commas),
     };
     let samples_from = |start: usize| -> Vec<Sample> {
         separators
@@ -75,16 +58,17 @@ pub(super) fn find(
     };
     let mut samples = samples_from(start);
     if let Some(names) = &options.names {
-        return Ok((is_last || !samples[0].rows.is_empty()).then(|| without_header(&samples, names, start)));
+        return (is_last || !samples[0].rows.is_empty())
+            .then(|| without_header(&samples, names, start))
+            .transpose();
     }
-    let comments: Vec<&[u8]> = lines_of(&bytes[start..]).take_while(|line| line.starts_with(b"#")).collect();
-    let is_table = |(sample, index): (&Sample, usize)| sample.header().is_some() && sample.is_regular(index);
-    // One such line may be the header.
-    let mut has_comments = search != Search::Continued
-        && (comments.len() > 1 || (comments.len() == 1 && !choose(&samples).is_ok_and(is_table)));
-    if has_comments {
-        let below = samples_from(start + comments.iter().map(|line| line.len()).sum::<usize>());
-        if !is_last && below.iter().any(Sample::is_too_short) {
+    let mut has_comments = false;
+    if let Some(comments) = Comments::of(&bytes[start..], &samples).filter(|_| search != Search::Continued) {
+        let below = samples_from(start + comments.length);
+        if !is_last
+            && below.iter().any(Sample::is_too_short)
+            && (comments.are_prose || search == Search::Strict)
+        {
             return Ok(None);
         }
         has_comments =
@@ -100,12 +84,13 @@ pub(super) fn find(
     let (sample, index) = choose(&samples)?;
     if sample.header().is_none() && search != Search::Continued {
         check_single_column(bytes, &samples)?;
-        if search == Search::Strict {
-            check_single_column(
-                bytes,
-                &[Sample::of(bytes, start, is_last, sample.separator, options, SEARCHED_ROWS)],
-            )?;
-        }
+    }
+    if search == Search::Strict {
+        let longer = sample
+            .header()
+            .is_none()
+            .then(|| Sample::of(bytes, start, is_last, sample.separator, options, SEARCHED_ROWS));
+        check_title(bytes, longer.as_ref().unwrap_or(sample), index)?;
     }
     if index >= sample.rows.len() {
         let is_empty = bytes[start..].iter().all(|byte| byte.is_ascii_whitespace() || b",;".contains(byte));
@@ -114,6 +99,37 @@ pub(super) fn find(
             .ok_or_else(|| "a quote in the header is never closed".to_owned());
     }
     header_at(bytes, start, sample, index, has_comments).map(Some)
+}
+
+/// The first lines, which begin with `#`.
+struct Comments {
+    length: usize,
+    are_prose: bool,
+}
+
+impl Comments {
+    /// `None` also if they are more likely a header and rows, as `samples` have them.
+    fn of(bytes: &[u8], samples: &[Sample]) -> Option<Self> {
+        let lines: Vec<&[u8]> = lines_of(bytes).take_while(|line| line.starts_with(b"#")).collect();
+        let are_prose =
+            lines.len() > 1 && lines.iter().all(|line| line.get(1).is_none_or(u8::is_ascii_whitespace));
+        let length = lines.iter().map(|line| line.len()).sum();
+        (length > 0 && (are_prose || !choose(samples).is_ok_and(is_table)))
+            .then_some(Self { length, are_prose })
+    }
+}
+
+fn is_table((sample, header): (&Sample, usize)) -> bool {
+    sample.header().is_some() && sample.is_regular(header)
+}
+
+fn possible_separators(bytes: &[u8], has_decimal_commas: bool) -> Vec<u8> {
+    let has_semicolons = || lines_of(bytes).take(SAMPLE_ROWS).all(|line| line.contains(&b';'));
+    if has_decimal_commas && has_semicolons() {
+        vec![b';']
+    } else {
+        SEPARATORS.map(|separator| separator as u8).to_vec()
+    }
 }
 
 fn after_skipping_all(bytes: &[u8], is_last: bool, skipped_lines: usize) -> Result<Option<Header>, String> {
@@ -140,11 +156,21 @@ fn empty(bytes: &[u8]) -> Header {
 }
 
 /// The separator is the one that gives most rows a cell for each name.
-fn without_header(samples: &[Sample], names: &[String], length: usize) -> Header {
-    let fitting = |sample: &&Sample| sample.rows.iter().filter(|row| row.fits(names.len())).count();
-    let separator = samples.iter().rev().max_by_key(fitting).map_or(b',', |sample| sample.separator);
+fn without_header(samples: &[Sample], names: &[String], length: usize) -> Result<Header, String> {
+    let fitting = |sample: &Sample| sample.rows.iter().filter(|row| row.fits(names.len())).count();
+    let most = samples.iter().map(fitting).max().unwrap_or(0);
+    let best: Vec<&Sample> = samples.iter().filter(|sample| fitting(sample) == most).collect();
+    if let ([first, second, ..], true) = (&best[..], most > 0 && names.len() > 1) {
+        return Err(both_separate(first, second));
+    }
+    let separator = best.first().map_or(b',', |sample| sample.separator);
     let layout = Layout { separator, is_spaced: false, names: names.to_vec(), types: Vec::new() };
-    Header { layout, length, warnings: Vec::new() }
+    Ok(Header { layout, length, warnings: Vec::new() })
+}
+
+fn both_separate(first: &Sample, second: &Sample) -> String {
+    let [first, second] = [first, second].map(|sample| sample.separator.escape_ascii());
+    format!("both '{first}' and '{second}' may separate its columns; choose one with '--separator'")
 }
 
 fn header_at(
@@ -180,13 +206,7 @@ fn header_at(
 fn check_single_column(bytes: &[u8], samples: &[Sample]) -> Result<(), String> {
     for sample in samples {
         let split: Vec<&Row> = sample.rows.iter().filter(|row| row.cells.len() > 1).collect();
-        let is_table = |rows: &[Row]| {
-            rows.iter().all(|row| row.cells.len() > 1 && row.cells.len() == rows[0].cells.len())
-        };
-        // The first separator is the one that would be used, and such rows would be refused.
-        let is_used = sample.separator == samples[0].separator;
-        let splits_most = split.len() * 2 >= sample.rows.len().max(2);
-        if splits_most || (is_used && sample.rows.windows(3).any(is_table)) {
+        if split.len() * 2 >= sample.rows.len().max(2) {
             let width = split[split.len() / 2].cells.len();
             let header = split.iter().find(|row| row.cells.len() == width).unwrap_or(&split[0]);
             let other = if sample.separator == b',' { "tab" } else { "," };
@@ -199,6 +219,28 @@ fn check_single_column(bytes: &[u8], samples: &[Sample]) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Fails if a wider table begins below the row that would be the `header`. Its rows would be refused, and the others sent.
+fn check_title(bytes: &[u8], sample: &Sample, header: usize) -> Result<(), String> {
+    let Some(width) = sample.rows.get(header).map(Row::width) else { return Ok(()) };
+    let begins_table = |index: &usize| {
+        let (row, below) = (&sample.rows[*index], &sample.rows[*index + 1..]);
+        let fitting = |width: usize| below.iter().filter(|row| row.fits(width)).count();
+        row.width() > width
+            && row.has_only_names()
+            && below.first().is_some_and(|next| next.fits(row.width()))
+            && fitting(row.width()) >= fitting(width)
+    };
+    let end = if width > 1 { sample.rows.len().min(TITLE_ROWS_MAX + 1) } else { sample.rows.len() };
+    let Some(index) = (header + 1..end).find(begins_table) else { return Ok(()) };
+    let line = line_of(bytes, &sample.rows[index]);
+    Err(format!(
+        "a wider table begins in line {line}; '--skip-lines {}' leaves out the title above it, and a cell that contains \
+         '{}' needs quotes",
+        line - 1,
+        sample.separator.escape_ascii()
+    ))
 }
 
 /// What precedes `start` is not read.
@@ -218,121 +260,17 @@ fn choose(samples: &[Sample]) -> Result<(&Sample, usize), String> {
     if tables.iter().any(|(sample, index)| sample.is_regular(*index)) {
         tables.retain(|(sample, index)| sample.is_regular(*index));
     }
-    let shown = |sample: &Sample| sample.separator.escape_ascii().to_string();
+    // Nothing speaks for a title if the first row is a header.
+    if tables
+        .iter()
+        .any(|(sample, index)| *index == 0 && sample.is_regular(0) && sample.rows[0].has_only_names())
+    {
+        tables.retain(|(_, index)| *index == 0);
+    }
     if let [(first, _), (second, _), ..] = tables[..] {
-        return Err(format!(
-            "both '{}' and '{}' may separate its columns; choose one with '--separator'",
-            shown(first),
-            shown(second)
-        ));
+        return Err(both_separate(first, second));
     }
     Ok(tables.first().copied().unwrap_or((&samples[0], 0)))
-}
-
-impl Row {
-    fn filled(&self) -> usize {
-        self.cells.iter().filter(|cell| !cell.trim().is_empty()).count()
-    }
-
-    fn has_only_names(&self) -> bool {
-        self.cells.iter().all(|cell| !cell.starts_with(' ') && cell.parse::<f64>().is_err())
-    }
-
-    fn fits(&self, width: usize) -> bool {
-        (self.width()..=self.cells.len()).contains(&width)
-    }
-
-    /// The number of cells without empty ones at the end.
-    fn width(&self) -> usize {
-        self.cells.iter().rposition(|cell| !cell.trim().is_empty()).map_or(0, |last| last + 1)
-    }
-}
-
-impl Sample {
-    fn of(
-        bytes: &[u8],
-        start: usize,
-        is_last: bool,
-        separator: u8,
-        options: &CsvOptions,
-        rows_max: usize,
-    ) -> Self {
-        let mut sample = Self { separator, rows: Vec::new(), is_tolerant: false };
-        let mut rows = Rows::new(&bytes[start..], is_last, separator, options.is_unquoted);
-        while let Some((row, place)) = rows.next().filter(|_| sample.rows.len() < rows_max) {
-            let cells = row.iter().map(|cell| String::from_utf8_lossy(cell).into_owned()).collect();
-            let follows_gap = sample.rows.last().is_some_and(|before| before.end < start + place.start);
-            let row = Row { cells, follows_gap, end: start + place.end };
-            if row.filled() > 0 {
-                sample.rows.push(row);
-            }
-        }
-        sample
-    }
-
-    /// Whether the last row so far may be the header, which only the next one can confirm.
-    fn is_too_short(&self) -> bool {
-        match &self.rows[..] {
-            [] | [_] => true,
-            [before @ .., last] => {
-                last.has_only_names() && before.iter().all(|row| row.filled() < last.filled())
-            }
-        }
-    }
-
-    /// The index of a header that has several columns.
-    fn header(&self) -> Option<usize> {
-        let is_after_title = |index: &usize| {
-            let row = &self.rows[*index];
-            let is_title =
-                |title: &Row| title.filled() == 1 || (row.follows_gap && title.filled() < row.filled());
-            row.filled() > 1
-                && self.rows[..*index].iter().all(is_title)
-                && row.has_only_names()
-                && *index + 1 < self.rows.len()
-                && self.is_regular(*index)
-        };
-        let first = self.rows.first()?;
-        let is_first = first.width() > 1 && self.is_regular(0) && names_of(first).is_ok();
-        let later = (1..self.rows.len().min(TITLE_ROWS_MAX + 1)).find(is_after_title).filter(|_| !is_first);
-        later.or((first.cells.len() > 1).then_some(0))
-    }
-
-    /// Whether the row after a header has only text, and either an empty line is between them or numbers follow below it.
-    fn may_be_title(&self, header: usize) -> bool {
-        let [next, rest @ ..] = &self.rows[header + 1..] else { return false };
-        let is_number = |cell: &String| cell.trim().parse::<f64>().is_ok();
-        let has_numbers = |column: usize| rest.iter().all(|row| row.cells.get(column).is_some_and(is_number));
-        let is_text = |cell: &String| cell.trim_start().starts_with(char::is_alphabetic) && !is_number(cell);
-        let is_set_apart = next.follows_gap && rest.iter().all(|row| !row.follows_gap);
-        !rest.is_empty()
-            && next.cells.iter().all(is_text)
-            && (is_set_apart || (0..next.cells.len()).any(has_numbers))
-    }
-
-    /// Whether the rows after a header fit it.
-    fn is_regular(&self, header: usize) -> bool {
-        let width = self.rows[header].width();
-        let rows = &self.rows[header + 1..];
-        let unfit = rows.iter().filter(|row| !row.fits(width)).count();
-        unfit == 0 || (self.is_tolerant && unfit * 2 <= rows.len())
-    }
-}
-
-/// Only the first column may lack a name, as the index of pandas and R does.
-fn names_of(row: &Row) -> Result<Vec<String>, String> {
-    let names: Vec<String> =
-        row.cells[..row.width()].iter().map(|cell| unescaped(cell.trim()).to_owned()).collect();
-    let mut seen = BTreeSet::new();
-    for (index, name) in names.iter().enumerate() {
-        if name.is_empty() && index > 0 {
-            return Err(format!("has no name for column {}", index + 1));
-        }
-        if !seen.insert(name) {
-            return Err(format!("has the name {name:?} twice"));
-        }
-    }
-    Ok(names)
 }
 
 /// An argument of `--names` that differs from the header as little as it can.
@@ -397,6 +335,8 @@ mod tests {
             ("Sales, March\na;b;c\n1;2;3\n", ';', "a|b|c"),
             ("name\nSmith, John\nAnn\nBo\n", ',', "name"),
             ("# by a, b\n# on c, d\nid,name\n1,x\n", ',', "id|name"),
+            ("id;sum;n\n1;5,00;a\n2;7,50;b\n", ';', "id|sum|n"),
+            ("#,name\n#1,Ann\n#2,Bo\nx,y\n", ',', "#|name"),
             ("#id,name\n1,x\n2,y\n", ',', "#id|name"),
             (",a\n0,x\n", ',', "|a"),
             ("\n\n", ',', ""),
@@ -412,6 +352,16 @@ mod tests {
                 find(text, false, &CsvOptions::default(), Search::Lenient).unwrap().unwrap().layout.names,
                 ["a", "b"],
                 "{text:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn rows_that_look_like_comments_keep_no_shipper_waiting() {
+        for text in ["#,name\n#1,Ann\n#2,Bo\n", "#tag\n#a\n#b\n"] {
+            assert!(
+                find(text.as_bytes(), false, &CsvOptions::default(), Search::Lenient).unwrap().is_some(),
+                "{text}"
             );
         }
     }
@@ -439,6 +389,8 @@ mod tests {
             ("a,b;c\n1,2;3\n", "--separator"),
             ("a,b,a\n1,2,3\n", "twice; '--skip-lines 1 --names a,b,a_3'"),
             ("Sales\nfor May\nid,name\n1,Ann\n2,Bo\nTotal: 2 rows\n", "'--skip-lines 2'"),
+            ("Sales\nNorth\nid,name,sum\n1,Ann,5\nTotal: 1 row\n", "'--skip-lines 2'"),
+            ("Sales, Q1\nid,name,sum\n1,Ann,5\nTotal, 1 row\n", "'--skip-lines 1'"),
             ("a,,c\n1,2,3\n", "column 2"),
             ("Sales\n2025;2026\n1;2\n", "title"),
             ("\"a,b\n1,2\n", "never closed"),

@@ -3,6 +3,7 @@
 mod cells;
 mod header;
 mod rows;
+mod sample;
 mod types;
 
 use std::borrow::Cow;
@@ -10,11 +11,12 @@ use std::borrow::Cow;
 use cells::Column;
 use header::Search;
 use klamm_cli_base::format::InputRecord;
+use klamm_cli_base::output::cut;
 use klamm_cli_base::schemas::Encoder;
 use rows::{Rows, line_count};
 use serde::{Deserialize, Serialize};
 pub(in crate::produce) use types::Types;
-use types::{ColumnType, Evidence, Wanted};
+use types::{ColumnType, Doubt, Evidence};
 
 use super::{Place, Receiver, Taken};
 use crate::produce::error::SendError;
@@ -207,22 +209,19 @@ impl Table<'_> {
     fn choose_types(&mut self, evidence: &[Evidence], receiver: &mut dyn Receiver) {
         let columns = self.layout.types.iter_mut().zip(&self.columns).zip(evidence);
         for ((kind, column), evidence) in columns.filter(|((kind, _), _)| **kind == ColumnType::Auto) {
-            let is_ambiguous;
-            (*kind, is_ambiguous) = evidence.choose(column.wanted, self.options.has_decimal_commas);
+            let doubt;
+            (*kind, doubt) = evidence.choose(column.wanted, self.options.has_decimal_commas);
             let name = &column.name;
-            let how = if column.wanted == Some(Wanted::Number) {
-                "is read with decimal points; '--decimal-comma' reads it with decimal commas".to_owned()
-            } else {
-                format!(
-                    "is sent as text; '--types auto,{name}=number' reads it with decimal points, and '--decimal-comma' \
-                         with decimal commas"
-                )
+            let warning = match doubt {
+                None => continue,
+                Some(Doubt::DecimalMark) => cells::mark_warning(column),
+                Some(Doubt::Word(cell)) => format!(
+                    "column {name} is sent as text because of the cell {:?}; with '--types auto,{name}=number', N/A and \
+                     its like are null, and a row with other text is left out",
+                    cut(cell, cells::QUOTED_COLUMNS_MAX)
+                ),
             };
-            if is_ambiguous {
-                let warning =
-                    format!("in column {name}, a mark may separate thousands or a fraction, so it {how}");
-                receiver.warn(Place::Input, &warning);
-            }
+            receiver.warn(Place::Input, &warning);
         }
     }
 }

@@ -1,5 +1,8 @@
 //! `--types`: the type of each column, as it is given or as its cells show it.
 
+use std::cmp::Ordering;
+use std::net::Ipv4Addr;
+
 use klamm_json::is_plain_number;
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +38,8 @@ pub(super) enum ColumnType {
     /// To be chosen by its first cells that are not empty.
     Auto,
     Text,
+    /// Numbers that have not shown their decimal mark yet.
+    Integer,
     Number,
     NumberWithComma,
     Boolean,
@@ -88,15 +93,18 @@ impl ColumnType {
             (Some(Wanted::Text), _) => Self::Text,
             (Some(Wanted::Boolean), _) => Self::Boolean,
             (None, _)
-            | (Some(Wanted::Number), Self::Number | Self::NumberWithComma)
-            | (Some(Wanted::Auto), Self::Text | Self::Number | Self::NumberWithComma | Self::Boolean) => self,
+            | (Some(Wanted::Number), Self::Integer | Self::Number | Self::NumberWithComma)
+            | (
+                Some(Wanted::Auto),
+                Self::Text | Self::Integer | Self::Number | Self::NumberWithComma | Self::Boolean,
+            ) => self,
             (Some(Wanted::Auto | Wanted::Number), _) => Self::Auto,
         }
     }
 }
 
 /// What the cells of one column have shown. Empty cells show nothing.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Evidence {
     cells: u64,
     booleans: u64,
@@ -105,6 +113,16 @@ pub(super) struct Evidence {
     with_comma: u64,
     /// Those that are different numbers in the two cases.
     ambiguous: u64,
+    /// The first cell that does not even begin like a number, such as `N/A`.
+    word: Option<String>,
+}
+
+/// Why a column of numbers may not be what its user expects.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Doubt<'a> {
+    DecimalMark,
+    /// It is text because of this cell.
+    Word(&'a str),
 }
 
 impl Evidence {
@@ -113,39 +131,74 @@ impl Evidence {
         if cell.is_empty() {
             return;
         }
+        if is_integer(cell) {
+            [&mut self.cells, &mut self.with_point, &mut self.with_comma]
+                .into_iter()
+                .for_each(|count| *count += 1);
+            return;
+        }
         let [with_point, with_comma] = [false, true].map(|has_comma| number(cell, has_comma));
         self.cells += 1;
         self.booleans += u64::from(boolean(cell).is_some());
         self.with_point += u64::from(with_point.is_some());
         self.with_comma += u64::from(with_comma.is_some());
         self.ambiguous += u64::from(with_point.zip(with_comma).is_some_and(|(one, other)| one != other));
-    }
-
-    /// Also returns whether the column is text only because its numbers are ambiguous.
-    pub(super) fn choose(self, wanted: Option<Wanted>, has_decimal_commas: bool) -> (ColumnType, bool) {
-        let Self { cells, booleans, with_point, with_comma, ambiguous } = self;
-        let has_commas = has_decimal_commas || with_comma > with_point;
-        let number = if has_commas { ColumnType::NumberWithComma } else { ColumnType::Number };
-        let is_ambiguous = !has_decimal_commas && ambiguous > 0 && with_point == with_comma;
-        match if has_commas { with_comma } else { with_point } {
-            _ if cells == 0 => (ColumnType::Auto, false),
-            _ if wanted == Some(Wanted::Number) => (number, is_ambiguous),
-            numbers if numbers == cells => {
-                (if is_ambiguous { ColumnType::Text } else { number }, is_ambiguous)
-            }
-            _ if booleans == cells => (ColumnType::Boolean, false),
-            _ => (ColumnType::Text, false),
+        if self.word.is_none()
+            && !cell.trim_start_matches(['+', '-', '.']).starts_with(|first: char| first.is_ascii_digit())
+        {
+            self.word = Some(cell.to_owned());
         }
     }
+
+    pub(super) fn choose(
+        &self,
+        wanted: Option<Wanted>,
+        has_decimal_commas: bool,
+    ) -> (ColumnType, Option<Doubt<'_>>) {
+        let Self { cells, booleans, with_point, with_comma, ambiguous, .. } = *self;
+        let (kind, numbers) = match with_point.cmp(&with_comma) {
+            _ if has_decimal_commas => (ColumnType::NumberWithComma, with_comma),
+            Ordering::Less => (ColumnType::NumberWithComma, with_comma),
+            Ordering::Equal if ambiguous == 0 => (ColumnType::Integer, with_point),
+            _ => (ColumnType::Number, with_point),
+        };
+        let mark =
+            (!has_decimal_commas && ambiguous > 0 && with_point == with_comma).then_some(Doubt::DecimalMark);
+        if cells == 0 {
+            (ColumnType::Auto, None)
+        } else if wanted == Some(Wanted::Number) || (numbers == cells && mark.is_none()) {
+            (kind, mark)
+        } else if numbers == cells {
+            (ColumnType::Text, mark)
+        } else if booleans == cells {
+            (ColumnType::Boolean, None)
+        } else {
+            (ColumnType::Text, self.word.as_deref().filter(|_| numbers * 2 >= cells).map(Doubt::Word))
+        }
+    }
+}
+
+/// What programs write for a number that is missing.
+pub(super) fn is_missing(cell: &str) -> bool {
+    ["n/a", "#n/a", "na", "nan", "null", "none", "-", "\\n"]
+        .iter()
+        .any(|word| cell.eq_ignore_ascii_case(word))
 }
 
 pub(super) fn boolean(cell: &str) -> Option<&'static str> {
     ["true", "false"].into_iter().find(|truth| cell.eq_ignore_ascii_case(truth))
 }
 
+/// The usual number, which is JSON as it is and has no mark.
+#[inline]
+pub(super) fn is_integer(cell: &str) -> bool {
+    cell.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-') && is_plain_number(cell.as_bytes())
+}
+
 /// The JSON for a cell such as `1,250.50`, unless it may be an identifier.
 pub(super) fn number(cell: &str, has_comma: bool) -> Option<String> {
-    ungrouped(cell, has_comma).filter(|number| is_plain_number(number.as_bytes()))
+    let is_address = || has_comma && cell.contains('.') && cell.parse::<Ipv4Addr>().is_ok();
+    ungrouped(cell, has_comma).filter(|number| is_plain_number(number.as_bytes()) && !is_address())
 }
 
 /// The cell with a decimal point, a digit before that, and no marks between its thousands.
@@ -191,6 +244,8 @@ mod tests {
             ("+49301234", Text),
             ("4111111111111111", Text),
             ("12E3", Text),
+            ("192.168.100.200", Text),
+            ("7|-12", Integer),
             ("TRUE|false|", Boolean),
             ("| ", Auto),
         ] {
