@@ -624,8 +624,13 @@ fn checked(memory: *mut u8) -> *mut u8 {
     if memory.is_null()
         && let Some(message) = LACK_OF_MEMORY.get()
     {
-        // SAFETY: `write` only reads the message, and neither call allocates.
+        static IS_ENDING: AtomicBool = AtomicBool::new(false);
+        // SAFETY: `write` only reads the message, and none of the calls allocates.
         unsafe {
+            // Another thread is about to end the process.
+            while IS_ENDING.swap(true, Ordering::Relaxed) {
+                libc::pause();
+            }
             libc::write(libc::STDERR_FILENO, message.as_ptr().cast(), message.len());
             libc::_exit(1);
         }
