@@ -12,7 +12,7 @@ use klamm_net::tls::TlsClient;
 use klamm_security::jaas::Entry;
 use klamm_security::jwks::Jwks;
 use klamm_security::{AuthenticationError, Secret, jwt};
-use klamm_types::{Clock, Backoff};
+use klamm_types::{Backoff, Clock};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::{info, warn};
