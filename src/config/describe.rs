@@ -8,6 +8,7 @@ use super::key::{ConfigKey, Kind, Scope};
 use super::layers::{ConfigSource, listener_key};
 use super::streams::{ASSIGNOR_NAME, STREAMS_ASSIGNOR};
 use super::table;
+use super::tier::SYSTEM_ENABLE;
 use super::topic::{View, broker_keys};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -141,8 +142,14 @@ impl BrokerConfig {
     fn describe_key(&self, key: &'static ConfigKey) -> DescribedConfig {
         let family = family(key.name);
         let names = if family.is_empty() { vec![key.name] } else { family.to_vec() };
-        let synonyms = self.synonyms(key.name, &names, key.is_sensitive());
-        let value = if self.layers().is_invalid(key.name) {
+        let mut synonyms = self.synonyms(key.name, &names, key.is_sensitive());
+        let value = if key.name == SYSTEM_ENABLE && self.tier.url.is_some() {
+            // The URL alone enables the tier, but Kafka's tools look at this key.
+            let (value, source) = (Some("true".to_owned()), ConfigSource::StaticBrokerConfig);
+            synonyms.retain(|synonym| synonym.source == ConfigSource::DefaultConfig);
+            synonyms.insert(0, Synonym { name: key.name.to_owned(), value: value.clone(), source });
+            value
+        } else if self.layers().is_invalid(key.name) {
             // An ignored value is shown verbatim, so that the operator can find it.
             synonyms.first().and_then(|synonym| synonym.value.clone())
         } else {
@@ -315,6 +322,21 @@ mod tests {
         let config = find(broker(&[]).describe_topic(&BTreeMap::new()), "retention.ms");
         assert_eq!(config.value.as_deref(), Some("604800000"));
         assert_eq!((config.source, config.synonyms.len()), (ConfigSource::DefaultConfig, 0));
+    }
+
+    #[test]
+    fn a_broker_with_a_tier_has_tiered_storage_enabled_whatever_the_key_says() {
+        assert_eq!(find(broker(&[]).describe(), SYSTEM_ENABLE).value.as_deref(), Some("false"));
+        let url = ("klamm.tier.url", "s3://bucket/prefix");
+        for settings in [&[url][..], &[url, (SYSTEM_ENABLE, "true")], &[url, (SYSTEM_ENABLE, "false")]] {
+            let config = find(broker(settings).describe(), SYSTEM_ENABLE);
+            assert_eq!(config.value.as_deref(), Some("true"));
+            let expected = [
+                format!("STATIC_BROKER_CONFIG:{SYSTEM_ENABLE}=true"),
+                format!("DEFAULT_CONFIG:{SYSTEM_ENABLE}=false"),
+            ];
+            assert_eq!(sources(&config), expected);
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::layers::BrokerLayers;
 
 pub const TIER_URL: &str = "klamm.tier.url";
 pub const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
-const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
+pub(super) const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
 pub const COPY_DISABLE: &str = "remote.log.copy.disable";
 const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
 /// A local retention with this value is the total retention.

@@ -134,7 +134,7 @@ fn describe(
     partition: &PartitionRegistration,
 ) -> DescribeTopicPartitionsResponsePartition {
     DescribeTopicPartitionsResponsePartition {
-        error_code: state.error.code(),
+        // As in Kafka, a partition without a leader has no error here, unlike in Metadata.
         partition_index,
         leader_id: state.leader,
         leader_epoch: partition.leader_epoch,

@@ -70,6 +70,7 @@ async fn kafka_10778_a_failed_write_takes_the_directory_offline_and_the_other_se
         let it = metadata.topics[0].partitions.iter().find(|it| it.partition_index == partition).unwrap();
         assert_eq!((name_of(it.error_code), it.leader_id, it.offline_replicas.clone()), reported);
         let it = described.topics[0].partitions.iter().find(|it| it.partition_index == partition).unwrap();
+        let reported = ("NONE", reported.1, reported.2);
         assert_eq!((name_of(it.error_code), it.leader_id, it.offline_replicas.clone()), reported);
     }
 

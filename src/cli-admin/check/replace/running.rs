@@ -126,6 +126,8 @@ fn has_same_effect(config: &BrokerConfig, settings: &Settings, name: &str) -> bo
         "inter.broker.listener.name" => running(&[name, "security.inter.broker.protocol"])
             .zip(config.text(name))
             .is_some_and(|(running, own)| running.eq_ignore_ascii_case(own.trim())),
+        // The URL is compared in its place.
+        "remote.log.storage.system.enable" => running(&[klamm_config::TIER_URL]).is_some(),
         _ => false,
     }
 }

@@ -90,6 +90,21 @@ fn directories_of_another_cluster_or_of_none_are_obstacles() {
 }
 
 #[test]
+fn a_missing_tier_is_reported_by_its_url_alone() {
+    let store = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = klamm();
+    command.args(["serve", "--listen", "127.0.0.1:0", "--tier", "s3://b/p", "-d"]).arg(dir.path());
+    command.env("AWS_ENDPOINT_URL", format!("http://{}", store.local_addr().unwrap()));
+    command.envs([("AWS_ACCESS_KEY_ID", "test"), ("AWS_SECRET_ACCESS_KEY", "test"), ("AWS_REGION", "test")]);
+    let broker = Server::of(&mut command);
+    let key = "remote.log.storage.system.enable";
+    assert_eq!(broker.run(&["configs", "get", "broker:1", key, "--json"]).json()[0]["value"], "true");
+    let findings = format!("{:?}", check(&broker, dir.path(), "", &["--allow-downtime"]).1);
+    assert!(findings.contains("klamm.tier.url") && !findings.contains(key), "{findings}");
+}
+
+#[test]
 fn a_single_node_needs_downtime_and_kafka_needs_more_settings() {
     let broker = Server::start(&["--topic", "jobs:1:1,klamm.delivery.delay.enable=true"]);
     let (code, findings) = check(&broker, broker.dir(), "", &[]);
