@@ -1,17 +1,39 @@
 # Alerts for klamm. docs/reference/alerts.md explains them, and a test keeps the two alike.
+#
+# Apache Kafka and other programs export some of the same names, so those are joined with klamm_build_info.
+# last_over_time keeps an alert, and the time that it has been pending, while its process restarts.
 groups:
   - name: klamm
     rules:
+      # The nodes that answer, and those that are down, as they last answered. The third line is for when Prometheus was down too.
+      - record: klamm:nodes
+        expr: |
+          klamm_node_info
+          or on (job, instance) (klamm:nodes and on (job, instance) up == 0)
+          or on (job, instance) (last_over_time(klamm_node_info[1d]) and on (job, instance) up == 0)
+      # A leader in another job counts too, unless a node ID occurs twice: then two clusters have the same ID.
+      - record: klamm:jobs_without_leader
+        expr: |
+          group by (job, kafka_cluster_id) (klamm:nodes)
+          unless on (job, kafka_cluster_id) (klamm:nodes and on (job, instance) klamm_quorum_has_leader == 1)
+          unless on (kafka_cluster_id) (
+            klamm:nodes and on (job, instance) klamm_quorum_has_leader == 1
+            unless on (kafka_cluster_id)
+              count without (instance) (group by (kafka_cluster_id, kafka_node_id, instance) (klamm:nodes)) > 1
+          )
       - alert: KlammNodeDown
-        expr: up{job=~"klamm.*"} == 0
+        expr: up{job=~"klamm.*"} == 0 or (up == 0 and on (job, instance) klamm:nodes)
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "A node is down, or cannot finish starting."
+          summary: "A node or another klamm process is down, or cannot finish starting."
           description: "Read its log. Restart or replace it."
       - alert: KlammNoActiveController
-        expr: sum(kafka_controller_kafkacontroller_activecontrollercount) != 1
+        # One alert for each cluster. It keeps the job if there is only one.
+        expr: |
+          (klamm:jobs_without_leader and on (kafka_cluster_id) count by (kafka_cluster_id) (klamm:jobs_without_leader) == 1)
+          or on (kafka_cluster_id) group by (kafka_cluster_id) (klamm:jobs_without_leader)
         for: 1m
         labels:
           severity: critical
@@ -19,7 +41,7 @@ groups:
           summary: "The quorum has no leader. Failed brokers are not replaced, and metadata cannot change."
           description: "Bring back a majority of the voters. The nodes log which controllers are unreachable."
       - alert: KlammOfflinePartitions
-        expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0
+        expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0 and on (job, instance) klamm_build_info
         for: 1m
         labels:
           severity: critical
@@ -27,7 +49,7 @@ groups:
           summary: "Partitions have no leader and cannot be read or written."
           description: "List them with `klamm topics describe --offline`, and start their brokers. The last resort is an unclean election."
       - alert: KlammUnderMinIsrPartitions
-        expr: kafka_server_replicamanager_underminisrpartitioncount > 0
+        expr: kafka_server_replicamanager_underminisrpartitioncount > 0 and on (job, instance) klamm_build_info
         for: 1m
         labels:
           severity: critical
@@ -35,14 +57,16 @@ groups:
           summary: "Writes with `acks=all` are rejected."
           description: "Find the missing replicas with `klamm topics describe --under-min-isr`, and restore their brokers."
       - alert: KlammOfflineLogDirectory
-        expr: kafka_log_logmanager_offlinelogdirectorycount > 0
+        expr: |
+          last_over_time(kafka_log_logmanager_offlinelogdirectorycount[5m]) > 0
+          and on (job, instance) last_over_time(klamm_build_info[5m])
         labels:
           severity: critical
         annotations:
           summary: "A disk has failed."
           description: "See Failed disks."
       - alert: KlammLogDirectoryAlmostFull
-        expr: klamm_log_dir_free_bytes / klamm_log_dir_total_bytes < 0.1
+        expr: last_over_time(klamm_log_dir_free_bytes[5m]) / last_over_time(klamm_log_dir_total_bytes[5m]) < 0.1
         for: 5m
         labels:
           severity: critical
@@ -50,14 +74,23 @@ groups:
           summary: "Writes will soon be rejected."
           description: "See Full disks."
       - alert: KlammUncleanLeaderElection
-        expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total[10m]) > 0
+        # An election before the first scrape of a process is no increase.
+        expr: |
+          (
+            increase(kafka_controller_controllerstats_uncleanleaderelections_total[10m]) > 0
+            or (
+              kafka_controller_controllerstats_uncleanleaderelections_total > 0
+              and on (job, instance) time() - process_start_time_seconds < 600
+            )
+          )
+          and on (job, instance) last_over_time(klamm_build_info[10m])
         labels:
           severity: critical
         annotations:
           summary: "Acknowledged records may have been lost."
           description: "Find the partitions in the controller's log, and tell the topics' owners."
       - alert: KlammUnderReplicatedPartitions
-        expr: kafka_server_replicamanager_underreplicatedpartitions > 0
+        expr: kafka_server_replicamanager_underreplicatedpartitions > 0 and on (job, instance) klamm_build_info
         for: 10m
         labels:
           severity: warning
@@ -65,7 +98,9 @@ groups:
           summary: "A follower is down or too slow. Another failure may stop writes."
           description: "Find it with `klamm topics describe --under-replicated`. Check its disk and network."
       - alert: KlammIsrShrinks
-        expr: increase(kafka_server_replicamanager_isrshrinks_total[15m]) > 0
+        expr: |
+          increase(kafka_server_replicamanager_isrshrinks_total[15m]) > 0
+          and on (job, instance) last_over_time(klamm_build_info[15m])
         for: 30m
         labels:
           severity: warning
@@ -73,7 +108,16 @@ groups:
           summary: "Replicas keep leaving the ISR."
           description: "Look for an overloaded broker or an unreliable network."
       - alert: KlammConsumerLag
-        expr: klamm_consumergroup_lag_seconds > 300
+        # A broker's series does not count if `klamm metrics` reports the same one for its cluster.
+        expr: |
+          last_over_time(klamm_consumergroup_lag_seconds[5m]) > 300
+          unless on (job, instance, consumergroup, topic, partition) (
+            last_over_time(klamm_consumergroup_lag_seconds[5m]) * on (job, instance) group_left (kafka_cluster_id)
+              topk by (job, instance) (1, last_over_time(klamm_node_info[5m]))
+            and on (kafka_cluster_id, consumergroup, topic, partition)
+            last_over_time(klamm_consumergroup_lag_seconds[5m]) * on (job, instance) group_left (kafka_cluster_id)
+              topk by (job, instance) (1, last_over_time(klamm_exporter_info[5m]))
+          )
         for: 10m
         labels:
           severity: warning
@@ -81,7 +125,10 @@ groups:
           summary: "A group is stopped, slow, or blocked by a transaction. Records are lost to it if the lag reaches the retention time."
           description: "Run `klamm groups lag GROUP`. Add consumers, or end the transaction."
       - alert: KlammFailedProduceRequests
-        expr: rate(kafka_server_brokertopicmetrics_failedproducerequests_total[5m]) > 0
+        # The series without a topic is the total.
+        expr: |
+          rate(kafka_server_brokertopicmetrics_failedproducerequests_total{topic!=""}[5m]) > 0
+          and on (job, instance) last_over_time(klamm_build_info[5m])
         for: 10m
         labels:
           severity: warning
@@ -97,7 +144,7 @@ groups:
           summary: "Writes are slow."
           description: "Check disk latency and the followers."
       - alert: KlammRequestHandlersBusy
-        expr: kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent < 0.2
+        expr: kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent < 0.2 and on (job, instance) klamm_build_info
         for: 15m
         labels:
           severity: warning
@@ -105,7 +152,7 @@ groups:
           summary: "The broker is short of CPU."
           description: "Add a broker, or set quotas."
       - alert: KlammTooManyOpenFiles
-        expr: process_open_fds / process_max_fds > 0.8
+        expr: (process_open_fds and on (job, instance) klamm_build_info) / process_max_fds > 0.8
         for: 10m
         labels:
           severity: warning
@@ -113,14 +160,26 @@ groups:
           summary: "New connections will soon fail."
           description: "Look for a leaking client in `klamm top`. Raise `LimitNOFILE`."
       - alert: KlammCopyIsStale
-        expr: time() - klamm_copy_last_success_timestamp_seconds > 900
+        # A mirror forgets its last success when it restarts. Without any, the time counts from the first start.
+        expr: |
+          time() - (
+            max_over_time(klamm_copy_last_success_timestamp_seconds[1d]) > 0
+            or min_over_time(klamm_copy_start_timestamp_seconds[1d])
+          ) > 900
+          and on (job, instance) (up or klamm_copy_start_timestamp_seconds)
         labels:
           severity: warning
         annotations:
           summary: "A backup or a mirror has not completed a round for 15 minutes."
           description: "Read its log, and `klamm backup --status` or `klamm mirror status`."
       - alert: KlammTieringStopped
-        expr: klamm_tier_stopped == 1
+        # A broker reports 0 after its start, until an upload has failed again.
+        expr: |
+          klamm_tier_stopped == 1
+          or (
+            max_over_time(klamm_tier_stopped[5m]) == 1
+            unless on (job, instance) time() - process_start_time_seconds > 120
+          )
         for: 10m
         labels:
           severity: warning
@@ -128,7 +187,13 @@ groups:
           summary: "A partition uploads nothing, and its disks grow."
           description: "Read the cause in `klamm topics describe`. Check the store and the credentials."
       - alert: KlammTierHasUnknownFolders
-        expr: klamm_tier_unknown_folders > 0
+        # A broker reports 0 after its start, until it has listed the tier.
+        expr: |
+          klamm_tier_unknown_folders > 0
+          or (
+            max_over_time(klamm_tier_unknown_folders[5m]) > 0
+            unless on (job, instance) time() - process_start_time_seconds > 120
+          )
         for: 10m
         labels:
           severity: warning
@@ -136,7 +201,7 @@ groups:
           summary: "The tier has records of topics that the cluster does not know. It may have lost its metadata."
           description: "Run `klamm tier list`. Restore what is needed, and remove the rest with `klamm tier delete`."
       - alert: KlammTierUploadsLag
-        expr: klamm_tier_upload_lag_bytes > 4 * 1024 ^ 3
+        expr: last_over_time(klamm_tier_upload_lag_bytes[5m]) > 4 * 1024 ^ 3
         for: 30m
         labels:
           severity: warning
@@ -144,7 +209,9 @@ groups:
           summary: "Uploads are slower than the producers, or wait for a transaction."
           description: "Run `klamm transactions find-hanging`. Check the network and the limit on the rate of uploads."
       - alert: KlammTierReadsFail
-        expr: rate(kafka_server_brokertopicmetrics_remotefetcherrors_total[5m]) > 0
+        expr: |
+          rate(kafka_server_brokertopicmetrics_remotefetcherrors_total[5m]) > 0
+          and on (job, instance) last_over_time(klamm_build_info[5m])
         for: 10m
         labels:
           severity: warning
@@ -152,7 +219,7 @@ groups:
           summary: "Consumers cannot read the records in the tier."
           description: "Read the broker's log. Check the store, and run `klamm verify` on the bucket."
       - alert: KlammCertificateExpires
-        expr: klamm_certificate_expiry_seconds - time() < 30 * 86400
+        expr: last_over_time(klamm_certificate_expiry_seconds[5m]) - time() < 30 * 86400
         labels:
           severity: warning
         annotations:

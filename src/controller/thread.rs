@@ -107,6 +107,8 @@ pub struct QuorumDescription {
     /// Whether this node is the leader. Only the leader knows the progress of other replicas.
     pub leads: bool,
     pub leader_id: Option<i32>,
+    /// Whether this node is the leader, or has fetched from it within the fetch timeout.
+    pub hears_leader: bool,
     pub epoch: i32,
     pub role: Option<RoleName>,
     /// The node that it voted for in this epoch.

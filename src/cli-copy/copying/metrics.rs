@@ -7,16 +7,17 @@ use klamm_cli_base::output::Output;
 use klamm_copier::{PartitionReport, Report, SkippedKind};
 use klamm_net::http::pages::{self, Page, Pages};
 use klamm_observe::exposition::{CONTENT_TYPE, Exposition, Kind};
-use klamm_types::{SystemClock, task};
+use klamm_types::{Clock as _, SystemClock, task};
 use parking_lot::Mutex;
 
 #[derive(Default)]
 pub struct Metrics(Mutex<State>);
 
-/// The times are when the rounds began, and 0 before the first.
+/// The times of rounds are when they began, and 0 before the first.
 #[derive(Default)]
 struct State {
     report: Report,
+    started_ms: i64,
     round_ms: i64,
     success_ms: i64,
 }
@@ -31,8 +32,10 @@ impl Metrics {
         let Some(address) = address else { return Ok(None) };
         let listener = listen(address).await?;
         output.info(format_args!("metrics at http://{}/metrics", listener.local_addr()?));
-        let metrics = Arc::new(Self(Mutex::new(State { success_ms, ..State::default() })));
-        task::spawn(pages::serve(listener, Arc::clone(&metrics), SystemClock::new()));
+        let clock = SystemClock::new();
+        let state = State { started_ms: clock.now_ms(), success_ms, ..State::default() };
+        let metrics = Arc::new(Self(Mutex::new(state)));
+        task::spawn(pages::serve(listener, Arc::clone(&metrics), clock));
         Ok(Some(metrics))
     }
 
@@ -62,6 +65,8 @@ impl State {
         let mut page = Exposition::default();
         let mut add =
             |name: &str, kind: Kind, help: &str, value: f64| page.family(name, kind, help).sample(&[], value);
+        let help = "When this process started.";
+        add("klamm_copy_start_timestamp_seconds", Kind::Gauge, help, self.started_ms as f64 / 1e3);
         let help = "When the last round began that copied everything.";
         add("klamm_copy_last_success_timestamp_seconds", Kind::Gauge, help, self.success_ms as f64 / 1e3);
         let help = "When the last round began that was committed.";

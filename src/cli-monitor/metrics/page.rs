@@ -29,6 +29,14 @@ const TOPIC_CONFIG_INFO: Metric = Metric {
     help: "1 for each non-numeric topic configuration.",
 };
 
+/// Lets a rule find the brokers that report the same groups.
+const EXPORTER_INFO: Metric = Metric {
+    name: "klamm_exporter_info",
+    kind: Kind::Gauge,
+    labels: &["kafka_cluster_id"],
+    help: "1, with the ID of the cluster.",
+};
+
 /// Unknown values are omitted.
 pub(super) fn text(snapshot: &Snapshot) -> String {
     let mut page = Exposition::default();
@@ -40,6 +48,9 @@ pub(super) fn text(snapshot: &Snapshot) -> String {
     put_topics(&mut page, snapshot);
     put_configs(&mut page, snapshot);
     put_groups(&mut page, snapshot);
+    if let Some(cluster_id) = &snapshot.cluster.cluster_id {
+        page.metric(&EXPORTER_INFO).add([cluster_id], 1);
+    }
     page.into_text()
 }
 

@@ -42,12 +42,7 @@ impl<L: QuorumLog> Quorum<L> {
     /// Whether a non-voter claims a higher epoch while this node has a live leader. A voter that was added without this
     /// node's knowledge is accepted once the leader is lost.
     fn is_unknown_voter(&self, id: i32, epoch: LeaderEpoch) -> bool {
-        let hears_leader = match &self.role {
-            Role::Leader(_) => true,
-            Role::Follower(following) => following.has_fetched,
-            _ => false,
-        };
-        hears_leader && epoch > self.state.epoch && self.membership.voters().get(id).is_none()
+        self.hears_leader() && epoch > self.state.epoch && self.membership.voters().get(id).is_none()
     }
 
     fn vote_response(&self, error: ErrorCode, granted: bool) -> Response {

@@ -410,6 +410,15 @@ impl<L: QuorumLog> Quorum<L> {
         self.state.leader_id
     }
 
+    /// Whether this node leads, or its leader answers. [`Self::leader_id`] also names a leader that was lost.
+    pub fn hears_leader(&self) -> bool {
+        match &self.role {
+            Role::Leader(_) => true,
+            Role::Follower(following) => following.has_fetched,
+            _ => false,
+        }
+    }
+
     /// The node that this one voted for in the current epoch.
     pub fn voted_for(&self) -> Option<i32> {
         let elected = self.state.leader_id.filter(|id| *id == self.local.id);

@@ -193,13 +193,15 @@ async fn run_controller(
     let listener =
         listener.ok_or_else(|| StartError::Internal("the controller has no listener".to_owned()))?;
     let registration = metadata::registration(&opened);
+    let cluster_id = opened.cluster_id.clone();
     let Opened {
         node_id, config, controller, directories, clock, certificates, calls, authenticator, ..
     } = opened;
     if let Some(metrics_listener) = &metrics_listener {
         let controller = controller.clone();
         let certificates = Arc::clone(&certificates);
-        metrics_listener.show(MetricsSource::of_controller(node_id, controller, directories, certificates));
+        let source = MetricsSource::of_controller(node_id, cluster_id, controller, directories, certificates);
+        metrics_listener.show(source);
     }
     let waiting = leaderless::watch(controller.clone(), config, calls.controllers);
     let settings = Arc::clone(&certificates).follow_metadata(controller.clone());

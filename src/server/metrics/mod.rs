@@ -46,6 +46,7 @@ pub struct MetricsListener {
 
 pub struct MetricsSource {
     id: i32,
+    cluster_id: String,
     controller: Controller,
     directories: Arc<LogDirectories>,
     certificates: Arc<Certificates>,
@@ -57,16 +58,18 @@ impl MetricsSource {
     /// A node that is a controller and not a broker.
     pub fn of_controller(
         id: i32,
+        cluster_id: String,
         controller: Controller,
         directories: Arc<LogDirectories>,
         certificates: Arc<Certificates>,
     ) -> Self {
-        Self { id, controller, directories, certificates, broker: None }
+        Self { id, cluster_id, controller, directories, certificates, broker: None }
     }
 
     pub(crate) fn of_broker(broker: &Arc<Broker>) -> Self {
         Self {
             id: broker.core.id.0,
+            cluster_id: broker.core.cluster_id.clone(),
             controller: broker.core.controller.clone(),
             directories: Arc::clone(&broker.core.directories),
             certificates: Arc::clone(&broker.certificates),

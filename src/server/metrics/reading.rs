@@ -31,6 +31,7 @@ use crate::share::ShareOffsets;
 /// What every node reports.
 pub struct NodeReading {
     pub id: i32,
+    pub cluster_id: String,
     pub image: Arc<Image>,
     pub is_active_controller: bool,
     /// `None` if the controller thread did not respond in time.
@@ -112,7 +113,7 @@ impl NodeReading {
         rates: Rates,
         started: Duration,
     ) -> Self {
-        let MetricsSource { id, controller, directories, certificates, .. } = subject;
+        let MetricsSource { id, cluster_id, controller, directories, certificates, .. } = subject;
         let tally = controller.tally();
         let name =
             |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string();
@@ -124,6 +125,7 @@ impl NodeReading {
         let failed = rooms.iter().filter(|room| room.is_none()).count();
         Self {
             id: *id,
+            cluster_id: cluster_id.clone(),
             image: controller.image(),
             is_active_controller: !controller.is_member() || controller.leader().borrow().is_active,
             quorum,

@@ -324,6 +324,8 @@ static ROWS: &[Row] = &[
         |it, out| out.add([], it.unclean_elections)),
 
     // The quorum
+    node(gauge("klamm_quorum_has_leader", "1 if the node is the active controller, or the quorum's leader answers its fetches, else 0."),
+        |it, out| out.add([], u8::from(it.is_active_controller || it.quorum.as_ref().is_some_and(|quorum| quorum.hears_leader)))),
     node(metric("kafka_server_raftmetrics_current_state", Kind::Gauge, &["current_state"], "1, with the node's role in the quorum as the label."),
         |it, out| if let Some(quorum) = &it.quorum && let Some(role) = quorum.role {
             let votes = quorum.nodes.iter().any(|voter| voter.key.id == it.id);
@@ -395,6 +397,8 @@ static ROWS: &[Row] = &[
         "When the listener's certificate expires, in seconds since 1970."), |it, out| {
         it.certificates.iter().for_each(|(listener, until)| out.add([listener], until));
     }),
+    node(metric("klamm_node_info", Kind::Gauge, &["kafka_cluster_id", "kafka_node_id"], "1, with the IDs of the cluster and of the node."),
+        |it, out| out.add([&it.cluster_id, &it.id.to_string()], 1)),
     node(metric("klamm_build_info", Kind::Gauge, &["version"], "1, with the version of klamm."),
         |_, out| out.add([env!("CARGO_PKG_VERSION")], 1)),
     node(counter("kafka_server_kafkaserver_linux_disk_read_bytes", "Bytes that the process has read from disks."),

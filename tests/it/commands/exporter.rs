@@ -28,7 +28,9 @@ fn a_cluster_has_the_figures_of_kafka_exporter_and_lag_in_seconds() {
     let broker = broker();
     let page = broker.run(&["metrics", "--topic-config", "retention.ms,cleanup.policy"]).succeeded();
     let billing = r#"{consumergroup="billing",topic="orders",partition="0"}"#;
+    let cluster_id = broker.run(&["cluster", "id"]).succeeded();
     for (sample, expected) in [
+        (format!("klamm_exporter_info{{kafka_cluster_id=\"{}\"}}", cluster_id.trim()), 1.0),
         ("kafka_brokers".to_owned(), 1.0),
         (format!("kafka_broker_info{{id=\"1\",address=\"{}\"}}", broker.address()), 1.0),
         (r#"kafka_topic_partitions{topic="orders"}"#.to_owned(), 1.0),

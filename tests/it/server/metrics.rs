@@ -180,6 +180,15 @@ fn a_group_is_as_late_as_the_oldest_record_that_it_has_not_read() {
 }
 
 #[test]
+fn a_standalone_node_names_its_cluster_and_has_a_leader() {
+    let (broker, address) = watched(&[]);
+    let cluster_id = broker.run(&["cluster", "id"]).succeeded();
+    let info = format!("klamm_node_info{{kafka_cluster_id=\"{}\",kafka_node_id=\"1\"}}", cluster_id.trim());
+    let page = page(&address);
+    assert_eq!([value(&page, &info), value(&page, "klamm_quorum_has_leader")], [Some(1.0); 2], "{page}");
+}
+
+#[test]
 fn a_port_in_use_leads_to_the_flag_that_names_it() {
     let (broker, address) = watched(&[]);
     let dir = tempfile::tempdir().unwrap();

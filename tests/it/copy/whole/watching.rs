@@ -65,6 +65,7 @@ fn copies_that_follow_serve_metrics() {
         });
         assert!(text.contains("klamm_copy_partition_stopped{topic=\"t\",partition=\"0\"} 0\n"), "{text}");
         assert!(!text.contains("klamm_copy_last_success_timestamp_seconds 0\n"), "{text}");
+        assert!(!text.contains("klamm_copy_start_timestamp_seconds 0\n"), "{text}");
     }
 }
 

@@ -69,9 +69,13 @@ fn metrics_in_alerts_exist() {
         let has_prefix = |word: &&str| ["kafka_", "klamm_", "process_"].iter().any(|it| word.starts_with(it));
         for name in words.filter(has_prefix).filter(|word| !word.ends_with(['_', '*'])) {
             let name = name.strip_suffix("_bucket").unwrap_or(name);
-            let exists = klamm_server::metric_definitions().any(|metric| metric.name == name)
-                || include_str!("../../../../src/cli-copy/copying/metrics.rs")
-                    .contains(&format!("\"{name}\""));
+            let commands = [
+                include_str!("../../../../src/cli-copy/copying/metrics.rs"),
+                include_str!("../../../../src/cli-monitor/metrics/page.rs"),
+            ];
+            let exists = klamm_server::metric_definitions()
+                .any(|metric| metric.name == name || metric.labels.contains(&name))
+                || commands.iter().any(|source| source.contains(&format!("\"{name}\"")));
             assert!(exists, "{}: there is no metric {name}", page.path.display());
         }
     }

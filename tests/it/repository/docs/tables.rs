@@ -87,14 +87,24 @@ async fn the_tables_of_defaults_and_apis_are_up_to_date() {
 fn the_rules_file_has_the_alerts_of_the_manual() {
     let read = |path: &str| fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     let manual = read("docs/reference/alerts.md");
-    let rows = manual.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
-    let listed: Vec<_> = rows
-        .map(|(condition, rest)| (condition, rest.split('|').next().unwrap().trim().replace(" min", "m")))
-        .collect();
+    let rows = manual.lines().filter(|line| line.starts_with("| `Klamm"));
+    let rows: Vec<Vec<&str>> =
+        rows.map(|row| row.split('|').skip(1).map(|cell| cell.trim().trim_matches('`')).collect()).collect();
     let rules = read("packages/prometheus/alerts.yml");
-    let rules = rules.split("- alert:").skip(1).map(|rule| {
-        let value = |key| rule.lines().find_map(|line| line.trim().strip_prefix(key)).unwrap_or_default();
-        (value("expr: "), value("for: ").to_owned())
-    });
-    assert_eq!(rules.collect::<Vec<_>>(), listed);
+    let rules: Vec<&str> = rules.split("- alert: ").skip(1).collect();
+    let names = rules.iter().map(|rule| rule.lines().next().unwrap());
+    assert_eq!(names.collect::<Vec<_>>(), rows.iter().map(|row| row[0]).collect::<Vec<_>>());
+    let words = |text: &str| -> Vec<String> {
+        let words = text.split(|c: char| c.is_whitespace() || "()[]{},".contains(c));
+        words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+    };
+    for (rule, row) in rules.iter().zip(&rows) {
+        let wait = rule.lines().find_map(|line| line.trim().strip_prefix("for: ")).unwrap_or_default();
+        assert_eq!(wait, row[2].replace(" min", "m"), "{}", row[0]);
+        // The manual has the condition without the parts that select klamm's series and bridge restarts.
+        let mut expression = words(rule.split("labels:").next().unwrap()).into_iter();
+        for word in words(row[1]) {
+            assert!(expression.any(|it| it == word), "{}: the rule lacks {word}", row[0]);
+        }
+    }
 }
