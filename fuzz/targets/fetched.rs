@@ -32,6 +32,7 @@ fuzz_target!(
             last_stable: i64::MAX,
             high_watermark: i64::MAX,
             aborted: vec![(0, 0), (1, 4)],
+            follows_failure: false,
         };
         let (next, _) = fetched.next_position();
         assert!(next >= from, "reading goes back");

@@ -25,6 +25,8 @@ pub(super) struct Context {
     pub(super) snapshots: Vec<Offset>,
     /// From `leader-epoch-checkpoint`; `None` if that is missing, empty or unusable.
     pub(super) epochs: Option<Vec<(LeaderEpoch, Offset)>>,
+    /// The partition's leader epoch in the metadata log, after a clean shutdown. No batch has a higher one.
+    pub(super) epoch_max: Option<LeaderEpoch>,
     pub(super) log_start: Offset,
     /// The log's entry in the log start offset checkpoint.
     pub(super) listed_start: Option<Offset>,

@@ -162,6 +162,7 @@ impl LogCheck {
             segments: names.segments.clone(),
             snapshots: names.snapshots.clone(),
             epochs: None,
+            epoch_max: replicas.map(|known| known.leader_epoch).filter(|_| state == State::Clean),
             log_start,
             listed_start,
             recovery_point: of(|info| &info.recovery_points),

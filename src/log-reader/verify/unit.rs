@@ -461,7 +461,8 @@ impl EpochTally {
         self.wrong += 1;
         self.first_wrong.get_or_insert(wrong);
         self.pending = Some(wrong);
-        if due.is_some() && self.last_right.is_some_and(|right| found < right) {
+        let is_too_high = due.zip(context.epoch_max).is_some_and(|(due, max)| due <= max && max < found);
+        if is_too_high || (due.is_some() && self.last_right.is_some_and(|right| found < right)) {
             self.pending = None;
             self.blame(wrong);
         }

@@ -634,6 +634,20 @@ fn a_repair_that_takes_a_logs_only_batch_leaves_no_entries_in_its_indexes() {
 }
 
 #[test]
+fn an_epoch_that_the_partition_has_never_had_is_corrected_in_a_last_batch() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().join("d");
+    copy(&testdata("clean"), &root);
+    let file = root.join("grouped-0/00000000000000000000.log");
+    let intact = fs::read(&file).unwrap();
+    let mut bytes = intact.clone();
+    bytes[13] ^= 8;
+    fs::write(&file, bytes).unwrap();
+    let (_, message) = repair(&root);
+    assert!(fs::read(&file).unwrap() == intact && damage(&check(&root)).is_empty(), "{message}");
+}
+
+#[test]
 fn a_repair_of_random_damage_never_loses_a_sound_batch() {
     let mut random = Random::new();
     for _ in 0..6 {

@@ -153,7 +153,7 @@ fn commands_do_nothing_that_depends_on_unknown_defaults() {
 #[test]
 fn an_import_older_than_the_retention_is_kept_until_the_remedy() {
     let imports = [
-        ("--timestamp-field .ts", "{\"ts\":46382}\n{\"ts\":46383}\n"),
+        ("--timestamp-field .ts", "{\"ts\":1000000000}\n{\"ts\":1000000001}\n"),
         ("--timestamp -8d", "1\n2\n"),
         (
             "--json --transactional-id import",
