@@ -3,7 +3,7 @@
 //!
 //! The queue is in memory; the next startup removes whatever a shutdown leaves behind.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use klamm_types::Offset;
 use parking_lot::Mutex;
@@ -17,6 +17,8 @@ struct PendingDeletion {
     path: PathBuf,
     is_dir: bool,
     due_ms: i64,
+    /// It is being removed under this path.
+    is_taken: bool,
 }
 
 /// One queue serves all logs of a log directory.
@@ -28,7 +30,7 @@ pub struct DeletionQueue {
 impl DeletionQueue {
     /// Queues a file that was already renamed.
     pub fn add_file(&self, path: PathBuf, due_ms: i64) {
-        self.pending.lock().push(PendingDeletion { path, is_dir: false, due_ms });
+        self.pending.lock().push(PendingDeletion { path, is_dir: false, due_ms, is_taken: false });
     }
 
     /// Renames and queues all files of a segment, including its producer snapshot.
@@ -62,7 +64,18 @@ impl DeletionQueue {
     }
 
     pub(super) fn add_dir(&self, path: PathBuf, due_ms: i64) {
-        self.pending.lock().push(PendingDeletion { path, is_dir: true, due_ms });
+        self.pending.lock().push(PendingDeletion { path, is_dir: true, due_ms, is_taken: false });
+    }
+
+    /// Renames a log's directory. The files that are queued in it stay queued, even if their removal has begun.
+    pub(super) fn rename_dir(&self, disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), StorageError> {
+        let mut pending = self.pending.lock();
+        disk.rename(from, to).map_err(StorageError::io("rename", from))?;
+        for file in pending.iter_mut().filter(|one| !one.is_dir && one.path.parent() == Some(from)) {
+            file.path = to.join(file.path.file_name().unwrap_or_default());
+            file.is_taken = false;
+        }
+        Ok(())
     }
 
     pub fn len(&self) -> usize {
@@ -81,14 +94,16 @@ impl DeletionQueue {
     ///
     /// Stops at the first error, and leaves the other due entries to the next startup.
     pub fn remove_due(&self, disk: &dyn Disk, now_ms: i64) -> Result<usize, StorageError> {
-        let due: Vec<PendingDeletion> = {
-            let mut pending = self.pending.lock();
-            pending.extract_if(.., |one| one.due_ms <= now_ms).collect()
-        };
-        for PendingDeletion { path, is_dir, .. } in &due {
-            let removed = if *is_dir { disk.remove_dir(path) } else { disk.remove_file(path) };
-            removed.map_err(StorageError::io("remove", path))?;
+        let mut due = Vec::new();
+        for one in self.pending.lock().iter_mut().filter(|one| one.due_ms <= now_ms) {
+            one.is_taken = true;
+            due.push((one.path.clone(), one.is_dir));
         }
-        Ok(due.len())
+        let removed = due.iter().try_for_each(|(path, is_dir)| {
+            let removed = if *is_dir { disk.remove_dir(path) } else { disk.remove_file(path) };
+            removed.map_err(StorageError::io("remove", path))
+        });
+        self.pending.lock().retain(|one| !one.is_taken);
+        removed.map(|()| due.len())
     }
 }

@@ -282,8 +282,7 @@ impl Log {
     pub(super) fn rename_dir(&mut self, name: &str) -> Result<PathBuf, StorageError> {
         self.abort_cleaning();
         let target = self.directory().join(name);
-        let from = self.location.dir.clone();
-        self.location.disk.rename(&from, &target).map_err(StorageError::io("rename", &from))?;
+        self.deletions.rename_dir(&*self.location.disk, &self.location.dir, &target)?;
         self.location.dir.clone_from(&target);
         Ok(target)
     }

@@ -3,13 +3,15 @@
 use std::sync::atomic::Ordering;
 
 use klamm_record::{BatchBuilder, Compression};
-use klamm_storage::{AppendError, AppendOrigin, Deleted, FileKind, OpenHints, ReadError, TimestampOffset};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_storage::{
+    AppendError, AppendOrigin, Deleted, FileKind, Log, OpenHints, ReadError, TimestampOffset,
+};
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::indexes::TIME_INDEX;
 use super::world::{
-    EPOCH, NOW, World, append, append_at, append_times, batch, batch_at, clean_hints, records_from, sized,
-    values,
+    EPOCH, NOW, World, append, append_at, append_times, batch, batch_at, clean_hints, names, partition,
+    records_from, sized, values,
 };
 
 #[test]
@@ -125,7 +127,7 @@ fn offsets_are_found_by_the_timestamp_of_single_records() {
         append(&mut log, &builder.build().unwrap());
     }
     assert!(log.segment_count() > 2);
-    let check = |log: &klamm_storage::Log| {
+    let check = |log: &Log| {
         let at = |timestamp_ms| log.offset_for_timestamp(timestamp_ms).unwrap();
         assert_eq!(at(0), found(NOW, 0));
         for record in [0, 1, 7, 333, 500, 999] {
@@ -427,7 +429,7 @@ fn kafka_7415_a_leader_that_never_wrote_knows_where_its_epoch_began() {
     let mut log = world.create();
     append(&mut log, &batch(&["a"]));
     log.assign_epoch_start(LeaderEpoch(3), log.log_end_offset());
-    let known = |log: &klamm_storage::Log, epoch| log.epoch_end_offset(LeaderEpoch(epoch));
+    let known = |log: &Log, epoch| log.epoch_end_offset(LeaderEpoch(epoch));
     // A follower that wrote more in epoch 0, or in 1, which never got here, is cut back to where 3 began.
     for epoch in [0, 1, 2] {
         assert_eq!((known(&log, epoch).epoch, known(&log, epoch).end_offset), (EPOCH, Offset(1)));
@@ -601,4 +603,27 @@ fn a_removed_segment_that_a_crash_brings_back_takes_nothing_with_it() {
     let (log, _) = world.open(OpenHints { log_start_offset: Some(Offset(9)), ..OpenHints::default() });
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (Offset(9), Offset(12)));
     assert_eq!(records_from(&log, Offset(9)).len(), 3);
+}
+
+#[test]
+fn deleted_segments_are_removed_from_a_directory_that_was_renamed_since() {
+    let world = World::small_segments(1_000);
+    let with_deleted_segment = |mut log: Log| {
+        append_times(&mut log, 10, &sized(400));
+        log.delete_records_before(Offset(2)).unwrap();
+        log.apply_retention(NOW).unwrap();
+        log
+    };
+    let mut current = with_deleted_segment(world.create());
+    let dir = world.log_dir.path().join("t-0.1-future");
+    let future = Log::create(&world.home, &dir, partition("t-0"), None, world.options, NOW).unwrap();
+    let mut future = with_deleted_segment(future);
+    future.replace(&mut current, Uuid([1; 16])).unwrap();
+    let have_deleted =
+        || [&current, &future].map(|log| names(log.dir()).iter().any(|name| name.ends_with(".deleted")));
+    world.home.deletions.remove_due(&*world.home.disk, NOW + 59_999).unwrap();
+    assert_eq!(have_deleted(), [true, true]);
+    world.home.deletions.remove_due(&*world.home.disk, NOW + 60_000).unwrap();
+    assert_eq!(have_deleted(), [false, false]);
+    assert!(world.home.deletions.is_empty());
 }
