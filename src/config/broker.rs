@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use super::authorizer::AuthorizerConfig;
 use super::cleaner::CleanerConfig;
 use super::cluster::ClusterConfig;
-use super::connections::ConnectionLimits;
+use super::connections::{ConnectionLimits, per_ip_limits};
 use super::error::ConfigError;
 use super::groups::GroupSettings;
 use super::key::Value;
@@ -166,14 +166,9 @@ impl BrokerConfig {
                 }
                 Err(error) => error,
             };
-            let source = error.key().and_then(|key| layers.set(key)).map(|(_, source)| source);
-            match source {
-                Some(source) if source != ConfigSource::StaticBrokerConfig => {
-                    layers.ignored_settings.push((source, error));
-                }
-                // The static configuration was validated at startup, so this is not expected.
-                _ => return self.clone(),
-            }
+            // Without one, the static configuration is invalid, which the start has ruled out.
+            let Some(culprit) = culprit(&layers, error) else { return self.clone() };
+            layers.ignored_settings.push(culprit);
         }
     }
 
@@ -321,6 +316,26 @@ impl Default for BrokerConfig {
     }
 }
 
+/// The dynamic setting that causes `error`, with its layer and an error that names it.
+fn culprit(layers: &BrokerLayers, error: ConfigError) -> Option<(ConfigSource, ConfigError)> {
+    let source = error.key().and_then(|key| layers.set(key)).map(|(_, source)| source);
+    if let Some(source) = source.filter(|source| *source != ConfigSource::StaticBrokerConfig) {
+        return Some((source, error));
+    }
+    // The error is about a static setting or about none, so the dynamic ones are added until it appears.
+    let mut some = BrokerLayers { cluster: BTreeMap::new(), broker: BTreeMap::new(), ..layers.clone() };
+    let cluster = layers.cluster.iter().map(|setting| (ConfigSource::DynamicDefaultBrokerConfig, setting));
+    let own = layers.broker.iter().map(|setting| (ConfigSource::DynamicBrokerConfig, setting));
+    let mut in_force = cluster.chain(own).filter(|(source, (name, _))| !layers.is_ignored(name, *source));
+    let (source, (name, value)) = in_force.find(|(source, (name, value))| {
+        let is_own = *source == ConfigSource::DynamicBrokerConfig;
+        if is_own { &mut some.broker } else { &mut some.cluster }.insert((*name).clone(), (*value).clone());
+        BrokerConfig::build(some.clone()).err().as_ref() == Some(&error)
+    })?;
+    let value = if key(name).ok()?.is_sensitive() { "[hidden]" } else { value }.to_owned();
+    Some((source, ConfigError::InvalidValue { name: name.clone(), value, why: error.to_string() }))
+}
+
 fn resolve_listeners(layers: &BrokerLayers) -> Result<Resolved, ConfigError> {
     let text = |name: &str| Ok(layers.text(name)?.unwrap_or_default());
     let roles = layers.list("process.roles")?;
@@ -455,37 +470,6 @@ fn node_id(layers: &BrokerLayers) -> Result<Option<i32>, ConfigError> {
         }
         (node, broker) => Ok(node.or(broker)),
     }
-}
-
-/// `max.connections.per.ip` and its overrides by host.
-fn per_ip_limits(layers: &BrokerLayers) -> Result<(usize, BTreeMap<String, usize>), ConfigError> {
-    let overrides = connection_overrides(layers)?;
-    let per_ip: usize = layers.size("max.connections.per.ip")?;
-    if per_ip == 0 && overrides.is_empty() {
-        return Err(ConfigError::InvalidValue {
-            name: "max.connections.per.ip".to_owned(),
-            value: "0".to_owned(),
-            why: "no client could connect; 0 is allowed only with max.connections.per.ip.overrides"
-                .to_owned(),
-        });
-    }
-    Ok((per_ip, overrides))
-}
-
-fn connection_overrides(layers: &BrokerLayers) -> Result<BTreeMap<String, usize>, ConfigError> {
-    const KEY: &str = "max.connections.per.ip.overrides";
-    let text = layers.text(KEY)?.unwrap_or_default();
-    let mut overrides = BTreeMap::new();
-    for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
-        let pair = entry.rsplit_once(':').and_then(|(host, limit)| Some((host, limit.trim().parse().ok()?)));
-        let (host, limit) = pair.ok_or_else(|| ConfigError::InvalidValue {
-            name: KEY.to_owned(),
-            value: text.clone(),
-            why: format!("{entry:?} is malformed: expected HOST:COUNT"),
-        })?;
-        overrides.insert(host.trim().to_owned(), limit);
-    }
-    Ok(overrides)
 }
 
 /// Validates the broker keys that supply topic defaults, as topic values would be. Among synonyms in different units

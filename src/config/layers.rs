@@ -88,7 +88,7 @@ impl BrokerLayers {
             .find_map(|(layer, source)| Some((layer.get(name)?.as_str(), source)))
     }
 
-    fn is_ignored(&self, name: &str, source: ConfigSource) -> bool {
+    pub(super) fn is_ignored(&self, name: &str, source: ConfigSource) -> bool {
         self.ignored_settings.iter().any(|(layer, error)| *layer == source && error.key() == Some(name))
     }
 

@@ -57,7 +57,7 @@ pub use broker::BrokerConfig;
 pub use classes::STANDARD_AUTHORIZER;
 pub use cleaner::CleanerConfig;
 pub use cluster::ClusterConfig;
-pub use connections::{ConnectionLimit, ConnectionLimits};
+pub use connections::{ConnectionLimit, ConnectionLimits, PER_IP_OVERRIDES, check_per_ip_overrides};
 pub use cordons::CORDONED_LOG_DIRS;
 pub use describe::{DescribedConfig, REGISTRY_URL, Synonym, describe_client_metrics};
 pub use differences::{is_ignored_plugin, is_klamm_only, missing_successors};

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_config::{
-    BrokerConfig, ConfigError, ConfigKey, Effect, Kind, Scope, TopicConfig, Update, broker_key, suggest,
-    table,
+    BrokerConfig, ConfigError, ConfigKey, Effect, Kind, PER_IP_OVERRIDES, Scope, TopicConfig, Update,
+    broker_key, check_per_ip_overrides, suggest, table,
 };
 use klamm_metadata::{ConfigResource, ConfigResourceType, MetadataRecord, MetricsSubscription};
 use klamm_protocol::messages::alter_configs_request::{self, AlterConfigsRequest};
@@ -367,11 +367,22 @@ fn check_settings(
         ConfigResourceType::Broker => check_broker_settings(context, resource, named, after),
         ConfigResourceType::Group => {
             check_plain(Scope::Group, named, after)?;
-            context.config.groups.check_group(after).map_err(invalid_config)
+            let check = |settings: &Settings| context.config.groups.check_group(settings);
+            // Stored values may come from another program or from wider bounds, and must not block changes to other keys.
+            let has_unusable = check(&context.image().configs(resource)).is_err();
+            let mut checked = after.clone();
+            checked.retain(|name, value| {
+                !has_unusable
+                    || named.contains(name.as_str())
+                    || check(&Settings::from([(name.clone(), value.clone())])).is_ok()
+            });
+            check(&checked).map_err(invalid_config)
         }
         ConfigResourceType::ClientMetrics => {
             check_plain(Scope::ClientMetrics, named, after)?;
-            MetricsSubscription::parse(after).map_err(invalid_config)?;
+            let mut changed = after.clone();
+            changed.retain(|name, _| named.contains(name.as_str()));
+            MetricsSubscription::parse(&changed).map_err(invalid_config)?;
             Ok(())
         }
         ConfigResourceType::BrokerLogger => check_plain(Scope::ClientMetrics, named, after),
@@ -392,7 +403,9 @@ fn check_broker_settings(
     after: &Settings,
 ) -> Result<(), ApiError> {
     let is_default = resource.name.is_empty();
-    for name in named {
+    let stored = context.image().configs(resource);
+    // Whatever another program has stored can be removed.
+    for name in named.iter().filter(|name| after.contains_key(**name) || !stored.contains_key(**name)) {
         let Some(key) = broker_key(name) else { continue };
         if !key.is_dynamic() {
             return Err(invalid(format!("Cannot update these configs dynamically: {name}")));
@@ -414,10 +427,28 @@ fn check_broker_settings(
         }
         if let Some(value) = after.get(*name) {
             key.check_supported(value).map_err(|error| invalid(error.to_string()))?;
+            if *name == PER_IP_OVERRIDES {
+                check_per_ip_overrides(value).map_err(|error| invalid(error.to_string()))?;
+            }
         }
     }
     check_elr(context, is_default, named, after)?;
     super::cordons::check_config(context, resource, after)?;
+    // Otherwise a broker has compared the change with its own file, which this node's says nothing about.
+    if context.is_trial || context.is_direct {
+        check_with_file(context, resource, named, after)?;
+    }
+    Ok(())
+}
+
+/// Checks the configuration that results from the change and this node's static settings.
+fn check_with_file(
+    context: &Context<'_>,
+    resource: &ConfigResource,
+    named: &BTreeSet<&str>,
+    after: &Settings,
+) -> Result<(), ApiError> {
+    let is_default = resource.name.is_empty();
     let settings = |resource| context.image().configs(&resource);
     let cluster = settings(ConfigResource::cluster_default());
     let own = if is_default { ConfigResource::broker(context.node_id) } else { resource.clone() };
@@ -439,7 +470,9 @@ fn check_broker_settings(
             )));
         }
     }
-    named.iter().try_for_each(|name| check_thread_count(name, context.config, &whole))
+    let is_broker = context.static_config.quorum.as_ref().is_none_or(|quorum| quorum.is_broker);
+    let has_these_threads = if is_default { is_broker } else { resource.name.parse() == Ok(context.node_id) };
+    named.iter().filter(|_| has_these_threads).try_for_each(|name| check_thread_count(name, &before, &whole))
 }
 
 /// As in Kafka, one change can at most double or halve a thread pool.

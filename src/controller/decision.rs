@@ -86,6 +86,8 @@ pub(super) struct Context<'a> {
     pub client: Option<Arc<Client>>,
     /// The client sent the request to the controller listener, so no broker has checked it.
     pub is_direct: bool,
+    /// The node that a client has asked tries the request on its own configuration, before it passes it on.
+    pub is_trial: bool,
     /// How long the client is throttled for exceeding its mutation quota.
     pub throttle_time_ms: i32,
 }

@@ -105,6 +105,7 @@ impl DecisionState<'_> {
             authorization: Authorization::ALL,
             client: None,
             is_direct: false,
+            is_trial: false,
             throttle_time_ms: 0,
         }
     }

@@ -33,6 +33,7 @@ impl Controller {
             authorization: Authorization::ALL,
             client: None,
             is_direct: false,
+            is_trial: true,
             throttle_time_ms: 0,
         });
         (outcome, builder)

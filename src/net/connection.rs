@@ -18,6 +18,7 @@ use super::budget::{Budget, Share};
 use super::frames::{FrameError, FrameReader};
 use super::hold::{Hold, processor_time};
 use super::outbox::Outbox;
+use super::quotas::ConnectionSlot;
 use super::socket::Socket;
 use super::tls::HandshakeError;
 use super::{Limits, Peer, Piece, Reply, RequestOutcome, Served, Service};
@@ -48,6 +49,8 @@ pub enum Closed {
     NoLogin(Duration),
     #[error("the client sent only part of a request within {0:?}")]
     SlowFrame(Duration),
+    #[error("the broker has too many connections, and this one was used least recently (max.connections)")]
+    Evicted,
     #[error("the broker is shutting down")]
     Stopping,
 }
@@ -63,6 +66,7 @@ impl Closed {
             | Self::SlowFrame(_)
             | Self::NoRequest(_)
             | Self::NoLogin(_)
+            | Self::Evicted
             | Self::InsideFrame => true,
             Self::Io(error) => !matches!(
                 error.kind(),
@@ -133,14 +137,27 @@ impl<S: Service> Connection<S> {
     }
 
     /// Serves until the peer, a limit or `stop` ends the connection. Requests that were read before `stop` still get
-    /// their responses.
-    pub async fn run(mut self, stop: impl Future<Output = ()> + Send) -> Closed {
+    /// their responses; an evicted connection closes at once.
+    pub async fn run(
+        mut self,
+        stop: impl Future<Output = ()> + Send,
+        slot: Option<&ConnectionSlot>,
+    ) -> Closed {
         let mut stop = std::pin::pin!(stop);
+        let mut evicted = std::pin::pin!(slot.map(ConnectionSlot::evicted));
         std::future::poll_fn(|context| {
+            if evicted.as_mut().as_pin_mut().is_some_and(|evicted| evicted.poll(context).is_ready()) {
+                return Poll::Ready(Closed::Evicted);
+            }
             if self.ending.is_none() && stop.as_mut().poll(context).is_ready() {
                 self.ending = Some(Closed::Stopping);
             }
-            self.poll(context)
+            let frames = self.watch.frames;
+            let polled = self.poll(context);
+            if let Some(slot) = slot.filter(|_| self.watch.frames > frames) {
+                slot.touch();
+            }
+            polled
         })
         .await
     }

@@ -365,7 +365,7 @@ fn serve<S: Service>(shared: &Arc<Shared<S>>, socket: Socket, peer: Peer, slot: 
     let mut stop = shared.stop.subscribe();
     let alive = shared.alive.clone();
     task::spawn(async move {
-        let closed = connection.run(reading_stops(&mut stop)).await;
+        let closed = connection.run(reading_stops(&mut stop), slot.as_ref()).await;
         log_close(&closed, &peer);
         drop((slot, alive));
     });
@@ -387,6 +387,7 @@ fn handshake_and_serve<S: Service>(
         let greeted = tokio::select! {
             greeted = tls.greet(stream) => greeted.map_err(Closed::from),
             () = shared.clock.0.wait(patience) => Err(Closed::SlowHandshake(patience)),
+            () = slot.evicted() => Err(Closed::Evicted),
             () = reading_stops(&mut stop) => Err(Closed::Stopping),
         };
         let closed = match greeted {
@@ -394,7 +395,7 @@ fn handshake_and_serve<S: Service>(
                 peer.principal = Arc::new(principal);
                 let connection = open(&shared, Socket::Tls(Box::new(stream)), &peer);
                 drop(shared);
-                connection.run(reading_stops(&mut stop)).await
+                connection.run(reading_stops(&mut stop), Some(&slot)).await
             }
             Err(closed) if closed.is_misbehavior() => {
                 let line = (peer.ip, &*peer.listener, closed.to_string());

@@ -2,16 +2,18 @@
 //!
 //! A listener that exceeds its own or the broker's limits stops accepting for a while, and new clients wait in the
 //! kernel's backlog. An address that exceeds its limits is rejected and delays no others. If there are several
-//! listeners, the inter-broker listener has only its own limits, so that clients cannot lock brokers out.
+//! listeners, the inter-broker listener has only its own limits, so that clients cannot lock brokers out. While
+//! the broker has more connections than its limit, those of the other listeners are closed, the least recently used first.
 
 use std::collections::HashMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use klamm_security::quotas::AddressRates;
-use klamm_types::{Clock, Rate, RateWindow, duration_of_ms};
+use klamm_types::{Clock, Order as _, Rate, RateWindow, duration_of_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -94,6 +96,18 @@ struct State {
     /// The creation rate of each address that has a limit.
     made: HashMap<IpAddr, Rate>,
     swept_ms: i64,
+    /// The connections that may be closed for the broker's limit, by id.
+    evictable: HashMap<u64, Arc<Activity>>,
+    /// The connections that were told to close, and are still counted.
+    evicted_count: usize,
+    next_id: u64,
+}
+
+#[derive(Debug)]
+struct Activity {
+    /// When the last request arrived.
+    used_ms: AtomicI64,
+    evicted: Notify,
 }
 
 /// The usage of one listener or of the whole broker.
@@ -107,6 +121,9 @@ struct Usage {
 #[derive(Debug)]
 pub struct ConnectionSlot {
     listener: Arc<str>,
+    /// `None` on the protected listener.
+    id: Option<u64>,
+    activity: Arc<Activity>,
     _address: Option<AddressSlot>,
     shared: Arc<Shared>,
 }
@@ -139,14 +156,25 @@ impl ConnectionQuotas {
             addresses: HashMap::new(),
             made: HashMap::new(),
             swept_ms: 0,
+            evictable: HashMap::new(),
+            evicted_count: 0,
+            next_id: 0,
         };
         Self { shared: Arc::new(Shared { clock, state: Mutex::new(state), changed: Notify::new() }) }
     }
 
-    /// Existing connections stay open.
+    /// Only the broker's `max.connections` closes existing connections.
     pub fn set_limits(&self, limits: ConnectionLimits) {
-        self.shared.state.lock().limits = limits;
+        let mut state = self.shared.state.lock();
+        state.limits = limits;
+        state.evict_excess();
+        drop(state);
         self.shared.changed.notify_waiters();
+    }
+
+    /// The current [`ConnectionLimits::overrides`].
+    pub fn overrides(&self) -> HashMap<IpAddr, u32> {
+        self.shared.state.lock().limits.overrides.clone()
     }
 
     pub fn set_address_rates(&self, rates: AddressRates) {
@@ -170,12 +198,23 @@ impl ConnectionQuotas {
             // Created before the check, so that no change is missed.
             let changed = self.shared.changed.notified();
             if self.shared.state.lock().enter(listener) {
-                let listener = Arc::clone(listener);
-                let shared = Arc::clone(&self.shared);
-                return Ok(ConnectionSlot { listener, _address: address, shared });
+                return Ok(self.slot(listener, address));
             }
             changed.await;
         }
+    }
+
+    /// The slot of a connection that has been counted.
+    fn slot(&self, listener: &Arc<str>, address: Option<AddressSlot>) -> ConnectionSlot {
+        let used_ms = self.shared.clock.elapsed_ms().into();
+        let activity = Arc::new(Activity { used_ms, evicted: Notify::new() });
+        let mut state = self.shared.state.lock();
+        let id = (!state.limits.protects(listener)).then_some(state.next_id);
+        state.next_id += 1;
+        state.evictable.extend(id.map(|id| (id, Arc::clone(&activity))));
+        state.evict_excess();
+        let shared = Arc::clone(&self.shared);
+        ConnectionSlot { listener: Arc::clone(listener), id, activity, _address: address, shared }
     }
 
     fn admit_address(&self, ip: IpAddr) -> Result<AddressSlot, Rejected> {
@@ -222,6 +261,21 @@ impl State {
         true
     }
 
+    /// Tells as many connections to close as the broker has too many.
+    fn evict_excess(&mut self) {
+        let excess = (self.all.count - self.evicted_count).saturating_sub(self.limits.all.max);
+        if excess == 0 {
+            return;
+        }
+        let mut by_use: Vec<_> =
+            self.evictable.iter().map(|(id, it)| (it.used_ms.load(Ordering::Relaxed), *id)).collect();
+        by_use.order();
+        for activity in by_use.iter().take(excess).filter_map(|(_, id)| self.evictable.remove(id)) {
+            activity.evicted.notify_one();
+            self.evicted_count += 1;
+        }
+    }
+
     /// Records a connection from `ip`, and returns its throttle time.
     fn record_from(&mut self, ip: IpAddr, now_ms: i64) -> Duration {
         let Some(limit) = self.address_rates.find(ip) else { return Duration::ZERO };
@@ -255,10 +309,25 @@ impl CreationRate for Rate {
     }
 }
 
+impl ConnectionSlot {
+    /// Notes that a request has arrived.
+    pub(super) fn touch(&self) {
+        self.activity.used_ms.store(self.shared.clock.elapsed_ms(), Ordering::Relaxed);
+    }
+
+    /// Resolves when the connection must close because the broker has too many.
+    pub(super) async fn evicted(&self) {
+        self.activity.evicted.notified().await;
+    }
+}
+
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut state = self.shared.state.lock();
         state.all.count -= 1;
+        if self.id.is_some_and(|id| state.evictable.remove(&id).is_none()) {
+            state.evicted_count -= 1;
+        }
         if let Some(own) = state.listeners.get_mut(&self.listener) {
             own.count -= 1;
         }
@@ -365,13 +434,37 @@ mod tests {
         let mut second = pin!(world.quotas.admit(&world.clients, None));
         assert!(look(second.as_mut()).is_none());
         drop(first);
-        let _second = look(second.as_mut()).unwrap().unwrap();
+        let second = look(second.as_mut()).unwrap().unwrap();
         let mut third = pin!(world.quotas.admit(&world.clients, None));
         assert!(look(third.as_mut()).is_none());
         world.quotas.set_limits(limits(max(2)));
-        let _third = look(third.as_mut()).unwrap().unwrap();
+        let third = look(third.as_mut()).unwrap().unwrap();
         world.quotas.set_limits(limits(max(1)));
-        assert_eq!(world.quotas.shared.state.lock().all.count, 2, "those that are there stay");
+        assert_eq!([&second, &third].map(is_evicted), [true, false]);
+    }
+
+    fn is_evicted(slot: &ConnectionSlot) -> bool {
+        look(pin!(slot.evicted())).is_some()
+    }
+
+    #[test]
+    fn each_broker_beyond_the_limit_evicts_the_least_recently_used_client() {
+        let protected = Some("BROKERS".to_owned());
+        let world = World::new(ConnectionLimits { protected, ..limits(max(4)) });
+        let admit = |listener| world.try_admit(listener, None).unwrap().unwrap();
+        let oldest = admit(&world.brokers);
+        let [busy, idle, late] = [(); 3].map(|()| admit(&world.clients));
+        world.pass(1);
+        busy.touch();
+        let _first = admit(&world.brokers);
+        assert_eq!([&oldest, &busy, &idle, &late].map(is_evicted), [false, false, true, false]);
+        let second = admit(&world.brokers);
+        assert_eq!([&oldest, &busy, &late].map(is_evicted), [false, false, true]);
+        drop((idle, late));
+        assert!(world.try_admit(&world.clients, None).is_none(), "the broker is full");
+        drop(second);
+        let _third = admit(&world.brokers);
+        assert!(!is_evicted(&busy));
     }
 
     #[test]

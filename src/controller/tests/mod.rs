@@ -11,6 +11,7 @@ mod partitions;
 mod placement;
 mod random;
 mod reassignment;
+mod stored_settings;
 mod tokens;
 
 use std::sync::Arc;
@@ -132,6 +133,7 @@ impl Cluster {
             authorization: self.authorization.clone(),
             client: None,
             is_direct: false,
+            is_trial: false,
             mutations: &mut self.mutations,
             quorum: &mut self.quorum,
             throttle_time_ms: 0,

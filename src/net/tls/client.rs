@@ -31,7 +31,7 @@ impl TlsClient {
         Ok(())
     }
 
-    fn session(&self, host: &str) -> io::Result<ClientConnection> {
+    pub(super) fn session(&self, host: &str) -> io::Result<ClientConnection> {
         let name = ServerName::try_from(host.to_owned())
             .map_err(|_| rejected(format!("{host:?} is not a valid host name for a certificate")))?;
         ClientConnection::new(self.current.load_full(), name)

@@ -11,6 +11,7 @@ mod handshake_error;
 mod jks;
 mod leaf;
 mod pem;
+mod rehearsal;
 mod rejection;
 mod server;
 mod signing;
@@ -27,6 +28,7 @@ pub use client::{BlockingTlsStream, TlsClient};
 pub use handshake_error::{ConnectError, HandshakeError};
 use klamm_config::{TlsSettings, TlsVersion};
 use klamm_security::mapping::InvalidRules;
+pub use rehearsal::{inlined, rehearse_as_client, rehearse_handshake};
 use rustls::SupportedProtocolVersion;
 use rustls::crypto::ring::kx_group;
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
@@ -62,6 +64,9 @@ pub enum TlsError {
         issue it for the same hosts, or restart the node"
     )]
     FewerHosts(String),
+    /// A handshake that was rehearsed would fail.
+    #[error("{0}")]
+    Handshake(String),
     #[error("ssl.cipher.suites={0} names no supported cipher suite; klamm supports {1}")]
     CipherSuites(String, String),
     #[error("ssl.principal.mapping.rules: {0}")]

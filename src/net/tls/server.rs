@@ -83,9 +83,7 @@ impl TlsServer {
 
     /// Performs the handshake on an accepted connection, and returns the client's principal.
     pub async fn greet(&self, tcp: TcpStream) -> Result<(TlsStream, Principal), HandshakeError> {
-        let config = Arc::clone(&self.current.load().config);
-        let session = ServerConnection::new(config).map_err(HandshakeError::Tls)?;
-        let mut stream = TlsStream::new(tcp, session);
+        let mut stream = TlsStream::new(tcp, self.session().map_err(HandshakeError::Tls)?);
         stream.handshake().await.map_err(|failure| match failure {
             Failure::Io(error) => HandshakeError::Io(error),
             Failure::Closed { has_begun: false } => HandshakeError::Nothing,
@@ -97,6 +95,10 @@ impl TlsServer {
         })?;
         let principal = self.principal(&stream)?;
         Ok((stream, principal))
+    }
+
+    pub(super) fn session(&self) -> Result<ServerConnection, rustls::Error> {
+        ServerConnection::new(Arc::clone(&self.current.load().config))
     }
 
     fn principal(&self, stream: &TlsStream) -> Result<Principal, HandshakeError> {

@@ -59,6 +59,9 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
     };
     let config = Arc::new(config.with_node_id(node_id));
     warn_of_unusable_tokens(found.image(), &config);
+    if !certificates.is_empty() {
+        certificates.follow(&found.image().broker_config(&config, node_id), found.image());
+    }
     let metadata = directories.at(&config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
     let options = ControllerOptions {
         home: metadata.context().clone(),

@@ -2,18 +2,26 @@
 //!
 //! Certificates are reloaded at runtime: the files are checked every few seconds, and immediately on request. Unusable
 //! files change nothing, and the reason is logged. Open connections are not affected.
+//!
+//! A node knows only its own settings, so they stand for those of the other nodes. A change that is requested must fit
+//! the settings in effect, which the others may still have. One that is stored, or found in the files, must only fit
+//! itself: all nodes may get it at once, and a node that starts may be several changes behind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use klamm_config::{BrokerConfig, ListenerTls};
+use klamm_config::{BrokerConfig, ListenAddress, ListenerTls};
 use klamm_controller::Controller;
+use klamm_metadata::Image;
 use klamm_net::outgoing::ConnectionOptions;
-use klamm_net::tls::{TlsClient, TlsError, TlsServer};
+use klamm_net::tls::{
+    TlsClient, TlsError, TlsServer, inlined, rehearse_as_client, rehearse_handshake, trusted_as_pem,
+};
 use klamm_types::{Clock, SystemClock};
 use parking_lot::Mutex;
 use thiserror::Error;
@@ -24,6 +32,8 @@ use crate::access::authentication::{SaslConfigError, login_to};
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// Warn if a certificate expires within this many days.
 const DAYS_LEFT_MIN: i64 = 30;
+const FROM_OTHERS: &str = "other nodes could not connect to this one";
+const TO_OTHERS: &str = "this node could not connect to the others";
 
 /// A listener's TLS settings or files cannot be used.
 #[derive(Debug, Error)]
@@ -40,11 +50,19 @@ pub struct Certificates {
     loaded_from: Mutex<BTreeMap<String, Loaded>>,
     /// The overrides that name no listener, as of the current configuration.
     astray: Mutex<BTreeSet<String>>,
+    /// Whether the cluster has other nodes, from which this one can be cut off.
+    has_peers: AtomicBool,
+    /// The end offset of the newest metadata image whose settings were applied.
+    followed_offset: AtomicI64,
 }
 
 /// The settings and files that a listener's certificates were loaded from.
 struct Loaded {
     tls: ListenerTls,
+    /// What was accepted of them, with PEM text in place of files.
+    in_effect: ListenerTls,
+    /// The host by which other nodes connect to the listener.
+    host: Option<String>,
     files: Stamps,
     /// The files at the last check. A reload waits until they stop changing, because the key may be written after its
     /// certificate.
@@ -82,7 +100,6 @@ impl Certificates {
         let mut loaded_from = BTreeMap::new();
         for (name, tls) in &config.tls {
             let files = stamps(tls);
-            loaded_from.insert(name.clone(), Loaded { tls: tls.clone(), seen: files.clone(), files });
             if config.listeners.iter().any(|listener| listener.name == *name) {
                 let server = TlsServer::new(tls, &read).map_err(|error| wrong(name, error))?;
                 warn_if_expiring(name, &server);
@@ -92,9 +109,25 @@ impl Certificates {
                 let client = TlsClient::new(&tls.settings, &read).map_err(|error| wrong(name, error))?;
                 clients.insert(name.clone(), Arc::new(client));
             }
+            let in_effect = match servers.get(name) {
+                Some(server) => server.watch_settings().borrow().clone(),
+                None => inlined(tls, &read).unwrap_or_else(|_| tls.clone()),
+            };
+            let host = advertised_host(config, name);
+            loaded_from.insert(
+                name.clone(),
+                Loaded { tls: tls.clone(), in_effect, host, seen: files.clone(), files },
+            );
         }
         let astray = Mutex::new(config.overrides_without_listener().collect());
-        Ok(Self { servers, clients, loaded_from: Mutex::new(loaded_from), astray })
+        Ok(Self {
+            servers,
+            clients,
+            loaded_from: Mutex::new(loaded_from),
+            astray,
+            has_peers: AtomicBool::new(!config.may_run_alone()),
+            followed_offset: AtomicI64::new(i64::MIN),
+        })
     }
 
     /// `None` for a listener without TLS.
@@ -148,19 +181,29 @@ impl Certificates {
             let is_settled = std::mem::replace(&mut made.seen, files.clone()) == files;
             if is_settled || immediately {
                 made.files = files;
-                self.reload(name, &made.tls);
+                self.reload(name, made);
             }
         }
     }
 
-    /// Applies changed TLS settings.
-    pub fn follow(&self, config: &BrokerConfig) {
+    /// Applies changed TLS settings. `config` has the dynamic settings of `image`.
+    ///
+    /// A start applies those of the whole metadata log, which it may need to reach the quorum. The images that lead up to
+    /// them again are ignored.
+    pub fn follow(&self, config: &BrokerConfig, image: &Image) {
+        let offset = image.end_offset().0;
+        if self.followed_offset.fetch_max(offset, Ordering::Relaxed) > offset {
+            return;
+        }
+        let mut nodes = image.brokers().keys().chain(image.controllers().keys());
+        self.has_peers.fetch_or(nodes.any(|id| Some(*id) != config.node_id), Ordering::Relaxed);
         *self.astray.lock() = config.overrides_without_listener().collect();
         for (name, made) in &mut *self.loaded_from.lock() {
             let Some(tls) = config.tls.get(name).filter(|tls| **tls != made.tls) else { continue };
-            let files = stamps(tls);
-            *made = Loaded { tls: tls.clone(), seen: files.clone(), files };
-            self.reload(name, tls);
+            made.tls = tls.clone();
+            made.files = stamps(tls);
+            made.seen.clone_from(&made.files);
+            self.reload(name, made);
         }
     }
 
@@ -169,15 +212,19 @@ impl Certificates {
         let mut changes = controller.changes();
         while !self.is_empty() {
             let image = Arc::clone(&changes.borrow_and_update());
-            self.follow(&controller.broker_config());
-            if changes.wait_for(|next| !next.shares_configs_with(&image)).await.is_err() {
+            self.follow(&controller.broker_config(), &image);
+            let is_behind = image.end_offset().0 < self.followed_offset.load(Ordering::Relaxed);
+            let is_news = |next: &Arc<Image>| {
+                !next.shares_configs_with(&image) || (is_behind && next.end_offset() > image.end_offset())
+            };
+            if changes.wait_for(is_news).await.is_err() {
                 return;
             }
         }
     }
 
-    /// Why the TLS settings in `config` would not take effect, if so.
-    pub fn reject(&self, config: &BrokerConfig) -> Option<String> {
+    /// Why the TLS settings in `config` would not take effect or would cut this node off, if so. `keys` are being set.
+    pub fn reject(&self, config: &BrokerConfig, keys: &[&str]) -> Option<String> {
         if let Some(name) =
             config.overrides_without_listener().find(|name| !self.astray.lock().contains(name))
         {
@@ -185,30 +232,110 @@ impl Certificates {
                 "{name} would have no effect: this broker has no TLS listener of that name"
             ));
         }
+        // An authority may just have been added to the truststore's file. As in Kafka, setting a file again loads it.
+        self.reload_changed(true);
         let loaded_from = self.loaded_from.lock();
         config.tls.iter().find_map(|(name, tls)| {
-            loaded_from.get(name).filter(|made| made.tls != *tls)?;
-            let error = self.servers.get(name)?.check(tls, &read).err()?;
+            let prefix = format!("listener.name.{}.ssl.", name.to_ascii_lowercase());
+            let is_named = keys.iter().any(|key| key.starts_with(&prefix));
+            let made = loaded_from.get(name).filter(|made| is_named || made.tls != *tls)?;
+            let error = self.check_request(name, made, tls).err()?;
             Some(format!("listener {name}: {error}"))
         })
     }
 
-    fn reload(&self, name: &str, tls: &ListenerTls) {
-        let server = self.servers.get(name);
-        let taken = server.map_or(Ok(()), |server| server.renew(tls, &read));
-        let client = self.clients.get(name);
-        let taken = taken.and_then(|()| client.map_or(Ok(()), |client| client.renew(&tls.settings, &read)));
-        match taken {
-            Ok(()) => {
-                info!(listener = name, "reloaded the TLS certificates; open connections keep the old ones");
-                if let Some(server) = server {
-                    warn_if_expiring(name, server);
-                }
-            }
-            Err(error) => {
-                warn!(listener = name, "cannot reload the TLS certificates, keeping the old ones: {error}");
-            }
+    fn check_request(&self, name: &str, made: &Loaded, tls: &ListenerTls) -> Result<(), TlsError> {
+        let old = &made.in_effect;
+        if let Some(store) = &tls.settings.trust_store
+            && tls.settings.trust_store != made.tls.settings.trust_store
+        {
+            trusted_as_pem(store, &read)?;
         }
+        self.check(name, made, tls)?;
+        if !self.is_between_nodes(name) {
+            return Ok(());
+        }
+        if !self.servers.contains_key(name) {
+            return rehearse_as_client(&old.settings, &tls.settings, &read).map_err(cut_off(TO_OTHERS));
+        }
+        made.rehearse(&[(old, tls, FROM_OTHERS), (tls, old, TO_OTHERS)])
+    }
+
+    /// Whether `tls` can be loaded, and nodes that all have it could connect to each other.
+    fn check(&self, name: &str, made: &Loaded, tls: &ListenerTls) -> Result<(), TlsError> {
+        if self.clients.contains_key(name) {
+            TlsClient::new(&tls.settings, &read)?;
+        }
+        let Some(server) = self.servers.get(name) else { return Ok(()) };
+        server.check(tls, &read)?;
+        if self.is_between_nodes(name) { made.rehearse(&[(tls, tls, FROM_OTHERS)]) } else { Ok(()) }
+    }
+
+    fn is_between_nodes(&self, name: &str) -> bool {
+        self.clients.contains_key(name) && self.has_peers.load(Ordering::Relaxed)
+    }
+
+    /// Applies `made.tls`. If one part of it is unusable, the rest applies, so that certificates are still renewed.
+    fn reload(&self, name: &str, made: &mut Loaded) {
+        let wanted = made.tls.clone();
+        let Err(error) = self.apply(name, made, &wanted) else {
+            info!(listener = name, "reloaded the TLS certificates; open connections keep the old ones");
+            if let Some(server) = self.servers.get(name) {
+                warn_if_expiring(name, server);
+            }
+            return;
+        };
+        let old = made.in_effect.clone();
+        let [mut old_key, mut old_trust, mut old_ciphers] = [(); 3].map(|()| wanted.clone());
+        old_key.settings.key_store = old.settings.key_store;
+        (old_trust.settings.trust_store, old_trust.client_auth) = (old.settings.trust_store, old.client_auth);
+        (old_ciphers.settings.cipher_suites, old_ciphers.settings.versions) =
+            (old.settings.cipher_suites, old.settings.versions);
+        let parts =
+            [("keystore", old_key), ("truststore", old_trust), ("cipher suites and versions", old_ciphers)];
+        let kept = parts.iter().find(|(_, tls)| self.apply(name, made, tls).is_ok());
+        let kept = kept.map_or("certificates", |(part, _)| part);
+        warn!(listener = name, "cannot reload the TLS {kept}, keeping the old: {error}");
+    }
+
+    fn apply(&self, name: &str, made: &mut Loaded, tls: &ListenerTls) -> Result<(), TlsError> {
+        self.check(name, made, tls)?;
+        made.in_effect = match self.servers.get(name) {
+            Some(server) => server.renew(tls, &read).map(|()| server.watch_settings().borrow().clone())?,
+            None => inlined(tls, &read)?,
+        };
+        self.clients.get(name).map_or(Ok(()), |client| client.renew(&tls.settings, &read))
+    }
+}
+
+impl Loaded {
+    /// Rehearses connections from a client's settings to a listener's, each with what its failure would mean.
+    ///
+    /// Only what the settings in effect pass is required. They fail if the certificate has expired, and if a node
+    /// trusts only the certificates of the others.
+    fn rehearse(&self, connections: &[(&ListenerTls, &ListenerTls, &'static str)]) -> Result<(), TlsError> {
+        let passes =
+            |host: &Option<&str>| rehearse_handshake(&self.in_effect, &self.in_effect, *host, &read).is_ok();
+        let Some(host) = [self.host.as_deref(), None].into_iter().find(passes) else { return Ok(()) };
+        connections.iter().try_for_each(|(client, server, meaning)| {
+            rehearse_handshake(client, server, host, &read).map_err(cut_off(meaning))
+        })
+    }
+}
+
+fn cut_off(meaning: &'static str) -> impl Fn(TlsError) -> TlsError {
+    move |error| {
+        TlsError::Handshake(format!(
+            "{meaning}: {error}. To change the authority, add the new one to the truststore of every node, then change \
+            every keystore, and only then remove the old one"
+        ))
+    }
+}
+
+fn advertised_host(config: &BrokerConfig, name: &str) -> Option<String> {
+    match &config.advertised_listeners.iter().find(|listener| listener.name == name)?.address {
+        ListenAddress::Tcp { host, .. } => Some(host.clone()),
+        ListenAddress::Unix(_) => None,
     }
 }
 

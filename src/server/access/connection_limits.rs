@@ -1,37 +1,58 @@
 //! Derives connection limits from the broker configuration.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
+use std::io;
+use std::net::{IpAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
 use klamm_config::{BrokerConfig, SecurityProtocol};
 use klamm_net::Limits;
 use klamm_net::budget::Budget;
-use klamm_net::quotas::{ConnectionLimit, ConnectionLimits};
+use klamm_net::quotas::{ConnectionLimit, ConnectionLimits, ConnectionQuotas};
 use thiserror::Error;
+use tracing::warn;
 
 /// Effectively infinite, but safe to add to another time.
 const NEVER_MS: u64 = i64::MAX as u64;
 
 #[derive(Debug, Error)]
-#[error("max.connections.per.ip.overrides: {0:?} is not an IP address")]
-pub struct InvalidOverride(pub String);
+#[error("max.connections.per.ip.overrides: the host {host:?} does not resolve: {error}")]
+pub struct InvalidOverride {
+    host: String,
+    error: io::Error,
+}
 
-/// The limits on the number and creation rate of connections.
+/// The limits on the number and creation rate of connections. Blocks while host names are resolved.
 pub fn of(config: &BrokerConfig) -> Result<ConnectionLimits, InvalidOverride> {
+    let (overrides, mut unresolved) = overrides(config);
+    unresolved.pop().map_or_else(|| Ok(with_overrides(config, overrides)), Err)
+}
+
+/// Replaces the limits of `before`. Host names are resolved only if the overrides change, and one that does not resolve
+/// affects no other limit.
+pub(crate) fn follow(quotas: &ConnectionQuotas, before: &BrokerConfig, config: &BrokerConfig) {
+    let is_same = before.max_connections_per_ip_overrides == config.max_connections_per_ip_overrides;
+    let (overrides, unresolved) = if is_same { (quotas.overrides(), Vec::new()) } else { overrides(config) };
+    for error in unresolved {
+        warn!("{error}; its entry is ignored until the setting changes or the broker restarts");
+    }
+    quotas.set_limits(with_overrides(config, overrides));
+}
+
+fn with_overrides(config: &BrokerConfig, overrides: HashMap<IpAddr, u32>) -> ConnectionLimits {
     let limit = |limit: &klamm_config::ConnectionLimit| ConnectionLimit {
         max: limit.max,
         rate: limit.rate.map(f64::from),
     };
     let listeners = &config.connections.listeners;
-    Ok(ConnectionLimits {
+    ConnectionLimits {
         all: limit(&config.connections.all),
         listeners: listeners.iter().map(|(name, own)| (name.clone(), limit(own))).collect(),
         protected: between_brokers(config),
         per_ip_max: u32::try_from(config.max_connections_per_ip).unwrap_or(u32::MAX),
-        overrides: overrides(config)?,
+        overrides,
         window: config.quota_windows.clients,
-    })
+    }
 }
 
 /// The limits of a single connection.
@@ -63,12 +84,24 @@ fn between_brokers(config: &BrokerConfig) -> Option<String> {
     named.or_else(|| config.advertised_listeners.iter().find(plain).map(|listener| listener.name.clone()))
 }
 
-fn overrides(config: &BrokerConfig) -> Result<HashMap<IpAddr, u32>, InvalidOverride> {
-    let parsed = config.max_connections_per_ip_overrides.iter().map(|(address, max)| {
-        let ip: IpAddr = address.parse().map_err(|_| InvalidOverride(address.clone()))?;
-        Ok((ip.to_canonical(), u32::try_from(*max).unwrap_or(u32::MAX)))
-    });
-    parsed.collect()
+/// A name stands for each of its addresses that has no entry of its own.
+fn overrides(config: &BrokerConfig) -> (HashMap<IpAddr, u32>, Vec<InvalidOverride>) {
+    let mut overrides = HashMap::new();
+    let mut unresolved = Vec::new();
+    for (host, max) in &config.max_connections_per_ip_overrides {
+        let max = u32::try_from(*max).unwrap_or(u32::MAX);
+        if let Ok(ip) = host.parse::<IpAddr>() {
+            overrides.insert(ip.to_canonical(), max);
+            continue;
+        }
+        match (host.as_str(), 0).to_socket_addrs() {
+            Ok(addresses) => addresses.for_each(|address| {
+                overrides.entry(address.ip().to_canonical()).or_insert(max);
+            }),
+            Err(error) => unresolved.push(InvalidOverride { host: host.clone(), error }),
+        }
+    }
+    (overrides, unresolved)
 }
 
 #[cfg(test)]

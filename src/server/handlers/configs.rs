@@ -20,7 +20,7 @@ use klamm_protocol::{ApiError, DecodeError, ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_types::TopicName;
 
-use super::decided;
+use super::decided::{self, ControllerAccess};
 use crate::broker::Broker;
 use crate::core::Core;
 use crate::request::call::{Call, text};
@@ -139,13 +139,13 @@ fn entry(config: DescribedConfig, request: &DescribeConfigsRequest) -> DescribeC
 }
 
 /// AlterConfigs, versions 0 to 2, forwarded to the controller.
-pub fn alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
+pub fn alter_configs<S: Configured>(node: &Arc<S>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: AlterConfigsRequest = call.decode()?;
     let rejected = take_out(&mut request.resources, |resource| {
         let keys = resource.configs.iter().map(|config| config.name.as_str());
-        let trial = || broker.core.controller.try_alter_configs(resource);
+        let trial = || node.controller().try_alter_configs(resource);
         let failure =
-            check(broker, &call, resource.resource_type, &resource.resource_name, keys, trial).err()?;
+            check(&**node, &call, resource.resource_type, &resource.resource_name, keys, trial).err()?;
         Some(alter_configs_response::AlterConfigsResourceResponse {
             error_code: failure.code.code(),
             error_message: failure.message,
@@ -155,17 +155,17 @@ pub fn alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeEr
         })
     });
     let rest = (rejected.is_empty() || !request.resources.is_empty()).then_some(request);
-    Ok(decided::respond(broker, call, rest, |response| put_back(&mut response.responses, rejected)))
+    Ok(decided::respond(node, call, rest, |response| put_back(&mut response.responses, rejected)))
 }
 
 /// IncrementalAlterConfigs, versions 0 and 1, forwarded to the controller.
-pub fn incremental_alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
+pub fn incremental_alter_configs<S: Configured>(node: &Arc<S>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: IncrementalAlterConfigsRequest = call.decode()?;
     let rejected = take_out(&mut request.resources, |resource| {
         let keys = resource.configs.iter().map(|config| config.name.as_str());
-        let trial = || broker.core.controller.try_incremental_alter_configs(resource);
+        let trial = || node.controller().try_incremental_alter_configs(resource);
         let failure =
-            check(broker, &call, resource.resource_type, &resource.resource_name, keys, trial).err()?;
+            check(&**node, &call, resource.resource_type, &resource.resource_name, keys, trial).err()?;
         Some(incremental_alter_configs_response::AlterConfigsResourceResponse {
             error_code: failure.code.code(),
             error_message: failure.message,
@@ -175,40 +175,61 @@ pub fn incremental_alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Rep
         })
     });
     let rest = (rejected.is_empty() || !request.resources.is_empty()).then_some(request);
-    Ok(decided::respond(broker, call, rest, |response| put_back(&mut response.responses, rejected)))
+    Ok(decided::respond(node, call, rest, |response| put_back(&mut response.responses, rejected)))
 }
 
-/// Validates a change of broker configs before it goes to the controller. Only the broker knows its static
+/// A node that validates changes of its configuration before they go to the controller. Only the node knows its static
 /// configuration, its directories and its certificate files, and Apache Kafka's controller checks no values at all.
+pub(crate) trait Configured: ControllerAccess {
+    /// Whether it validates the broker resource of this name. An error if the request is for another node.
+    fn validates(&self, name: &str) -> Result<bool, String>;
+
+    /// Why the node cannot use `next`, its configuration after a change of `keys`.
+    fn reject(&self, next: &BrokerConfig, keys: &[&str]) -> Option<String>;
+}
+
+impl Configured for Broker {
+    fn validates(&self, name: &str) -> Result<bool, String> {
+        let id = self.core.id;
+        if name.is_empty() || name.parse() == Ok(id.0) {
+            return Ok(true);
+        }
+        Err(format!("The configuration change for broker {name:?} was sent to broker {id}."))
+    }
+
+    fn reject(&self, next: &BrokerConfig, keys: &[&str]) -> Option<String> {
+        if keys.contains(&CORDONED_LOG_DIRS)
+            && let Err(error) = next.check_cordoned_log_dirs()
+        {
+            return Some(error.to_string());
+        }
+        changes_tls(keys).then(|| self.certificates.reject(next, keys)).flatten()
+    }
+}
+
+pub(crate) fn changes_tls(keys: &[&str]) -> bool {
+    keys.iter().any(|key| key.starts_with("listener.name.") && key.contains(".ssl."))
+}
+
 /// `trial` returns the configuration after the change of `keys`.
 fn check<'a>(
-    broker: &Broker,
+    node: &impl Configured,
     call: &Call,
     resource_type: i8,
     name: &str,
-    mut keys: impl Iterator<Item = &'a str> + Clone,
+    keys: impl Iterator<Item = &'a str>,
     trial: impl FnOnce() -> Result<BrokerConfig, ApiError>,
 ) -> Result<(), ApiError> {
-    if ConfigResourceType::from_id(resource_type) != Some(ConfigResourceType::Broker) {
+    let validates = node.validates(name);
+    if ConfigResourceType::from_id(resource_type) != Some(ConfigResourceType::Broker)
+        || validates == Ok(false)
+    {
         return Ok(());
     }
     call.authorization.cluster(Operation::AlterConfigs)?;
     let invalid = |message: String| ApiError::new(ErrorCode::InvalidRequest, message);
-    let id = broker.core.id;
-    if !name.is_empty() && name.parse() != Ok(id.0) {
-        return Err(invalid(format!(
-            "The configuration change for broker {name:?} was sent to broker {id}."
-        )));
-    }
-    let next = trial()?;
-    if keys.clone().any(|key| key == CORDONED_LOG_DIRS) {
-        next.check_cordoned_log_dirs().map_err(|error| invalid(error.to_string()))?;
-    }
-    let changes_tls = keys.any(|key| key.starts_with("listener.name.") && key.contains(".ssl."));
-    match changes_tls.then(|| broker.certificates.reject(&next)).flatten() {
-        Some(why) => Err(invalid(why)),
-        None => Ok(()),
-    }
+    validates.map_err(invalid)?;
+    node.reject(&trial()?, &keys.collect::<Vec<_>>()).map_or(Ok(()), |why| Err(invalid(why)))
 }
 
 /// Removes the resources that are rejected locally. Returns their results with their original positions.

@@ -20,7 +20,6 @@ use klamm_protocol::ApiKey;
 use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
 use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 use klamm_protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
-use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
 use klamm_protocol::messages::alter_mirror_topic_request::AlterMirrorTopicRequest;
 use klamm_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
 use klamm_protocol::messages::alter_partition_request::AlterPartitionRequest;
@@ -46,7 +45,6 @@ use klamm_protocol::messages::envelope_request::EnvelopeRequest;
 use klamm_protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
 use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_snapshot_request::FetchSnapshotRequest;
-use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
 use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
@@ -59,6 +57,7 @@ pub(super) use voters::{add, describe, remove};
 
 use crate::access::authentication::Authenticator;
 use crate::api_table::{ApiTable, anyone, decided, named, needs};
+use crate::handlers::configs::{alter_configs, incremental_alter_configs};
 use crate::handlers::decided::ControllerAccess;
 use crate::handlers::{acls, api_versions, sasl, tokens, users};
 use crate::request::session::Session;
@@ -90,7 +89,7 @@ static APIS: ApiTable<ControllerService> = ApiTable::new(&[
     decided::<CreateAclsRequest, _>(),
     decided::<DeleteAclsRequest, _>(),
     named(ApiKey::DescribeConfigs, |service, _, call| configs::describe(service, &call)),
-    decided::<AlterConfigsRequest, _>(),
+    named(ApiKey::AlterConfigs, |service, _, call| alter_configs(service, call)),
     anyone(ApiKey::SaslAuthenticate, |_, _, call| sasl::authenticate(&call)),
     decided::<CreatePartitionsRequest, _>(),
     decided::<CreateDelegationTokenRequest, _>(),
@@ -98,7 +97,7 @@ static APIS: ApiTable<ControllerService> = ApiTable::new(&[
     decided::<ExpireDelegationTokenRequest, _>(),
     named(ApiKey::DescribeDelegationToken, |service, _, call| tokens::describe(&service.controller, &call)),
     decided::<ElectLeadersRequest, _>(),
-    decided::<IncrementalAlterConfigsRequest, _>(),
+    named(ApiKey::IncrementalAlterConfigs, |service, _, call| incremental_alter_configs(service, call)),
     decided::<AlterPartitionReassignmentsRequest, _>(),
     decided::<ListPartitionReassignmentsRequest, _>(),
     decided::<AlterClientQuotasRequest, _>(),

@@ -49,11 +49,11 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
                 before
             } else {
                 warn_of_ignored_settings(&before, &config);
-                limit_connections(&quotas, &config);
-                worker.certificates.follow(&config);
+                connection_limits::follow(&quotas, &before, &config);
                 worker.core.directories.cordon(config.cordoned_log_dirs());
                 config
             };
+            worker.certificates.follow(&config, &image);
             if !Arc::ptr_eq(&worker.core.config.swap(Arc::clone(&config)), &config) {
                 worker.core.reconfigured.send_replace(());
             }
@@ -78,13 +78,6 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
         }
     }
     fetchers.close().await;
-}
-
-pub(super) fn limit_connections(quotas: &ConnectionQuotas, config: &BrokerConfig) {
-    match connection_limits::of(config) {
-        Ok(limits) => quotas.set_limits(limits),
-        Err(error) => warn!("{error}"),
-    }
 }
 
 /// Warns once about each key, however many topics or groups set it.

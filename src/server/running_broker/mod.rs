@@ -25,7 +25,6 @@ use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 
 pub use self::absent_directory::AbsentDirectory;
 pub use self::maintenance::Work;
-use self::metadata_publisher::limit_connections;
 use crate::access::audit_log::AuditLog;
 use crate::access::authentication::Authenticator;
 use crate::access::certificates::{Certificates, OutgoingOptions};
@@ -106,7 +105,7 @@ impl RunningBroker {
         let config = core.config();
         let rates = AddressRates::of(core.image().client_quotas());
         let quotas = ConnectionQuotas::new(Arc::clone(&core.clock), options.connection_limits, rates);
-        limit_connections(&quotas, &config);
+        connection_limits::follow(&quotas, &options.config, &config);
         let limits = connection_limits::of_each(&config);
         let budget = connection_limits::budget(&config);
         let gate =

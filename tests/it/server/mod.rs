@@ -2,6 +2,7 @@
 
 mod config_describe;
 mod config_table;
+mod connection_limits;
 mod crashes;
 mod effects;
 mod kill;

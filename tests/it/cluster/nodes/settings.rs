@@ -189,3 +189,25 @@ async fn a_follower_waits_for_as_many_bytes_as_its_settings_say() {
     });
     append_and_wait(200_000, patient);
 }
+
+#[tokio::test]
+async fn a_change_is_compared_with_the_file_of_the_broker_and_not_of_the_controller() {
+    let mut nodes = Nodes::none();
+    nodes.controllers.truncate(1);
+    nodes.add_by_file(1, "controller");
+    let broker = nodes.add_by_file(2, "broker");
+    nodes.set(broker, "num.replica.fetchers", "4");
+    nodes.set(broker, "num.io.threads", "2");
+    nodes.set(broker, "max.connections.per.ip.overrides", "127.0.0.1:100");
+    nodes.start_all();
+    let message = nodes.klamm(&["configs", "set", "broker:2", "num.replica.fetchers=9"], "").failed(1);
+    assert!(message.contains("double the current value 4"), "{message}");
+    for change in [
+        "broker:2 num.replica.fetchers=6",
+        "broker:2 num.replica.fetchers=12",
+        "broker num.io.threads=1",
+        "broker max.connections.per.ip=0",
+    ] {
+        output(&nodes, &format!("configs set {change}"));
+    }
+}

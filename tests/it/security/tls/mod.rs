@@ -6,3 +6,4 @@ mod commands;
 mod listeners;
 pub mod own;
 mod renewed;
+mod rotation;

@@ -89,7 +89,7 @@ async fn new_certificates_are_taken_where_they_fit_and_connections_go_on() {
 }
 
 /// Sets one key of broker 1; the code, and the words that go with it.
-async fn alter(client: &mut Client, name: &str, value: &str) -> (&'static str, String) {
+pub async fn alter(client: &mut Client, name: &str, value: &str) -> (&'static str, String) {
     let config = AlterableConfig { name: name.into(), value: Some(value.into()), ..Default::default() };
     let resource = AlterConfigsResource {
         resource_type: 4,
