@@ -24,7 +24,7 @@ pub const READER_GRACE: Duration = Duration::from_secs(1);
 static CAUSE: Mutex<Option<(Exit, Option<String>)>> = Mutex::new(None);
 
 /// Only the first call has an effect.
-pub fn set_patience(limit: Duration, after_signal: Duration) {
+pub fn set_patience(limit: Option<Duration>, after_signal: Duration) {
     klamm_bucket::set_patience(Patience { limit, warn: warn_directly, is_signalled, after_signal });
 }
 

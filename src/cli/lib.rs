@@ -207,13 +207,14 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     klamm_cli_base::embedded::install(embedded::start);
     let mut output = Output::new();
     if !matches!(matches.subcommand_name(), Some("backup")) {
-        buckets::set_patience(timeout_of(&matches).unwrap_or(buckets::PATIENCE), buckets::READER_GRACE);
+        buckets::set_patience(timeout_of(&matches), buckets::READER_GRACE);
     }
     let mut outcome = cli.command.run(&mut output);
     // Buffered output is delivered whatever the outcome is.
     if let Err(error) = output.flush_all() {
         outcome = outcome.and(Err(error.into()));
     }
+    klamm_net::credential_program::kill_running();
     klamm_observe::report_suppressed_lines();
     match outcome {
         Ok(exit @ (Exit::Usage | Exit::Interrupted)) => directory::with_findings(exit).into(),

@@ -13,6 +13,7 @@
 pub mod backlog;
 pub mod budget;
 pub mod connection;
+pub mod credential_program;
 pub mod frames;
 mod hold;
 pub mod http;

@@ -47,7 +47,8 @@ impl BucketDirectory {
         let is_mark = |key: &str| key.starts_with(&format!("{BACKUP_FOLDER}/{UNPUBLISHED}."));
         let is_wanted = move |key: &str| is_mark(key) || number_in(key) > Some(number);
         let found = self.store.run(|store| async move { store.find(BACKUP_FOLDER, is_wanted).await })?;
-        let (mut abandoned, later): (Vec<_>, Vec<_>) = found.into_iter().partition(|key| is_mark(key));
+        let (mut abandoned, later): (Vec<_>, Vec<_>) =
+            found.into_iter().map(|it| it.key).partition(|key| is_mark(key));
         let last = later.iter().filter_map(|key| number_in(key)).max().unwrap_or(number);
         if last == number + 1 && abandoned.iter().any(|mark| number_in(mark) == Some(last)) {
             abandoned.extend(later);
@@ -79,6 +80,7 @@ impl BucketDirectory {
             store.delete(due.into_iter().filter(|key| is_garbage(key)).collect()).await?;
             store.find(BACKUP_FOLDER, is_garbage).await
         })?;
+        let found: Vec<String> = found.into_iter().map(|it| it.key).collect();
         let mut uploads = Uploads::new(self, number + 1);
         let list = uploads.object(BACKUP_FOLDER, "garbage.json", serde_json::to_vec(&found)?.into(), 0)?;
         uploads.finish()?;

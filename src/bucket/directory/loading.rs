@@ -25,7 +25,7 @@ pub(super) fn read_head(store: &Arc<Store>) -> Result<Head, BucketError> {
 }
 
 fn plain_files(objects: Vec<Listed>) -> Files {
-    let file = |Listed { key, bytes, modified_ms }| {
+    let file = |Listed { key, bytes, modified_ms, .. }| {
         let name = key.rsplit('/').next().unwrap_or_default().to_owned();
         let objects = Vec::from_iter((bytes > 0).then(|| Arc::new(Object::listed(key, bytes, modified_ms))));
         (name, manifest::File { modified_ms, objects, ..manifest::File::default() })

@@ -8,10 +8,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
-use hyper::Request;
+use hyper::{Request, Response};
 use klamm_config::TlsSettings;
-use klamm_net::http::{self, HttpPool};
+use klamm_net::http::{self, Class, HttpPool, Responder};
 use klamm_net::tls::{ConnectError, TlsClient};
 use klamm_types::Clock;
 use object_store::ClientOptions;
@@ -20,13 +21,14 @@ use object_store::client::{
 };
 use serde::Serialize;
 
-use super::status;
+use super::failure::{Exchange, Failure};
 use crate::address::Address;
-use crate::error::BucketError;
 
 /// A request fails if no byte moves for this long.
 const STALL: Duration = Duration::from_secs(15);
 
+/// Whether a store has accepted a request of this process.
+static HAS_SUCCEEDED: AtomicBool = AtomicBool::new(false);
 static REQUESTS: AtomicU64 = AtomicU64::new(0);
 static BYTES_RECEIVED: AtomicU64 = AtomicU64::new(0);
 static BYTES_SENT: AtomicU64 = AtomicU64::new(0);
@@ -46,8 +48,12 @@ pub fn traffic() -> Option<Traffic> {
     (requests > 0).then_some(Traffic { requests, bytes_received, bytes_sent })
 }
 
+pub(super) fn has_succeeded() -> bool {
+    HAS_SUCCEEDED.load(Ordering::Relaxed)
+}
+
 #[derive(Clone)]
-pub(super) struct Connector(Arc<Shared>);
+pub(super) struct Connector(Arc<Shared>, Responder);
 
 struct Shared {
     pool: HttpPool,
@@ -77,14 +83,20 @@ impl Connector {
             let client = client.get_or_init(|| tls_client(authorities.as_deref())).clone();
             client.map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))
         };
-        Self(Arc::new(Shared {
+        let shared = Shared {
             pool: HttpPool::new(Box::new(tls), Arc::clone(clock)),
             address: address.clone(),
             may_ask_instance,
             has_responded: AtomicBool::new(false),
             is_in_outage: AtomicBool::new(false),
             clock: Arc::clone(clock),
-        }))
+        };
+        Self(Arc::new(shared), Responder::Store)
+    }
+
+    /// The same, for the requests to a credential service.
+    pub(super) fn for_credentials(&self) -> Self {
+        Self(Arc::clone(&self.0), Responder::CredentialService)
     }
 
     pub(super) fn has_responded(&self) -> bool {
@@ -96,29 +108,56 @@ impl Connector {
         !self.0.is_in_outage.swap(true, Ordering::Relaxed)
     }
 
-    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, BucketError> {
+    /// The body of a successful response.
+    pub(super) async fn fetch(
+        &self,
+        request: hyper::http::request::Builder,
+        body: String,
+    ) -> Result<Bytes, Failure> {
+        let invalid = |error| Failure::new(Class::Permanent, format!("cannot ask for credentials: {error}"));
+        Ok(self.send(request.body(body.into()).map_err(invalid)?).await?.into_body())
+    }
+
+    /// Null if the response is no JSON.
+    pub(super) async fn fetch_json(
+        &self,
+        request: hyper::http::request::Builder,
+        body: String,
+    ) -> Result<serde_json::Value, Failure> {
+        Ok(serde_json::from_slice(&self.fetch(request, body).await?).unwrap_or_default())
+    }
+
+    /// Passes the responses that mean something to `object_store`: success, no such object, and a condition that does not hold.
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, Failure> {
         let Shared { pool, address, clock, .. } = &*self.0;
-        let (head, body) = request.into_parts();
-        let host = head.uri.host().unwrap_or_default();
+        let (method, uri) = (request.method().clone(), request.uri());
+        let host = uri.host().unwrap_or_default();
         let is_instance = is_instance_metadata(host);
         if is_instance && !self.0.may_ask_instance {
-            return Err(BucketError::Invalid(format!(
-                "{host} is an instance metadata address; KLAMM_INSTANCE_ROLE=true allows asking it"
-            )));
+            let why =
+                format!("{host} is an instance metadata address; KLAMM_INSTANCE_ROLE=true allows asking it");
+            return Err(Failure::new(Class::Permanent, why));
         }
-        let server = head.uri.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
-        let body = body.collect().await.map_err(|error| BucketError::Invalid(error.to_string()))?.to_bytes();
+        let server = uri.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
         REQUESTS.fetch_add(1, Ordering::Relaxed);
-        BYTES_SENT.fetch_add(body.len() as u64, Ordering::Relaxed);
-        let method = head.method.clone();
-        let stall = STALL.min(super::patience().limit).max(Duration::from_secs(1));
-        let response = pool.send(Request::from_parts(head, Full::new(body)), is_instance, stall).await;
+        BYTES_SENT.fetch_add(request.body().len() as u64, Ordering::Relaxed);
+        let stall = STALL.min(super::patience().limit.unwrap_or(STALL)).max(Duration::from_secs(1));
+        let response = pool.send(request.map(Full::new), is_instance, stall).await;
         let response = response.map_err(|error| failure(&server, &error))?;
-        self.0.has_responded.store(true, Ordering::Relaxed);
         BYTES_RECEIVED.fetch_add(response.body().len() as u64, Ordering::Relaxed);
-        status::check(address, &server, &method, &response, clock.now_ms())?;
-        self.0.is_in_outage.store(false, Ordering::Relaxed);
-        Ok(response.map(Into::into))
+        let exchange = Exchange { responder: self.1, server: &server, method: &method, response: &response };
+        self.0.has_responded.fetch_or(exchange.is_from_service(), Ordering::Relaxed);
+        match exchange.check(address, clock.now_ms()) {
+            Err(failure) if !matches!(failure.class, Class::Missing | Class::Conflict) => {
+                return Err(failure);
+            }
+            _ if self.1 == Responder::Store => {
+                HAS_SUCCEEDED.store(true, Ordering::Relaxed);
+                self.0.is_in_outage.store(false, Ordering::Relaxed);
+            }
+            _ => {}
+        }
+        Ok(response)
     }
 }
 
@@ -128,16 +167,19 @@ fn tls_client(authorities: Option<&str>) -> Result<Arc<TlsClient>, String> {
     TlsClient::new(&settings, &|path| std::fs::read(path)).map(Arc::new).map_err(|error| error.to_string())
 }
 
-fn failure(server: &str, error: &http::HttpError) -> BucketError {
+fn failure(server: &str, error: &http::HttpError) -> Failure {
     match error {
         http::HttpError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
             let handshake = error.get_ref().and_then(|inner| inner.downcast_ref());
             let why = handshake.map_or_else(|| error.to_string(), ConnectError::cause);
-            BucketError::Rejected(format!(
-                "{server}: {why}; check the endpoint, and the authorities in AWS_CA_BUNDLE or SSL_CERT_FILE"
-            ))
+            Failure::new(
+                Class::PassingAfterSuccess,
+                format!(
+                    "{server}: {why}; check the endpoint, and the authorities in AWS_CA_BUNDLE or SSL_CERT_FILE"
+                ),
+            )
         }
-        error => BucketError::Unavailable(format!("cannot reach {server}: {error}")),
+        error => Failure::new(Class::Passing, format!("cannot reach {server}: {error}")),
     }
 }
 
@@ -153,8 +195,10 @@ fn is_instance_metadata(host: &str) -> bool {
 #[async_trait]
 impl HttpService for Connector {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let (head, body) = request.into_parts();
+        let response = self.send(Request::from_parts(head, body.collect().await?.to_bytes())).await;
         // `object_store` repeats no request after this kind of error.
-        self.send(request).await.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))
+        Ok(response.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?.map(Into::into))
     }
 }
 

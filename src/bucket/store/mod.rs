@@ -1,9 +1,13 @@
 //! The objects below one prefix. Every call is repeated while the store is unavailable, as long as [`Patience`] allows.
 
 mod aws;
+mod aws_profile;
+mod azure;
 mod connector;
+mod failure;
+mod google;
+mod renewal;
 mod settings;
-mod status;
 mod writes;
 
 use std::fmt;
@@ -15,20 +19,23 @@ use std::time::Duration;
 use bytes::Bytes;
 use connector::Connector;
 pub use connector::{Traffic, traffic};
+use failure::Failure;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use klamm_net::http::Class;
 use klamm_types::{Backoff, Clock, SystemClock, random};
 use object_store::path::Path as ObjectPath;
 use object_store::{Error, GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
+use settings::{Client, Setup, Variables};
 use tokio::runtime::{Builder, Runtime};
 pub(crate) use writes::InFlight;
 pub use writes::OBJECT_BYTES;
 
-use crate::address::{Address, TIER_FOLDER};
+use crate::address::{Address, Cloud, TIER_FOLDER};
 use crate::error::{BucketError, Part};
 
 /// How long a request is repeated, unless the process sets another limit.
 pub const PATIENCE: Duration = Duration::from_secs(30);
-/// A store that has never responded probably has another address.
+/// In its place until the store has responded, since it probably has another address.
 const FIRST_CONTACT: Duration = Duration::from_secs(3);
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(5) };
 const WARN_AFTER: Duration = Duration::from_secs(5);
@@ -42,13 +49,21 @@ static CHOSEN_PATIENCE: OnceLock<Patience> = OnceLock::new();
 /// How this process waits for a store that is unavailable.
 #[derive(Debug, Clone, Copy)]
 pub struct Patience {
-    /// For one request, with its retries.
-    pub limit: Duration,
+    /// For one request, with its retries and the wait for credentials. `None` leaves it at [`PATIENCE`].
+    pub limit: Option<Duration>,
     /// Called when the wait becomes noticeable.
     pub warn: fn(String),
     pub is_signalled: fn() -> bool,
     /// How much longer a request may take once the process has been told to end.
     pub after_signal: Duration,
+}
+
+impl Patience {
+    /// That of a broker, which ends its requests with [`Store::close`].
+    fn of(limit: Duration) -> Self {
+        let warn = |text| tracing::warn!("{text}");
+        Self { limit: Some(limit), warn, is_signalled: || false, after_signal: Duration::ZERO }
+    }
 }
 
 /// Only the first call has an effect.
@@ -58,7 +73,7 @@ pub fn set_patience(patience: Patience) {
 
 fn patience() -> Patience {
     CHOSEN_PATIENCE.get().copied().unwrap_or(Patience {
-        limit: PATIENCE,
+        limit: None,
         warn: drop,
         is_signalled: || false,
         after_signal: PATIENCE,
@@ -71,6 +86,7 @@ pub(crate) struct Listed {
     pub(crate) key: String,
     pub(crate) bytes: u64,
     pub(crate) modified_ms: i64,
+    pub(crate) etag: Option<String>,
 }
 
 /// Bytes of an object.
@@ -83,12 +99,12 @@ pub(crate) struct Fetched {
 pub(crate) struct Store {
     pub(crate) address: Address,
     pub(crate) clock: Arc<dyn Clock>,
-    objects: Arc<dyn ObjectStore>,
-    /// `None` in a simulation.
-    connector: Option<Connector>,
+    client: Client,
     runtime: &'static Runtime,
-    /// In place of the [`Patience`] of the process.
-    own_limit: Option<Duration>,
+    patience: Patience,
+    needs_checksums: AtomicBool,
+    /// Whether a condition takes the ETag without its quotes, once a replacement has shown it.
+    needs_bare_etags: OnceLock<bool>,
     is_closed: AtomicBool,
 }
 
@@ -117,39 +133,49 @@ impl<T> Pending<T> {
 }
 
 impl Store {
-    /// Sends no request.
+    /// Sends no request. With `own_limit`, it does not follow the [`Patience`] of the process.
     pub(crate) fn open(address: Address, own_limit: Option<Duration>) -> Result<Arc<Self>, BucketError> {
-        let clock: Arc<dyn Clock> = SystemClock::new();
-        let (objects, connector) = settings::connect(&address, &settings::Variables::of_process(), &clock)?;
-        Self::new(address, clock, objects, Some(connector), own_limit)
+        let (clock, patience): (Arc<dyn Clock>, _) =
+            (SystemClock::new(), own_limit.map_or_else(patience, Patience::of));
+        let variables = Variables::of_process();
+        variables.check_characters(["AWS_", "GOOGLE_", "AZURE_"][address.cloud as usize])?;
+        let setup = Setup { address: &address, variables, patience, clock: Arc::clone(&clock) };
+        let client = match address.cloud {
+            Cloud::S3 => aws::connect(setup),
+            Cloud::Google => google::connect(setup),
+            Cloud::Azure => azure::connect(setup),
+        };
+        Self::new(address, clock, client?, patience)
     }
 
     pub(crate) fn simulated(
         address: Address,
         objects: Arc<dyn ObjectStore>,
     ) -> Result<Arc<Self>, BucketError> {
-        Self::new(address, SystemClock::new(), objects, None, Some(Duration::ZERO))
+        let client = Client { objects, with_checksums: None, connector: None, renewal: None };
+        Self::new(address, SystemClock::new(), client, Patience::of(Duration::ZERO))
     }
 
     fn new(
         address: Address,
         clock: Arc<dyn Clock>,
-        objects: Arc<dyn ObjectStore>,
-        connector: Option<Connector>,
-        own_limit: Option<Duration>,
+        client: Client,
+        patience: Patience,
     ) -> Result<Arc<Self>, BucketError> {
-        let is_closed = AtomicBool::new(false);
-        Ok(Arc::new(Self { address, clock, objects, connector, runtime: runtime()?, own_limit, is_closed }))
+        Ok(Arc::new(Self {
+            address,
+            clock,
+            client,
+            runtime: runtime()?,
+            patience,
+            needs_checksums: AtomicBool::new(false),
+            needs_bare_etags: OnceLock::new(),
+            is_closed: AtomicBool::new(false),
+        }))
     }
 
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
-    }
-
-    fn patience(&self) -> Patience {
-        let own =
-            |limit| Patience { limit, warn: drop, is_signalled: || false, after_signal: Duration::ZERO };
-        self.own_limit.map_or_else(patience, own)
     }
 
     /// Runs `work` in the background.
@@ -191,7 +217,7 @@ impl Store {
         let path = self.path(key)?;
         let fetch = || async {
             let options = GetOptions { range: range.clone().map(Into::into), ..GetOptions::default() };
-            let result = match self.objects.get_opts(&path, options).await {
+            let result = match self.client.objects.get_opts(&path, options).await {
                 Err(Error::NotFound { .. }) => return Ok(None),
                 result => result?,
             };
@@ -199,10 +225,7 @@ impl Store {
             let version = UpdateVersion { e_tag, version };
             Ok(Some(Fetched { bytes: result.bytes().await?, object_bytes: size, version }))
         };
-        match self.retry(fetch).await {
-            Err(BucketError::Damaged { what, .. }) => Err(self.damage(key, what)),
-            fetched => fetched,
-        }
+        self.retry(key, fetch).await
     }
 
     /// Returns `None` if the condition of `mode` does not hold. That may be due to an earlier attempt of this call.
@@ -213,15 +236,26 @@ impl Store {
         mode: PutMode,
     ) -> Result<Option<UpdateVersion>, BucketError> {
         let path = self.path(key)?;
-        self.retry(|| async {
-            match self.objects.put_opts(&path, bytes.clone().into(), mode.clone().into()).await {
-                Err(Error::AlreadyExists { .. } | Error::Precondition { .. })
-                    if mode != PutMode::Overwrite =>
-                {
-                    Ok(None)
-                }
-                result => Ok(Some(result?.into())),
+        let send = async |objects: &dyn ObjectStore| match objects
+            .put_opts(&path, bytes.clone().into(), mode.clone().into())
+            .await
+        {
+            Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) if mode != PutMode::Overwrite => {
+                Ok(None)
             }
+            result => Ok(Some(result?.into())),
+        };
+        self.retry(key, || async {
+            let Some(with_checksums) = &self.client.with_checksums else {
+                return send(&*self.client.objects).await;
+            };
+            if !self.needs_checksums.load(Ordering::Relaxed) {
+                match send(&*self.client.objects).await {
+                    Err(error) if failure_in(&error).class == Class::Checksum => {}
+                    outcome => return outcome,
+                }
+            }
+            send(&**with_checksums).await.inspect(|_| self.needs_checksums.store(true, Ordering::Relaxed))
         })
         .await
     }
@@ -229,30 +263,30 @@ impl Store {
     /// The objects directly in `folder`, and the names of its folders.
     pub(crate) async fn list(&self, folder: &str) -> Result<(Vec<Listed>, Vec<String>), BucketError> {
         let path = self.path(folder)?;
-        let found = self.retry(|| self.objects.list_with_delimiter(Some(&path))).await?;
+        let found = self.retry(folder, || self.client.objects.list_with_delimiter(Some(&path))).await?;
         // Some programs create an empty object for each folder.
         let objects = found.objects.iter().filter(|object| object.location != path);
         let folders = found.common_prefixes.iter().filter_map(|folder| Some(folder.filename()?.to_owned()));
         Ok((objects.map(|object| self.listed(object)).collect(), folders.collect()))
     }
 
-    /// The keys below `folder` that are `wanted`.
+    /// The objects below `folder` whose keys are `wanted`.
     pub(crate) async fn find(
         &self,
         folder: &str,
         wanted: impl Fn(&str) -> bool + Sync,
-    ) -> Result<Vec<String>, BucketError> {
+    ) -> Result<Vec<Listed>, BucketError> {
         let path = self.path(folder)?;
-        let select =
-            |object| std::future::ready(Ok(Some(self.listed(&object).key).filter(|key| wanted(key))));
-        self.retry(|| self.objects.list(Some(&path)).try_filter_map(select).try_collect()).await
+        let select = |object| std::future::ready(Ok(Some(self.listed(&object)).filter(|it| wanted(&it.key))));
+        self.retry(folder, || self.client.objects.list(Some(&path)).try_filter_map(select).try_collect())
+            .await
     }
 
     pub(crate) async fn delete(&self, keys: Vec<String>) -> Result<(), BucketError> {
         let delete = |key: String| async move {
             let path = self.path(&key)?;
-            self.retry(|| async {
-                match self.objects.delete(&path).await {
+            self.retry(&key, || async {
+                match self.client.objects.delete(&path).await {
                     Err(Error::NotFound { .. }) => Ok(()),
                     result => result,
                 }
@@ -270,27 +304,32 @@ impl Store {
     fn listed(&self, object: &ObjectMeta) -> Listed {
         let key = object.location.as_ref().strip_prefix(&self.address.prefix).unwrap_or_default();
         let key = key.trim_start_matches('/').to_owned();
-        Listed { key, bytes: object.size, modified_ms: object.last_modified.timestamp_millis() }
+        Listed {
+            key,
+            bytes: object.size,
+            modified_ms: object.last_modified.timestamp_millis(),
+            etag: object.e_tag.clone(),
+        }
     }
 
     /// Callers block their threads, so they cannot watch for signals themselves.
-    async fn retry<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, BucketError>
+    async fn retry<T, F>(&self, key: &str, attempt: impl Fn() -> F) -> Result<T, BucketError>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let signalled = async {
-            while !(self.patience().is_signalled)() && !self.is_closed.load(Ordering::Relaxed) {
+            while !(self.patience.is_signalled)() && !self.is_closed.load(Ordering::Relaxed) {
                 self.clock.wait(SIGNAL_POLL).await;
             }
-            self.clock.wait(self.patience().after_signal).await;
+            self.clock.wait(self.patience.after_signal).await;
         };
         tokio::select! {
-            outcome = self.repeat(attempt) => outcome,
+            outcome = self.repeat(key, attempt) => outcome,
             () = signalled => Err(BucketError::Interrupted),
         }
     }
 
-    async fn repeat<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, BucketError>
+    async fn repeat<T, F>(&self, key: &str, attempt: impl Fn() -> F) -> Result<T, BucketError>
     where
         F: Future<Output = Result<T, Error>>,
     {
@@ -299,22 +338,47 @@ impl Store {
         loop {
             let error = match attempt().await {
                 Ok(done) => return Ok(done),
-                Err(error) => status::cause_of(&error),
+                Err(error) => self.error_for(key, failure_in(&error)),
             };
-            let Patience { limit, warn, .. } = self.patience();
-            let connector = self.connector.as_ref();
-            let limit =
-                if connector.is_none_or(Connector::has_responded) { limit } else { limit.min(FIRST_CONTACT) };
+            let connector = self.client.connector.as_ref();
+            let default =
+                if connector.is_none_or(Connector::has_responded) { PATIENCE } else { FIRST_CONTACT };
+            let limit = self.patience.limit.unwrap_or(default);
             let waited = self.clock.elapsed().saturating_sub(began);
             if !matches!(error, BucketError::Unavailable(_)) || waited >= limit {
                 return Err(error);
             }
             if waited >= WARN_AFTER && connector.is_some_and(Connector::begins_outage) {
-                warn(format!("{}: {error}; trying again", self.address));
+                (self.patience.warn)(format!("{}: {error}; trying again", self.address));
             }
             failures += 1;
             let jittered = BACKOFF.after(failures).mul_f64(0.5 + (random::seed() % 512) as f64 / 1024.0);
             self.clock.wait(jittered.min(limit - waited)).await;
         }
     }
+
+    /// A request is repeated after [`BucketError::Unavailable`], with new credentials if those were the cause.
+    fn error_for(&self, key: &str, Failure { class, text }: Failure) -> BucketError {
+        let text = text.replace(failure::OBJECT, &format!("{}/{key}", self.address));
+        match (class, &self.client.renewal) {
+            (Class::TooShort, _) => self.damage(key, "is too short"),
+            (Class::Passing, _) => BucketError::Unavailable(text),
+            (Class::PassingAfterSuccess, _) if connector::has_succeeded() => BucketError::Unavailable(text),
+            (Class::Credentials, Some(renewal)) => {
+                renewal.discard();
+                if connector::has_succeeded() {
+                    BucketError::Unavailable(text)
+                } else {
+                    BucketError::Rejected(text)
+                }
+            }
+            _ => BucketError::Rejected(text),
+        }
+    }
+}
+
+fn failure_in(error: &Error) -> Failure {
+    let unexpected =
+        |text| Failure::new(Class::Permanent, format!("unexpected response ({text}); check the endpoint"));
+    Failure::within(error, unexpected)
 }

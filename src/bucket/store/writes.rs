@@ -55,13 +55,34 @@ impl Store {
         bytes: Bytes,
         known: Option<UpdateVersion>,
     ) -> Result<Option<UpdateVersion>, BucketError> {
-        if let Some(version) =
-            self.put(key, bytes.clone(), known.map_or(PutMode::Create, PutMode::Update)).await?
-        {
-            return Ok(Some(version));
+        let bare = |version: &UpdateVersion| UpdateVersion {
+            e_tag: version.e_tag.as_deref().map(|it| it.trim_matches('"').to_owned()),
+            version: version.version.clone(),
+        };
+        let mut is_bare = self.needs_bare_etags.get() == Some(&true);
+        loop {
+            let condition = known.as_ref().map(|it| if is_bare { bare(it) } else { it.clone() });
+            let mode = condition.map_or(PutMode::Create, PutMode::Update);
+            let (version, is_unchanged) = match self.put(key, bytes.clone(), mode).await? {
+                Some(version) => (Some(version), false),
+                None => match self.get(key, None).await? {
+                    // An attempt whose response was lost may have succeeded.
+                    Some(found) if found.bytes == bytes => (Some(found.version), false),
+                    found => (
+                        None,
+                        found.zip(known.as_ref()).is_some_and(|(it, known)| it.version.e_tag == known.e_tag),
+                    ),
+                },
+            };
+            if version.is_some() && known.is_some() {
+                self.needs_bare_etags.get_or_init(|| is_bare);
+            }
+            // Some versions of Ceph refuse every ETag with quotes. A form that has worked is kept, since the probe vouches for it.
+            if !is_unchanged || is_bare || self.needs_bare_etags.get() == Some(&false) {
+                return Ok(version);
+            }
+            is_bare = true;
         }
-        // An attempt whose response was lost may have succeeded.
-        Ok(self.get(key, None).await?.filter(|found| found.bytes == bytes).map(|found| found.version))
     }
 
     /// Proves on the unused `key` that a second creation and the replacement of an old version fail. `consequence` ends the
@@ -71,7 +92,7 @@ impl Store {
             let Some(first) = self.replace(&key, "first".into(), None).await? else { return Ok(false) };
             Ok(self.put(&key, "created again".into(), PutMode::Create).await?.is_none()
                 && self.replace(&key, "second".into(), Some(first.clone())).await?.is_some()
-                && self.put(&key, "stale".into(), PutMode::Update(first)).await?.is_none())
+                && self.replace(&key, "stale".into(), Some(first)).await?.is_none())
         };
         let is_sound = outcome.await?;
         self.delete(vec![key]).await?;

@@ -50,7 +50,7 @@ impl PartitionKey {
         format!("{TIER_FOLDER}/{self}")
     }
 
-    pub(super) fn manifest_key(&self) -> String {
+    pub(crate) fn manifest_key(&self) -> String {
         format!("{}/manifest.json", self.folder())
     }
 }
@@ -99,6 +99,9 @@ pub struct TierManifest {
     pub retired: BTreeMap<String, i64>,
     /// When a broker found that the topic was deleted, or is no longer tiered.
     pub deleted_ms: Option<i64>,
+    /// Of the object, as it was read.
+    #[serde(skip)]
+    pub(crate) etag: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -184,5 +184,6 @@ async fn read_manifest(
     let key = key.manifest_key();
     let Some(fetched) = store.get(&key, None).await? else { return Ok(None) };
     let manifest = parse_checked(&fetched.bytes).map_err(|why| why.into_error(store, &key))?;
+    let manifest = TierManifest { etag: fetched.version.e_tag.clone(), ..manifest };
     Ok(Some((Arc::new(manifest), fetched.version)))
 }

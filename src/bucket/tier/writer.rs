@@ -167,6 +167,7 @@ impl PartitionWriter {
 
     fn list(&self) -> Result<Vec<String>, BucketError> {
         let folder = self.key.folder();
-        self.store.run(|store| async move { store.find(&folder, |_| true).await })
+        let objects = self.store.run(|store| async move { store.find(&folder, |_| true).await })?;
+        Ok(objects.into_iter().map(|it| it.key).collect())
     }
 }

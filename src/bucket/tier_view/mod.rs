@@ -1,6 +1,7 @@
 //! A whole tier as a command sees it: each topic that has objects there, also if it is deleted, replaced or damaged.
 
 mod files;
+mod following;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ pub(crate) use files::TierFiles;
 use klamm_types::{Order as _, TopicName, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
-use crate::directory::PLAIN_REFRESH_MS;
+use self::following::Pace;
 use crate::error::BucketError;
 use crate::failures::Failures;
 use crate::store::Store;
@@ -54,6 +55,7 @@ pub struct TierTopic {
 pub struct TierFolder {
     log: Mutex<RemoteLog>,
     is_used: AtomicBool,
+    pace: Mutex<Pace>,
 }
 
 impl TierFolder {
@@ -165,8 +167,9 @@ impl TierView {
             topic.is_latest = self.topics.last().is_none_or(|before| before.name != topic.name);
             for (number, manifest) in manifests {
                 let log = |manifest| Mutex::new(self.log(&topic, number, manifest));
-                let folder =
-                    manifest.map(|it| Arc::new(TierFolder { log: log(it), is_used: AtomicBool::new(false) }));
+                let pace = Mutex::new(Pace::from(*self.read_ms.lock()));
+                let folder = manifest
+                    .map(|it| Arc::new(TierFolder { log: log(it), is_used: AtomicBool::new(false), pace }));
                 topic.folders.insert(number, folder);
             }
             self.topics.push(Arc::new(topic));
@@ -177,31 +180,5 @@ impl TierView {
     fn log(&self, topic: &TierTopic, number: i32, manifest: Arc<TierManifest>) -> RemoteLog {
         let location = self.path.join(format!("{}-{number}", topic.shown_name()));
         self.tier.log(&topic.key(number), manifest).shown_at(&location, &self.failures)
-    }
-
-    /// Reads the manifests that are in use again, unless that was a moment ago and nothing `is_due`.
-    pub(crate) fn refresh(&self, is_due: bool) -> Result<(), BucketError> {
-        let (mut read_ms, now_ms) = (self.read_ms.lock(), self.store.clock.now_ms());
-        if !is_due && now_ms.abs_diff(*read_ms) < PLAIN_REFRESH_MS.unsigned_abs() {
-            return Ok(());
-        }
-        *read_ms = now_ms;
-        let mut used = Vec::new();
-        for topic in self.topics.iter().filter(|topic| topic.deleted_ms.is_none()) {
-            let intact =
-                topic.folders.iter().filter_map(|(number, it)| Some((topic, *number, it.as_ref().ok()?)));
-            used.extend(intact.filter(|(.., folder)| folder.is_used.load(Ordering::Relaxed)));
-        }
-        let manifests =
-            self.tier.manifests(used.iter().map(|(topic, number, _)| topic.key(*number)).collect())?;
-        for ((topic, number, folder), manifest) in used.into_iter().zip(manifests) {
-            let deleted = || BucketError::Rejected(format!("{}-{number} has left the tier", topic.name));
-            let manifest = manifest.filter(|it| it.deleted_ms.is_none()).ok_or_else(deleted)?;
-            if manifest.number != folder.log().manifest().number {
-                self.has_changed.store(true, Ordering::Relaxed);
-                *folder.log.lock() = self.log(topic, number, manifest);
-            }
-        }
-        Ok(())
     }
 }

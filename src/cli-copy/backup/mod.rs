@@ -113,8 +113,8 @@ fn parse_with_unit(text: &str) -> Result<Duration, String> {
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let timeout = args.connection.timeout;
-    let patience = if args.follow { Duration::MAX } else { buckets::PATIENCE };
-    buckets::set_patience(if timeout.is_given { timeout.time } else { patience }, buckets::PATIENCE);
+    let patience = timeout.is_given.then_some(timeout.time).or(args.follow.then_some(Duration::MAX));
+    buckets::set_patience(patience, buckets::PATIENCE);
     buckets::reject_misspelled(&args.backup)?;
     buckets::reject_download(&args.backup)?;
     if args.release {

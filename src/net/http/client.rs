@@ -12,13 +12,14 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1;
 use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, LOCATION, TRANSFER_ENCODING, USER_AGENT};
-use hyper::{HeaderMap, Request, Response};
+use hyper::{HeaderMap, Request, Response, Uri};
 use hyper_util::rt::TokioIo;
 use klamm_types::{Clock, print_duration};
 use thiserror::Error;
 use tokio::net::TcpStream;
 
 use super::Url;
+use super::proxies::{self, Proxies};
 use super::server::Stream;
 use crate::tls::TlsClient;
 
@@ -108,9 +109,50 @@ impl Url {
         bytes_max: usize,
         clock: &dyn Clock,
     ) -> Result<HttpResponse, HttpError> {
+        let tcp = TcpStream::connect((self.host.as_str(), self.port));
+        self.send_over(tcp, request, tls, bytes_max, clock).await
+    }
+
+    /// Like [`Self::send`], but `https` goes through `https_proxy` if that reaches the host. A proxy never sees the request.
+    pub async fn send_by_proxy(
+        &self,
+        request: &HttpRequest<'_>,
+        tls: Option<&Arc<TlsClient>>,
+        bytes_max: usize,
+        clock: &dyn Clock,
+    ) -> Result<HttpResponse, HttpError> {
+        let uri: Uri = self.to_string().parse().map_err(hyper::http::Error::from)?;
+        let Some(proxy) = Proxies::of_process().for_uri(&uri).filter(|_| self.has_tls) else {
+            return self.send(request, tls, bytes_max, clock).await;
+        };
+        let tcp = async {
+            match proxies::connect(&proxy, &uri).await {
+                Err(error) => TcpStream::connect((self.host.as_str(), self.port)).await.or(Err(error)),
+                tunnel => tunnel,
+            }
+        };
+        self.send_over(tcp, request, tls, bytes_max, clock).await
+    }
+
+    async fn send_over(
+        &self,
+        tcp: impl Future<Output = io::Result<TcpStream>>,
+        request: &HttpRequest<'_>,
+        tls: Option<&Arc<TlsClient>>,
+        bytes_max: usize,
+        clock: &dyn Clock,
+    ) -> Result<HttpResponse, HttpError> {
         let request = self.build(request)?;
+        let tls = self.has_tls.then(|| tls.ok_or(HttpError::TlsNotConfigured)).transpose()?;
+        let response = async {
+            let stream: Box<dyn Stream> = match tls {
+                Some(tls) => Box::new(tls.connect(&self.host, tcp.await?).await?),
+                None => Box::new(tcp.await?),
+            };
+            exchange(stream, request, bytes_max).await
+        };
         tokio::select! {
-            response = async { exchange(self.connect(tls).await?, request, bytes_max).await } => response,
+            response = response => response,
             () = clock.wait(TIMEOUT) => Err(HttpError::TimedOut(TIMEOUT)),
         }
     }
@@ -127,15 +169,6 @@ impl Url {
             builder = builder.header(*name, *value);
         }
         Ok(builder.body(Full::new(Bytes::copy_from_slice(request.body)))?)
-    }
-
-    async fn connect(&self, tls: Option<&Arc<TlsClient>>) -> Result<Box<dyn Stream>, HttpError> {
-        let tls = self.has_tls.then(|| tls.ok_or(HttpError::TlsNotConfigured)).transpose()?;
-        let tcp = TcpStream::connect((self.host.as_str(), self.port)).await?;
-        Ok(match tls {
-            Some(tls) => Box::new(tls.connect(&self.host, tcp).await?),
-            None => Box::new(tcp),
-        })
     }
 }
 

@@ -1,13 +1,16 @@
 //! HTTP/1.1 on hyper: clients for identity providers, schema registries and buckets, and the server behind the metrics pages
 //! and the schema registry.
 
+mod answers;
 mod body;
 mod client;
 pub mod pages;
 mod pool;
+mod proxies;
 pub mod server;
 mod url;
 
+pub use answers::{Answer, Class, Responder};
 pub use client::{HttpError, HttpRequest, HttpResponse};
 pub use pool::HttpPool;
-pub use url::Url;
+pub use url::{Url, form_encoded};

@@ -14,28 +14,29 @@ use http_body_util::Full;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION, USER_AGENT};
 use hyper::{Request, Response, Uri};
-use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioIo;
 use klamm_types::Clock;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::client::{HttpError, read_body};
+use super::proxies::{self, Proxies};
 use super::server::Stream;
+use super::url::{authority, has_tls, host, port};
 use crate::tls::TlsClient;
 
 /// S3 closes a connection after 20 idle seconds.
 const IDLE_MAX: Duration = Duration::from_secs(15);
 const BODY_BYTES_MAX: usize = 1 << 30;
-const TUNNEL_HEAD_BYTES_MAX: usize = 16 << 10;
 
 /// Called for each connection with TLS, so that a process without any reads no certificates.
 pub type TlsSource = Box<dyn Fn() -> io::Result<Arc<TlsClient>> + Send + Sync>;
 
 pub struct HttpPool {
     tls: TlsSource,
-    proxies: Matcher,
+    proxies: Proxies,
     /// By scheme and authority, each with the time of its last use.
     idle: Mutex<HashMap<String, Vec<(Connection, Duration)>>>,
     clock: Arc<dyn Clock>,
@@ -48,7 +49,7 @@ struct Connection {
 
 impl HttpPool {
     pub fn new(tls: TlsSource, clock: Arc<dyn Clock>) -> Self {
-        Self { tls, proxies: Matcher::from_env(), idle: Mutex::default(), clock }
+        Self { tls, proxies: Proxies::of_process(), idle: Mutex::default(), clock }
     }
 
     /// Sends a request with an absolute URI, and returns the response, whatever its status. Fails if no byte moves for
@@ -60,7 +61,7 @@ impl HttpPool {
         stall: Duration,
     ) -> Result<Response<Bytes>, HttpError> {
         let uri = request.uri().clone();
-        let proxy = self.proxies.intercept(&uri).filter(|_| !is_direct);
+        let proxy = self.proxies.for_uri(&uri).filter(|_| !is_direct);
         prepare(&mut request, proxy.as_ref().filter(|_| !has_tls(&uri)))?;
         let origin = format!("{}://{}", uri.scheme_str().unwrap_or_default(), authority(&uri));
         let mut connection = match self.take(&origin) {
@@ -105,19 +106,13 @@ impl HttpPool {
     }
 
     async fn connect(&self, uri: &Uri, proxy: Option<&Intercept>) -> Result<Connection, HttpError> {
-        let mut tcp = match proxy {
-            Some(proxy) => connect_to_proxy(proxy.uri()).await?,
+        let tcp = match proxy {
+            Some(proxy) => proxies::connect(proxy, uri).await?,
             None => TcpStream::connect((host(uri), port(uri))).await?,
         };
         tcp.set_nodelay(true)?;
-        let stream: Box<dyn Stream> = if has_tls(uri) {
-            if let Some(proxy) = proxy {
-                tunnel(&mut tcp, uri, proxy).await?;
-            }
-            Box::new((self.tls)()?.connect(host(uri), tcp).await?)
-        } else {
-            Box::new(tcp)
-        };
+        let stream: Box<dyn Stream> =
+            if has_tls(uri) { Box::new((self.tls)()?.connect(host(uri), tcp).await?) } else { Box::new(tcp) };
         let has_moved = Arc::default();
         let stream = Watched { stream, has_moved: Arc::clone(&has_moved) };
         // Otherwise hyper copies each body into a buffer, which an idle connection keeps.
@@ -126,23 +121,6 @@ impl HttpPool {
         tokio::spawn(connection);
         Ok(Connection { sender, has_moved })
     }
-}
-
-fn has_tls(uri: &Uri) -> bool {
-    uri.scheme_str() == Some("https")
-}
-
-fn authority(uri: &Uri) -> &str {
-    let authority = uri.authority().map_or("", |authority| authority.as_str());
-    authority.rsplit('@').next().unwrap_or_default()
-}
-
-fn host(uri: &Uri) -> &str {
-    uri.host().unwrap_or_default().trim_matches(['[', ']'])
-}
-
-fn port(uri: &Uri) -> u16 {
-    uri.port_u16().unwrap_or(if has_tls(uri) { 443 } else { 80 })
 }
 
 /// Only a proxy that forwards the request gets the whole URI.
@@ -154,38 +132,12 @@ fn prepare(request: &mut Request<Full<Bytes>>, proxy: Option<&Intercept>) -> Res
         Some(proxy) => {
             request.headers_mut().extend(proxy.basic_auth().map(|it| (PROXY_AUTHORIZATION, it.clone())));
         }
-        None => *request.uri_mut() = request.uri().path_and_query().map_or("/", |it| it.as_str()).parse()?,
+        None => {
+            let query = request.uri().query().map(|it| format!("?{it}")).unwrap_or_default();
+            *request.uri_mut() = format!("{}{query}", request.uri().path()).parse()?;
+        }
     }
     Ok(())
-}
-
-async fn connect_to_proxy(proxy: &Uri) -> io::Result<TcpStream> {
-    let name = authority(proxy);
-    if proxy.scheme_str() != Some("http") {
-        return Err(io::Error::other(format!("the proxy {name} must have an http:// address")));
-    }
-    let tcp = TcpStream::connect((host(proxy), port(proxy))).await;
-    tcp.map_err(|error| io::Error::new(error.kind(), format!("the proxy {name}: {error}")))
-}
-
-/// Asks the proxy for a connection to the host of `uri`.
-async fn tunnel(tcp: &mut TcpStream, uri: &Uri, proxy: &Intercept) -> io::Result<()> {
-    let target = format!("{}:{}", uri.host().unwrap_or_default(), port(uri));
-    let login = proxy.basic_auth().and_then(|value| value.to_str().ok());
-    let login = login.map(|login| format!("Proxy-Authorization: {login}\r\n")).unwrap_or_default();
-    tcp.write_all(format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{login}\r\n").as_bytes()).await?;
-    let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") && head.len() < TUNNEL_HEAD_BYTES_MAX {
-        head.push(tcp.read_u8().await?);
-    }
-    let status = String::from_utf8_lossy(&head).split(' ').nth(1).and_then(|it| it.trim().parse().ok());
-    match status.unwrap_or(0u16) {
-        200..=299 => Ok(()),
-        status => Err(io::Error::other(format!(
-            "the proxy {} responded with status {status}",
-            authority(proxy.uri())
-        ))),
-    }
 }
 
 /// Notes that bytes move, so that a slow transfer can be told from one that has stopped.

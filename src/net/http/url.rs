@@ -1,6 +1,6 @@
 //! The URLs that the HTTP client accepts.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 use std::net::IpAddr;
 use std::str::FromStr;
 
@@ -78,6 +78,38 @@ impl Url {
             (port, _) => format!("{host}:{port}"),
         }
     }
+}
+
+pub(super) fn has_tls(uri: &Uri) -> bool {
+    uri.scheme_str() == Some("https")
+}
+
+pub(super) fn authority(uri: &Uri) -> &str {
+    let authority = uri.authority().map_or("", |authority| authority.as_str());
+    authority.rsplit('@').next().unwrap_or_default()
+}
+
+pub(super) fn host(uri: &Uri) -> &str {
+    uri.host().unwrap_or_default().trim_matches(['[', ']'])
+}
+
+pub(super) fn port(uri: &Uri) -> u16 {
+    uri.port_u16().unwrap_or(if has_tls(uri) { 443 } else { 80 })
+}
+
+/// `application/x-www-form-urlencoded`, except for the bytes of `kept`.
+pub fn form_encoded(text: &str, kept: &[u8]) -> String {
+    let mut encoded = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._*".contains(&byte) || kept.contains(&byte) {
+            encoded.push(byte.into());
+        } else if byte == b' ' {
+            encoded.push('+');
+        } else {
+            let _ = write!(encoded, "%{byte:02X}");
+        }
+    }
+    encoded
 }
 
 #[cfg(test)]

@@ -5,13 +5,18 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_types::Boxed;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
 use super::address::Address;
 use crate::tls::TlsClient;
+
+/// Load balancers and NAT gateways forget a connection without packets, and tell neither end.
+const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// Opens connections to a broker that has no address, such as that of a log directory.
 pub trait Dial: Send + Sync {
@@ -102,6 +107,8 @@ async fn connect_tcp(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     // Requests are written whole: waiting for more would only delay them.
     stream.set_nodelay(true)?;
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
+    SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
     Ok(stream)
 }
 

@@ -7,6 +7,7 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -16,6 +17,7 @@ use super::random::Random;
 pub const SECRET: &str = "not-to-be-shown";
 /// Small, so that listings have several pages.
 const KEYS_PER_PAGE: usize = 40;
+const UNFINISHED_HEAD: &[u8] = b"HTTP/1.1 200 \r\nSlow: ";
 const DATE: &str = "Thu, 01 Jan 2026 00:00:00 GMT";
 
 #[derive(Clone, Debug, Default)]
@@ -25,13 +27,17 @@ pub struct Request {
     pub key: String,
     query: BTreeMap<String, String>,
     pub headers: BTreeMap<String, String>,
-    body: Vec<u8>,
+    pub body: Vec<u8>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
-    /// A status and a code. The request has no effect.
+    /// A status and a code; without one, the body is plain text. The request has no effect.
     Status(u16, &'static str),
+    /// A success with this body, as from a credential service.
+    Body(&'static str),
+    /// The response arrives byte by byte, and breaks off when the store recovers.
+    Trickle,
     /// The request has its effect, but only half of the response arrives.
     Cut,
     /// The connection closes, and the request has its effect after this many others.
@@ -47,6 +53,8 @@ pub struct Store {
     pub versions: Option<BTreeMap<String, Vec<Vec<u8>>>>,
     pub requests: Vec<Request>,
     pub ignores_conditions: bool,
+    /// An `If-Match` without quotes always holds.
+    pub ignores_bare_etags: bool,
     plan: Option<Plan>,
     late: Vec<(usize, Request)>,
 }
@@ -159,7 +167,14 @@ fn serve(stream: TcpStream, store: &Mutex<Store>) -> Option<()> {
     loop {
         let request = read_request(&mut stream)?;
         let (response, closes) = store.lock().handle(request);
-        stream.get_mut().write_all(&response).ok().filter(|()| !closes)?;
+        stream.get_mut().write_all(&response).ok()?;
+        while response == UNFINISHED_HEAD && store.lock().plan.is_some() {
+            stream.get_mut().write_all(b"x").ok()?;
+            thread::park_timeout(Duration::from_millis(200));
+        }
+        if closes {
+            return None;
+        }
     }
 }
 
@@ -201,6 +216,9 @@ fn response(status: u16, headers: &str, body: &[u8]) -> Vec<u8> {
 
 /// As S3 does, it echoes what the client has sent.
 fn error(status: u16, code: &str) -> Vec<u8> {
+    if code.is_empty() {
+        return response(status, "", b"no backend");
+    }
     response(status, "", format!("<Error><Code>{code}</Code><Message>{SECRET}</Message></Error>").as_bytes())
 }
 
@@ -249,6 +267,8 @@ impl Store {
         match self.plan.as_mut().and_then(|plan| plan(&request)) {
             None => (self.apply(&request), false),
             Some(Fault::Status(status, code)) => (error(status, code), false),
+            Some(Fault::Body(body)) => (response(200, "", body.as_bytes()), false),
+            Some(Fault::Trickle) => (UNFINISHED_HEAD.to_vec(), true),
             Some(Fault::Cut) => {
                 let whole = self.apply(&request);
                 (whole[..whole.len() / 2].to_vec(), true)
@@ -284,7 +304,9 @@ impl Store {
         let absent = header("if-none-match").map(|_| "0");
         let expected = absent.or(header("if-match")).or(header("x-goog-if-generation-match"));
         let current = self.objects.get(&request.key).map_or(0, |bytes| version_of(bytes));
-        expected.is_none_or(|expected| expected == current.to_string())
+        let is_bare = request.headers.get("if-match").is_some_and(|it| !it.contains('"'));
+        (is_bare && self.ignores_bare_etags)
+            || expected.is_none_or(|expected| expected == current.to_string())
     }
 
     fn get(&self, request: &Request) -> Vec<u8> {
@@ -311,8 +333,10 @@ impl Store {
             let entry = match folder {
                 Some(_) => format!("<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>"),
                 None => format!(
-                    "<Contents><Key>{name}</Key><Size>{}</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>",
-                    bytes.len()
+                    "<Contents><Key>{name}</Key><Size>{}</Size><ETag>{}</ETag>\
+                     <LastModified>2026-01-01T00:00:00Z</LastModified></Contents>",
+                    bytes.len(),
+                    version_of(bytes)
                 ),
             };
             entries.insert(name, entry);

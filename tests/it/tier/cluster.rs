@@ -185,3 +185,27 @@ fn a_new_node_with_another_prefix_neither_takes_it_nor_gets_a_replica() {
     assert!(!bucket.keys().iter().any(|key| key.starts_with("misspelled")));
     assert!(user.run("reassign run t:0=6").failed(1).contains("start broker 6 with the same --tier"));
 }
+
+#[test]
+fn a_segment_that_stays_unreplicated_is_reported_until_it_is_uploaded() {
+    let bucket = Bucket::start();
+    let mut nodes = Nodes::none();
+    nodes.controllers.truncate(1);
+    nodes.environment = bucket.variables().into();
+    let flags = format!("{SERVE} --set transaction.max.timeout.ms=1");
+    for id in 1..=2 {
+        nodes.add(id, &flags.split(' ').collect::<Vec<_>>());
+    }
+    nodes.start_all();
+    let user = user(&bucket, &nodes);
+    user.run(&format!("topics create t --replica-assignment 1:2 --config min.insync.replicas=2 {TIERED}"))
+        .succeeded();
+    nodes.stop(1).succeeded();
+    user.produce("t -X acks=1", 0..100);
+    let error = || user.partition("t")["tier"]["error"].to_string();
+    eventually_blocking("it is logged", || nodes.log(0).contains("it is not replicated"));
+    assert!(error().contains("it is not replicated"));
+    nodes.start_one(1);
+    user.await_all_remote();
+    eventually_blocking("the error is gone", || error() == "null");
+}

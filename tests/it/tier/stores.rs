@@ -1,13 +1,13 @@
-//! Stores that go back, lose objects, or are full.
+//! Stores that go back, lose objects, are full, stall, or need new keys.
 
 use std::collections::BTreeSet;
 
 use nix::sys::signal::Signal;
 
 use super::retention::NO_DELAY;
-use super::{Scene, TIERED, garbage_of, lines, manifest_of};
-use crate::support::bucket::{Fault, Request};
-use crate::support::eventually_blocking;
+use super::{SERVE, Scene, TIERED, User, garbage_of, lines, manifest_of};
+use crate::support::bucket::{Bucket, Fault, Request};
+use crate::support::{Process, Server, eventually_blocking};
 
 const FULL: Fault = Fault::Status(403, "QuotaExceeded");
 
@@ -124,4 +124,61 @@ fn a_store_that_takes_no_manifest_is_still_freed_of_expired_segments() {
     scene.bucket.fail(|request| (request.method == "PUT").then_some(FULL));
     scene.run("configs set broker klamm.tier.delete.delay.ms=0").succeeded();
     eventually_blocking("they are deleted", || garbage_of(&scene.bucket, "t-0").is_empty());
+}
+
+#[test]
+fn an_upload_that_does_not_end_is_reported_until_it_goes_on() {
+    let scene = Scene::with("");
+    scene.run(&format!("topics create slow {TIERED}")).succeeded();
+    scene.bucket.fail(|it| (it.key.contains("/slow-0.") && is_upload(it)).then_some(Fault::Trickle));
+    scene.user().produce("slow", 0..100);
+    let error = || scene.user().partition("slow")["tier"]["error"].to_string();
+    scene.server.wait_for_log("nothing has moved");
+    assert!(error().contains("nothing has moved"));
+    scene.bucket.recover();
+    eventually_blocking("the error is gone", || error() == "null");
+}
+
+#[test]
+fn a_broker_takes_renewed_keys_from_their_file() {
+    let (bucket, home) = (Bucket::start(), tempfile::tempdir().unwrap());
+    let file = home.path().join("credentials");
+    let renew = |key: &str| {
+        std::fs::write(&file, format!("[default]\naws_access_key_id={key}\naws_secret_access_key=s\n"))
+    };
+    renew("old").unwrap();
+    let mut command =
+        bucket.command(&format!("serve -d {}/data --listen 127.0.0.1:0 {SERVE}", home.path().display()));
+    command.env_remove("AWS_ACCESS_KEY_ID").env_remove("AWS_SECRET_ACCESS_KEY");
+    let server = Server::of(command.env("AWS_SHARED_CREDENTIALS_FILE", &file));
+    let user = User { bucket: &bucket, bootstrap: server.address().to_owned() };
+    user.run(&format!("topics create t {TIERED}")).succeeded();
+    bucket.fail(|it| {
+        it.headers["authorization"].contains("=old/").then_some(Fault::Status(400, "ExpiredToken"))
+    });
+    user.produce("t", 0..100);
+    server.wait_for_log("has expired");
+    renew("new").unwrap();
+    user.await_all_remote();
+    assert_eq!(user.run("consume t -e").succeeded(), lines(0..100));
+}
+
+#[test]
+fn a_follower_of_many_partitions_reads_only_the_manifests_that_have_changed() {
+    const PARTITIONS: usize = 30;
+    let mut scene = Scene::with("");
+    scene.run(&format!("topics create t -p {PARTITIONS} {TIERED}")).succeeded();
+    let is_manifest = |key: &str| key.contains("/tiered/") && key.ends_with("manifest.json");
+    eventually_blocking("all are claimed", || {
+        scene.bucket.keys().iter().filter(|it| is_manifest(it)).count() == PARTITIONS
+    });
+    scene.user().produce("t -p 3", 0..1);
+    let follower = Process::start(&mut scene.bucket.command("consume t -o beginning --follow -d s3://b/p"));
+    assert_eq!(follower.line().trim_end(), lines(0..1).trim_end());
+    scene.bucket.take_requests();
+    scene.user().produce("t -p 7", 1..2);
+    assert_eq!(follower.line().trim_end(), lines(1..2).trim_end());
+    scene.server.stop_with(Signal::SIGTERM).succeeded();
+    let is_of_idle = |key: &str| is_manifest(key) && !key.contains("/t-7.") && !key.contains("/t-3.");
+    assert_eq!(scene.bucket.take_requests().iter().filter(|it| is_of_idle(&it.key)).count(), 0);
 }

@@ -72,6 +72,8 @@ struct Queue {
     outgoing: Option<mpsc::UnboundedSender<Outgoing>>,
     waiting: VecDeque<Waiting>,
     next_correlation_id: i32,
+    /// When the last request was queued, or the last response has come.
+    used_at: Duration,
     broken: Option<ConnectionError>,
     /// Requests that are held back during reauthentication.
     held: Option<Vec<(Outgoing, Option<Waiting>)>>,
@@ -235,6 +237,7 @@ impl Connection {
             outgoing: Some(outgoing),
             waiting: VecDeque::new(),
             next_correlation_id: 0,
+            used_at: options.clock.elapsed(),
             broken: None,
             held: None,
         };
@@ -271,6 +274,13 @@ impl Connection {
     /// Why the connection is broken, if it is.
     pub fn broken(&self) -> Option<ConnectionError> {
         self.shared.queue.lock().broken.clone()
+    }
+
+    /// For how long nothing has been sent or awaited.
+    pub fn idle_time(&self) -> Duration {
+        let queue = self.shared.queue.lock();
+        let since_use = self.shared.options.clock.elapsed().saturating_sub(queue.used_at);
+        if queue.waiting.is_empty() { since_use } else { Duration::ZERO }
     }
 
     pub(super) fn options(&self) -> &ConnectionOptions {
@@ -496,6 +506,7 @@ impl Shared {
         let correlation_id = queue.next_correlation_id;
         let pieces = frame::encode_any_request(correlation_id, Some(&self.client_id), api, version, request)
             .map_err(|source| ConnectionError::Encode { api, version, source })?;
+        queue.used_at = self.options.clock.elapsed();
         queue.next_correlation_id = correlation_id.wrapping_add(1) & i32::MAX;
         let request = Outgoing { pieces, written };
         let waiting = response.map(|response| Waiting { correlation_id, response });
@@ -537,7 +548,10 @@ impl Shared {
     /// Hands `frame` to the oldest request.
     fn deliver(&self, frame: Bytes) -> Result<(), ConnectionError> {
         let got = frame.get(..4).map(|mut id| id.get_i32());
-        let oldest = self.queue.lock().waiting.pop_front();
+        let mut queue = self.queue.lock();
+        queue.used_at = self.options.clock.elapsed();
+        let oldest = queue.waiting.pop_front();
+        drop(queue);
         match (got, oldest) {
             (Some(got), Some(waiting)) if got == waiting.correlation_id => {
                 let _ = waiting.response.send(Ok(frame));

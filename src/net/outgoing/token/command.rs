@@ -1,16 +1,12 @@
 //! Runs a command that prints a bearer token.
 
 use std::process::{Command, Output, Stdio};
-use std::sync::mpsc;
-use std::time::Duration;
 
 use klamm_security::Secret;
 use klamm_security::oauthbearer::IssuedToken;
-use klamm_types::print_duration;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::credential_program;
+
 /// How much of the last line of its stderr a message shows.
 const SHOWN_CHARACTERS_MAX: usize = 300;
 
@@ -25,17 +21,8 @@ fn without_token(word: &str) -> &str {
 
 pub(super) fn run(line: &Secret) -> Result<Secret, String> {
     let mut command = Command::new("/bin/sh");
-    // Stdin has the records of `produce`.
-    command.args(["-c", line.reveal()]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let child = command.spawn().map_err(|error| format!("the token command cannot be started: {error}"))?;
-    let pid = Pid::from_raw(child.id().cast_signed());
-    let (sender, ended) = mpsc::channel();
-    std::thread::spawn(move || sender.send(child.wait_with_output()));
-    let Ok(output) = ended.recv_timeout(TIMEOUT) else {
-        let _ = kill(pid, Signal::SIGKILL);
-        return Err(format!("the token command did not end within {}", print_duration(TIMEOUT)));
-    };
-    let Output { status, stdout, stderr } = output.map_err(|error| format!("the token command: {error}"))?;
+    let output = credential_program::run(command.args(["-c", line.reveal()]).stderr(Stdio::piped()));
+    let Output { status, stdout, stderr } = output.map_err(|why| format!("the token command {why}"))?;
     if !status.success() {
         let stderr = String::from_utf8_lossy(&stderr);
         let last = stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no message");

@@ -10,7 +10,7 @@ use klamm_security::{Secret, jwt};
 use klamm_types::SystemClock;
 
 use super::TokenError;
-use crate::http::{HttpError, HttpRequest, HttpResponse, Url};
+use crate::http::{Answer, Class, HttpError, HttpRequest, HttpResponse, Responder, Url, form_encoded};
 use crate::tls::TlsClient;
 
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -25,21 +25,6 @@ pub struct TokenEndpoint {
     pub encodes_credentials: bool,
     /// For `https`: each has its own trusted authorities, and they are tried in turn.
     pub tls: Vec<Arc<TlsClient>>,
-}
-
-/// `application/x-www-form-urlencoded`, except for the bytes of `kept`.
-fn form_encoded(text: &str, kept: &[u8]) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._*".contains(&byte) || kept.contains(&byte) {
-            encoded.push(byte.into());
-        } else if byte == b' ' {
-            encoded.push('+');
-        } else {
-            let _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
 }
 
 impl TokenEndpoint {
@@ -59,17 +44,18 @@ impl TokenEndpoint {
             }
         })?;
         if !(200..300).contains(&status) {
-            let reason =
-                rejection_reason(&body, &self.client_secret).map(|it| format!(": {it}")).unwrap_or_default();
-            let why = format!(
-                "the token endpoint {} responded with status {status}{reason}",
-                self.url.without_query()
-            );
-            let is_transient = match status {
-                400 | 401 | 403 => false,
-                408 | 429 | 500.. => true,
-                _ => has_worked,
+            let reason = rejection_reason(&body, &self.client_secret);
+            let code = reason.as_deref().and_then(|it| it.split(',').next()).unwrap_or_default();
+            let is_transient = match Answer::of(Responder::CredentialService, status, code).class {
+                Class::Passing => true,
+                Class::PassingAfterSuccess => has_worked,
+                _ => false,
             };
+            let why = format!(
+                "the token endpoint {} responded with status {status}{}",
+                self.url.without_query(),
+                reason.map(|it| format!(": {it}")).unwrap_or_default()
+            );
             return Err(TokenError { why, is_transient });
         }
         let IssuedToken { token, lifetime_ms } = IssuedToken::of_json(&body).ok_or_else(|| TokenError {
@@ -105,7 +91,7 @@ impl TokenEndpoint {
         let clock = SystemClock::new();
         let mut all = self.tls.iter();
         loop {
-            match self.url.send(&request, all.next(), RESPONSE_BYTES_MAX, &*clock).await {
+            match self.url.send_by_proxy(&request, all.next(), RESPONSE_BYTES_MAX, &*clock).await {
                 Err(error) if is_of_tls(&error) && all.len() > 0 => {}
                 outcome => return outcome,
             }

@@ -17,7 +17,7 @@ use klamm_protocol::tier::TierStatus;
 use klamm_protocol::{ApiError, ErrorCode};
 use klamm_replication::{Partition, PartitionError};
 use klamm_storage::{Log, StorageError, TimestampOffset};
-use klamm_types::{Clock, Offset};
+use klamm_types::{Clock, Offset, print_duration};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::Semaphore;
@@ -42,6 +42,14 @@ pub(crate) enum TierError {
     /// The brokers do not all run this version with the same tier.
     #[error("{0}")]
     Cluster(String),
+    #[error("nothing has moved for {}; check the store and the disk", print_duration(*.0))]
+    Stalled(Duration),
+    #[error(
+        "the segment at offset {0} has waited for {waited}: a transaction in it is open, or it is not replicated; see 'klamm \
+         transactions' and 'klamm topics describe'",
+        waited = print_duration(*.1)
+    )]
+    Unstable(Offset, Duration),
 }
 
 impl From<Mismatch> for TierError {
@@ -70,6 +78,8 @@ pub(crate) struct Known {
     pub manifest: Option<Arc<TierManifest>>,
     /// Why the last upload, expiry or deletion has failed.
     pub error: Option<String>,
+    /// When its running round has last made progress.
+    pub moved_at: Option<Duration>,
     /// The leader epoch and the leader's local start offset, if a follower must restart from the tier.
     pub restart: Option<(klamm_types::LeaderEpoch, Offset)>,
 }
@@ -131,6 +141,10 @@ impl RemoteLogs {
     /// Keeps a manifest that this broker has just written.
     pub(crate) fn set_manifest(&self, key: &PartitionKey, manifest: &Arc<TierManifest>) {
         self.update(key, |known| known.manifest = Some(Arc::clone(manifest)));
+    }
+
+    pub(crate) fn note_progress(&self, key: &PartitionKey) {
+        self.update(key, |known| known.moved_at = Some(self.clock.elapsed()));
     }
 
     /// Returns the count before.

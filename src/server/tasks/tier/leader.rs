@@ -14,7 +14,7 @@ use klamm_metadata::ConfigResource;
 use klamm_protocol::mirror::MirrorState;
 use klamm_replication::PartitionError;
 use klamm_storage::{Log, StableSegment, StorageError};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, Offset, duration_of_ms};
 use tracing::warn;
 
 use super::TICK;
@@ -256,9 +256,10 @@ impl Round<'_> {
             lag.ms.is_some_and(|ms| it.age_ms.max(0) >= ms)
                 || lag.bytes.is_some_and(|bytes| it.bytes_after >= bytes)
         };
+        let unstable_since = progress.unstable_since.take();
         let segment = match stable {
             _ if !is_sealed || !self.config.tier.copies => return Ok(Some(Duration::MAX)),
-            None => return Ok(None),
+            None => return self.await_stable(from, unstable_since, progress).map(|()| None),
             Some(segment) if !is_due(&segment) => return Ok(Some(Duration::MAX)),
             Some(segment) => segment,
         };
@@ -275,6 +276,20 @@ impl Round<'_> {
         };
         published.inspect_err(|_| progress.garbage.note_failed_upload(id))?;
         Ok(Some(Duration::ZERO))
+    }
+
+    /// Fails once the segment at `from` has waited for longer than a transaction may take.
+    fn await_stable(
+        &self,
+        from: Offset,
+        since: Option<Duration>,
+        progress: &mut Progress,
+    ) -> Result<(), TierError> {
+        let now = self.core.clock.elapsed();
+        let since = *progress.unstable_since.insert(since.unwrap_or(now));
+        let limit =
+            duration_of_ms(self.core.config().transactions.max_timeout_ms) + self.shared.stall_limit();
+        if now > since + limit { Err(TierError::Unstable(from, limit)) } else { Ok(()) }
     }
 
     /// Uploads `segment` from the end of `manifest` on. Also returns the log's leader epochs.
@@ -330,10 +345,12 @@ impl Round<'_> {
             began_at + self.shared.throttle.lock().delay_for(bytes.len() as u64, rate as f64, began_at);
         while clock.elapsed() < due_at && !self.core.is_stopping() {
             std::thread::park_timeout(due_at.saturating_sub(clock.elapsed()).min(TICK));
+            self.core.remote.note_progress(self.key);
         }
         if self.core.is_stopping() {
             return Err(BucketError::Interrupted.into());
         }
+        self.core.remote.note_progress(self.key);
         self.core.remote.counts.copied_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         Ok(Some(upload.add(offsets.start, &bytes, &aborted)?))
     }

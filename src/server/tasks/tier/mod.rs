@@ -35,6 +35,8 @@ const TICK_PER_PARTITION: Duration = Duration::from_micros(200);
 const ROUNDS_MAX: usize = 16;
 /// Fewer than the rounds, so that an election does not wait for uploads. Each holds up to 32 MiB.
 const UPLOADS_MAX: usize = 3;
+/// Above the time in which a request to the store fails by itself.
+const STALL_MIN: Duration = Duration::from_secs(20);
 
 /// What the rounds share.
 struct Shared {
@@ -51,6 +53,25 @@ impl Shared {
     fn collection_interval(&self) -> Duration {
         let config = &self.core.config().tier;
         duration_of_ms(config.task_interval_ms.max(config.delete_delay_ms / 4))
+    }
+
+    /// A round without progress for this long is reported, whatever it waits for.
+    fn stall_limit(&self) -> Duration {
+        STALL_MIN.max(duration_of_ms(self.core.config().tier.task_interval_ms).saturating_mul(2))
+    }
+
+    /// Keeps `error` for the partition's status, and logs a change.
+    fn report(&self, key: &PartitionKey, partition: &Partition, error: Option<String>) {
+        let before = self.core.remote.update(key, |known| std::mem::replace(&mut known.error, error.clone()));
+        let consequence =
+            if partition.awaits_tier() { "the partition has no leader" } else { "local segments are kept" };
+        match error {
+            Some(error) if before.as_ref() != Some(&error) => {
+                warn!(partition = %key.partition, "tiering has stopped, and {consequence}: {error}");
+            }
+            None if before.is_some() => info!(partition = %key.partition, "tiering continues"),
+            _ => {}
+        }
     }
 }
 
@@ -72,6 +93,8 @@ struct Plan {
     /// The rounds in a row that have failed, or have waited for the log.
     retries: u32,
     has_failed: bool,
+    /// Its running round has been reported.
+    is_stalled: bool,
 }
 
 struct Schedule {
@@ -156,6 +179,9 @@ impl Schedule {
         for (key, partition) in partitions {
             let new = || Plan { progress: Some(Progress::default()), ..Plan::default() };
             let plan = self.plans.entry(key.clone()).or_insert_with(new);
+            if plan.progress.is_none() {
+                plan.watch(&self.shared, &key, &partition);
+            }
             let seen = Seen::of(&partition);
             let is_new_epoch = plan.seen.as_ref().is_none_or(|it| it.leader_epoch != seen.leader_epoch);
             let is_changed = plan.seen.as_ref() != Some(&seen) || core.remote.known(&key).restart.is_some();
@@ -178,6 +204,8 @@ impl Schedule {
             plan.retries = 0;
         }
         plan.seen = seen;
+        plan.is_stalled = false;
+        self.shared.core.remote.note_progress(&key);
         let shared = Arc::clone(&self.shared);
         self.rounds.spawn_blocking(move || {
             let outcome = Round::new(&shared, &key, &partition).run(&mut progress);
@@ -202,10 +230,8 @@ impl Schedule {
             }
         };
         plan.due_at = core.clock.elapsed() + pause.min(interval);
-        let consequence =
-            if partition.awaits_tier() { "the partition has no leader" } else { "local segments are kept" };
         if pause.is_zero() {
-            self.queue.push_back((key.clone(), partition));
+            self.queue.push_back((key.clone(), Arc::clone(&partition)));
         }
         let error = outcome.err().filter(TierError::is_notable).map(|error| error.to_string());
         if error.is_some() {
@@ -213,13 +239,17 @@ impl Schedule {
         } else if plan.has_failed {
             return;
         }
-        let before = core.remote.update(&key, |known| std::mem::replace(&mut known.error, error.clone()));
-        match error {
-            Some(error) if before.as_ref() != Some(&error) => {
-                warn!(partition = %key.partition, "tiering has stopped, and {consequence}: {error}");
-            }
-            None if before.is_some() => info!(partition = %key.partition, "tiering continues"),
-            _ => {}
+        self.shared.report(&key, &partition, error);
+    }
+}
+
+impl Plan {
+    /// Reports a running round that makes no progress, and takes that back when it does.
+    fn watch(&mut self, shared: &Shared, key: &PartitionKey, partition: &Partition) {
+        let (core, limit) = (&shared.core, shared.stall_limit());
+        let is_stalled = core.remote.known(key).moved_at.is_some_and(|at| core.clock.elapsed() > at + limit);
+        if std::mem::replace(&mut self.is_stalled, is_stalled) != is_stalled {
+            shared.report(key, partition, is_stalled.then(|| TierError::Stalled(limit).to_string()));
         }
     }
 }

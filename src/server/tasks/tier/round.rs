@@ -27,6 +27,8 @@ pub(super) struct Progress {
     /// When the manifest was last read.
     pub(super) read_at: Duration,
     pub(super) garbage: Garbage,
+    /// Since when the next segment is sealed, but cannot be uploaded.
+    pub(super) unstable_since: Option<Duration>,
     rolled_at: Option<Duration>,
 }
 
@@ -67,6 +69,7 @@ impl<'a> Round<'a> {
             self.lead(progress)?
         } else {
             progress.writer = None;
+            progress.unstable_since = None;
             Some(Duration::MAX)
         };
         let has_deleted_all = self.delete_local(progress)?;
@@ -137,7 +140,8 @@ impl<'a> Round<'a> {
     /// Deletes the segments beyond the local retention that the tier provably has. Returns whether that was all of them.
     fn delete_local(&self, progress: &mut Progress) -> Result<bool, TierError> {
         let now_ms = self.core.clock.now_ms();
-        let retention = self.config.tier.local_retention;
+        // It may have been raised during the upload.
+        let retention = self.partition.config().tier.local_retention;
         let look = |log: &mut Log| {
             Ok((log.first_segment_base_offset(), log.locally_retained_from(retention, now_ms)?))
         };

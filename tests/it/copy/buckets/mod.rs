@@ -1,7 +1,9 @@
 //! Backups in a bucket, and the commands that read and restore them.
 
+mod answers;
 mod failures;
 mod reading;
+mod renewal;
 mod settings;
 mod writing;
 

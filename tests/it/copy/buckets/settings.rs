@@ -8,7 +8,7 @@ use crate::support::bucket::SECRET;
 use crate::support::run;
 
 impl Scene {
-    fn without_keys(&self, line: &str) -> Command {
+    pub(super) fn without_keys(&self, line: &str) -> Command {
         let mut command = self.bucket.command(line);
         for name in ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "GOOGLE_BEARER_TOKEN"] {
             command.env_remove(name);
@@ -16,7 +16,7 @@ impl Scene {
         command
     }
 
-    fn endpoint(&self) -> String {
+    pub(super) fn endpoint(&self) -> String {
         self.bucket.variables()[0].1.clone()
     }
 }
