@@ -85,6 +85,8 @@ async fn add_sizes(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec
     for broker in brokers {
         let dirs = match cluster.log_dirs(broker, Some(&partitions_by_topic)).await {
             Ok(dirs) => dirs,
+            // A managed cluster has no sizes to tell, and they are shown as unknown.
+            Err(error) if error.is_unsupported() => continue,
             Err(error) => {
                 errors.push(error);
                 continue;

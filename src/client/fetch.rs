@@ -184,7 +184,9 @@ impl Cluster {
     ) -> Result<Option<RawBatches>, ClientError> {
         let about = || format!("{} at broker {broker}", position.partition);
         let connection = self.connection(broker, Channel::Fetch).await?;
-        if connection.version_of::<FetchRequest>(i16::MAX)? < FOLLOWERS_FROM {
+        if connection.version_of::<FetchRequest>(i16::MAX)? < FOLLOWERS_FROM
+            && self.leader_now(position.partition).await?.0 != broker
+        {
             let message = Some(format!("Fetch version {FOLLOWERS_FROM} is needed to read from followers"));
             return Err(BrokerError { code: ErrorCode::UnsupportedVersion, about: about(), message }.into());
         }

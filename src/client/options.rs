@@ -37,6 +37,8 @@ pub struct ClientOptions {
     pub login: Option<Arc<Login>>,
     /// `metadata.max.age.ms`.
     pub metadata_age_max: Duration,
+    /// `connections.max.idle.ms`: a connection that has been idle for longer is replaced before its next use.
+    pub idle_max: Duration,
     /// Set by [`crate::ClientConfig::secure`].
     pub tls: Option<Arc<TlsClient>>,
     pub clock: Arc<dyn Clock>,
@@ -57,6 +59,8 @@ impl Default for ClientOptions {
             receive_bytes_max: 256 << 20,
             login: None,
             metadata_age_max: Duration::from_secs(300),
+            // Azure drops a connection in silence after four minutes.
+            idle_max: Duration::from_secs(180),
             tls: None,
             clock: SystemClock::new(),
         }

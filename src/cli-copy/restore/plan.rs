@@ -144,6 +144,7 @@ impl Plan {
         plan.choose_settings().await?;
         plan.choose_access(args, &contents);
         plan.check_defects(args, contents.defects);
+        plan.check_settings().await?;
         plan.check_groups().await;
         plan.check_acls().await?;
         plan.check_quotas().await;

@@ -10,6 +10,7 @@ use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, ConnectionError};
 use klamm_copier::cluster_target::groups;
 use klamm_copier::directory_source::merged_groups;
+use klamm_protocol::ApiKey;
 use klamm_security::authorization::Operation;
 
 use super::Args;
@@ -22,6 +23,19 @@ impl Plan {
         }
         let remedy = "run 'klamm backup' again, with '--cut' if it says so, if the source is still there, or add '--partial' to restore what there is";
         self.rejections.extend(defects.iter().map(|defect| format!("{defect}; {remedy}")));
+    }
+
+    /// A topic's retention is suspended while it is written to, or old records could be deleted meanwhile.
+    pub(super) async fn check_settings(&mut self) -> anyhow::Result<()> {
+        let writes = self.steps.iter().any(|step| step.action.writes_records());
+        if writes && self.cluster.lacks(ApiKey::IncrementalAlterConfigs).await? {
+            self.rejections.push(
+                "the target cannot change a topic's settings (it lacks IncrementalAlterConfigs), which a restore needs; send the \
+                 records with 'klamm consume TOPIC -e --json -d BACKUP | klamm produce TOPIC --json -b TARGET'"
+                    .to_owned(),
+            );
+        }
+        Ok(())
     }
 
     /// The members of a group would begin where their reset policy says, and commit that.
@@ -54,11 +68,17 @@ impl Plan {
     }
 
     pub(super) async fn check_acls(&mut self) -> anyhow::Result<()> {
-        if !self.access.acls.is_empty() && self.cluster.cluster_operations().await?.denies(Operation::Alter) {
-            let denial = not_authorized_message(self.cluster.options(), "alter", "cluster");
-            self.rejections
-                .push(format!("the ACLs cannot be restored: {denial}. '--no-acls' leaves them out"));
-        }
+        let cluster = &self.cluster;
+        let cause = if self.access.acls.is_empty() {
+            return Ok(());
+        } else if cluster.lacks(ApiKey::CreateAcls).await? {
+            "the target does not take them from a client".to_owned()
+        } else if cluster.cluster_operations().await?.denies(Operation::Alter) {
+            not_authorized_message(cluster.options(), "alter", "cluster")
+        } else {
+            return Ok(());
+        };
+        self.rejections.push(format!("the ACLs cannot be restored: {cause}. '--no-acls' leaves them out"));
         Ok(())
     }
 

@@ -378,6 +378,7 @@ async fn metrics_of(cluster: &Cluster, id: BrokerId) -> Result<Option<Url>, Clie
 fn allowed<T>(response: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match response {
         Err(ClientError::Broker(_)) => Ok(None),
+        Err(error) if error.is_unsupported() => Ok(None),
         response => response.map(Some),
     }
 }

@@ -39,6 +39,8 @@ pub enum Channel {
     Produce,
     /// Fetch, which waits for data.
     Fetch,
+    /// The requests of a share session.
+    Share,
     /// JoinGroup and related requests, which wait for the other members.
     Group,
 }
@@ -401,6 +403,12 @@ impl Cluster {
         connection.broken().is_none() && self.check_outage(connection.peer()).is_ok()
     }
 
+    /// Whether the network may have dropped `connection` in silence.
+    pub(crate) fn is_stale(&self, connection: &Connection) -> bool {
+        matches!(self.inner.bootstrap, Bootstrap::Addresses(_))
+            && connection.idle_time() > self.options().idle_max
+    }
+
     /// Awaits a response from `broker`. Every [`ClientOptions::liveness_timeout`], checks the cluster metadata and stops
     /// waiting if the broker has been fenced: a paused or partitioned broker can stay silent for a long time.
     pub(crate) async fn await_response<T>(
@@ -458,6 +466,19 @@ impl Cluster {
         .await
     }
 
+    /// Whether the brokers lack `api`, as those of managed clusters may.
+    pub async fn lacks(&self, api: ApiKey) -> Result<bool, ClientError> {
+        Ok(self.any_connection().await?.versions().range(api).is_none())
+    }
+
+    pub async fn require_transactions(&self) -> Result<(), ClientError> {
+        if !self.lacks(ApiKey::EndTxn).await? {
+            return Ok(());
+        }
+        let message = Some("the cluster has no transactions, which this command needs".to_owned());
+        Err(BrokerError { code: ErrorCode::UnsupportedVersion, about: String::new(), message }.into())
+    }
+
     pub async fn to_leader<R: Request>(
         &self,
         partition: &TopicPartition,
@@ -476,7 +497,9 @@ impl Cluster {
         Box::pin(async move {
             let slot = Arc::clone(self.inner.slots.lock().entry((broker, channel)).or_default());
             let mut slot = slot.lock().await;
-            if let Some(connection) = slot.as_ref().filter(|connection| self.is_usable(connection)) {
+            // A share session, with its locks, ends with its connection.
+            let is_kept = |it: &&Connection| channel == Channel::Share || !self.is_stale(it);
+            if let Some(connection) = slot.as_ref().filter(is_kept).filter(|it| self.is_usable(it)) {
                 return Ok(connection.clone());
             }
             let address = match self.address_of(broker) {
@@ -523,7 +546,8 @@ impl Cluster {
     pub fn any_connection(&self) -> Boxed<'_, Result<Connection, ClientError>> {
         Box::pin(async move {
             let mut any_connection = self.inner.any_connection.lock().await;
-            if let Some(connection) = any_connection.as_ref().filter(|connection| self.is_usable(connection))
+            if let Some(connection) =
+                any_connection.as_ref().filter(|it| self.is_usable(it) && !self.is_stale(it))
             {
                 return Ok(connection.clone());
             }

@@ -51,6 +51,10 @@ pub enum Acks {
 
 /// The default `batch.size`.
 pub(crate) const BATCH_BYTES: usize = 256 << 10;
+/// The default `max.request.size`.
+const REQUEST_BYTES: usize = 1 << 20;
+/// With that default. Azure Event Hubs closes the connection at a request above 1,046,528 bytes.
+const COMBINED_BYTES: usize = 1_000_000;
 
 #[derive(Debug, Clone)]
 pub struct ProducerOptions {
@@ -200,7 +204,7 @@ impl Default for ProducerOptions {
             batch_records_max: 1_000_000,
             linger: Duration::from_millis(5),
             in_flight_max: 5,
-            request_bytes_max: 1 << 20,
+            request_bytes_max: REQUEST_BYTES,
             buffer_bytes: 32 << 20,
             delivery_timeout: Duration::from_secs(120),
             leader_timeout: None,
@@ -216,6 +220,11 @@ impl Default for ProducerOptions {
 }
 
 impl ProducerOptions {
+    /// How large a batch or a request gets by combining records. A single record may have up to `request_bytes_max`.
+    pub(crate) fn combined_bytes_max(&self) -> usize {
+        if self.request_bytes_max == REQUEST_BYTES { COMBINED_BYTES } else { self.request_bytes_max }
+    }
+
     /// The configured transaction timeout, or Kafka's default.
     pub fn transaction_timeout(&self) -> Duration {
         self.transaction_timeout.unwrap_or(Duration::from_secs(60))

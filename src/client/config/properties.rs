@@ -40,6 +40,9 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
         Sets(|c, v| millis(v).map(|d| (c.client.api_timeout, c.client.leader_timeout) = (d, Some(d)))),
     ),
     (&["socket.connection.setup.timeout.ms"], Sets(|c, v| millis(v).map(|d| c.client.connect_timeout = d))),
+    (&["connections.max.idle.ms"], Sets(|c, v| idle_limit(v).map(|d| c.client.idle_max = d))),
+    // It is always on.
+    (&["socket.keepalive.enable"], Sets(|_, _| Ok(()))),
     (&["retry.backoff.ms"], Sets(|c, v| millis(v).map(|d| c.backoff_mut().first = d))),
     (&["retry.backoff.max.ms"], Sets(|c, v| millis(v).map(|d| c.backoff_mut().max = d))),
     (
@@ -161,11 +164,9 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
             "socket.send.buffer.bytes",
             "receive.buffer.bytes",
             "socket.receive.buffer.bytes",
-            "socket.keepalive.enable",
             "socket.nagle.disable",
             "socket.max.fails",
             "socket.connection.setup.timeout.max.ms",
-            "connections.max.idle.ms",
             "broker.address.ttl",
             "broker.address.family",
             "client.dns.lookup",
@@ -254,6 +255,11 @@ fn millis(text: &str) -> Result<Duration, String> {
     // librdkafka takes fractions of a millisecond for linger.
     let millis: f64 = text.parse().map_err(|_| "expected a number of milliseconds".to_owned())?;
     Duration::try_from_secs_f64(millis / 1e3).map_err(|_| "expected a number of milliseconds".to_owned())
+}
+
+/// Java turns the limit off with -1, and librdkafka with 0.
+fn idle_limit(text: &str) -> Result<Duration, String> {
+    if ["-1", "0"].contains(&text) { Ok(Duration::MAX) } else { millis(text) }
 }
 
 /// Parses a boolean, including librdkafka's spellings.

@@ -183,6 +183,10 @@ impl Producer {
         if let Some(handle) = self.opened(name) {
             return Ok(handle);
         }
+        // Before the topic is created.
+        if self.options.transactional_id.is_some() {
+            self.cluster.require_transactions().await?;
+        }
         let metadata = self.cluster.topic(name, self.options.create_topics).await?;
         let handle = TopicHandle(self.topics.len());
         let (sender, newest) = watch::channel(Arc::clone(&metadata));
@@ -322,7 +326,7 @@ impl Producer {
     #[inline]
     fn is_full(&self, topic: TopicHandle, partition: usize, size: usize) -> bool {
         let Some(open) = &self.topics[topic.0].open[partition] else { return false };
-        let size_max = self.options.batch_bytes.unwrap_or(BATCH_BYTES).min(self.options.request_bytes_max);
+        let size_max = self.options.batch_bytes.unwrap_or(BATCH_BYTES).min(self.options.combined_bytes_max());
         open.builder.size_estimate() + size > size_max
             || open.builder.record_count() as usize >= self.options.batch_records_max
     }

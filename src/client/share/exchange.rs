@@ -54,7 +54,7 @@ pub(super) struct Response {
 impl Exchange {
     /// Sends the request. An error applies to the whole session.
     pub(super) async fn send(&self, cluster: &Cluster) -> Result<Response, ClientError> {
-        let connection = cluster.connection(self.leader, Channel::Fetch).await?;
+        let connection = cluster.connection(self.leader, Channel::Share).await?;
         let timeout = cluster.options().request_timeout;
         let version = connection.version_of::<ShareFetchRequest>(i16::MAX)?;
         let mut partitions = BTreeMap::new();

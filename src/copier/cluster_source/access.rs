@@ -53,7 +53,7 @@ fn item_of(cluster: &Cluster, kind: SkippedKind, error: CopyError) -> SkippedIte
             not_authorized_message(cluster.options(), right, "cluster")
         }
         CopyError::Client(ClientError::Connection(ConnectionError::UnsupportedVersion { .. })) => {
-            "the source is too old to list them".to_owned()
+            "the source has no request that lists them".to_owned()
         }
         error => error.to_string(),
     };

@@ -157,7 +157,11 @@ impl ClusterSource {
                 current_leader_epoch: one.leader_epoch,
             })
             .collect();
-        let mut ends = self.cluster.epoch_ends(broker, &queries).await?;
+        let mut ends = match self.cluster.epoch_ends(broker, &queries).await {
+            // As without epochs, the last batch that was copied is compared instead.
+            Err(error) if error.is_unsupported() => return Ok(()),
+            ends => ends?,
+        };
         for (Open { at, cursor, leader_epoch }, copied) in unchecked {
             outcomes[at] = match ends.remove(&cursor.partition) {
                 Some(Ok(found)) => {

@@ -9,6 +9,7 @@ mod dump_segment;
 mod exporter;
 mod groups;
 mod inspection;
+mod managed;
 mod pipes;
 mod produce;
 mod reading;

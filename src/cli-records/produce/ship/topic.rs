@@ -44,6 +44,7 @@ impl<'a> PositionsTopic<'a> {
         let resource = format!("topic:{POSITIONS_TOPIC}");
         let denied = |error, right| SendError::of_request(error, cluster.options(), right, &resource);
         if !has_topic(cluster, POSITIONS_TOPIC).await.map_err(|error| denied(error, "read"))? {
+            cluster.require_transactions().await.map_err(|error| denied(error, "create"))?;
             shipping::create_topic(cluster).await.map_err(|error| denied(error, "create"))?;
         }
         // The permissions to read and write do not imply DESCRIBE_CONFIGS.

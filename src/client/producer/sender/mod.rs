@@ -25,7 +25,7 @@ use klamm_protocol::{ErrorCode, Records};
 use klamm_types::{BrokerId, Uuid, duration_of_ms, task};
 use leaderless::Leaderless;
 pub use producer_id::init_producer_id;
-use request_limit::{PARTITION_OVERHEAD_BYTES, RequestLimit};
+use request_limit::RequestLimit;
 use throttle::{ResumesAt, Throttling, resumed};
 use tokio::sync::{mpsc, oneshot, watch};
 pub(super) use transaction::FlushResult;
@@ -343,7 +343,8 @@ impl Sender {
         if broker_state.limit == RequestLimit::Requesting || broker_state.throttled_until > now {
             return;
         }
-        let Some(connection) = broker_state.connection.clone().filter(|c| c.broken().is_none()) else {
+        let is_usable = |it: &Connection| it.broken().is_none() && !self.cluster.is_stale(it);
+        let Some(connection) = broker_state.connection.clone().filter(is_usable) else {
             // The next connection may reach a different process with a different limit.
             broker_state.connection = None;
             broker_state.limit = RequestLimit::NotRequested;
@@ -377,11 +378,11 @@ impl Sender {
         queues.rotate_left(usize::from(queues.len() > 1));
         for &queue in queues.iter() {
             let weight = self.routes[queue].queue.next_weight();
-            let room = limit.room().saturating_sub((taken.len() + 1) * PARTITION_OVERHEAD_BYTES);
-            if !taken.is_empty() && size + weight > room.min(self.options.request_bytes_max) {
+            let disconnects = self.routes[queue].queue.next_disconnects();
+            let room = limit.room_beside(taken.len(), disconnects, &self.options);
+            if !taken.is_empty() && size + weight > room {
                 break;
             }
-            let disconnects = self.routes[queue].queue.next_disconnects();
             match self.routes[queue].queue.send_next(&self.rules, &self.pool) {
                 Ok((id, bytes)) => match limit.rejection(bytes.len(), disconnects) {
                     Some(cause) => self.finish_attempt(queue, id, Outcome::TooLarge, Err(cause)),

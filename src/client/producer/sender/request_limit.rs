@@ -10,6 +10,7 @@ use klamm_types::BrokerId;
 
 use super::super::delivery::DeliveryCause;
 use super::{Event, Sender};
+use crate::config::ProducerOptions;
 
 const KEY: &str = "socket.request.max.bytes";
 /// Kafka's default for it.
@@ -18,7 +19,7 @@ const DEFAULT_BYTES: usize = 100 << 20;
 const BROKER_RESOURCE: i8 = 4;
 /// Upper bounds on the overhead of a request, and of each partition including its topic name.
 const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
-pub(super) const PARTITION_OVERHEAD_BYTES: usize = 300;
+const PARTITION_OVERHEAD_BYTES: usize = 300;
 /// Larger batches are rare enough to justify querying the limit first.
 const LARGE_BYTES: usize = 2 << 20;
 /// One disconnect can be a broker restart; this many for one batch suggest that the batch is the cause.
@@ -40,11 +41,18 @@ pub(in super::super) enum RequestLimit {
 
 impl RequestLimit {
     /// The maximum total size of the batches in one request.
-    pub(super) fn room(self) -> usize {
+    fn room(self) -> usize {
         match self {
             Self::Bytes(limit) => limit.saturating_sub(REQUEST_OVERHEAD_BYTES),
             _ => usize::MAX,
         }
+    }
+
+    /// The maximum total size of a request's batches, if one with this many disconnects joins `others`. What is in front of a
+    /// broker may have a lower limit, and tell nobody, so each disconnect after the first halves it.
+    pub(super) fn room_beside(self, others: usize, disconnects: u32, options: &ProducerOptions) -> usize {
+        let room = self.room().min(options.combined_bytes_max()) >> disconnects.saturating_sub(1).min(20);
+        room.saturating_sub((others + 1) * PARTITION_OVERHEAD_BYTES)
     }
 
     /// The error for a batch that must not be sent, given its size and number of disconnects.
