@@ -13,9 +13,9 @@ import subprocess
 import threading
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 from harness import HERE, Mismatch, free_ports, klamm_out, run_klamm, shorten, tail, wait_until
 
@@ -69,6 +69,7 @@ class Store:
 
     name: str
     scheme = "s3"
+    environment: ClassVar[dict[str, str]] = {}
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.port = folder, free_ports(8)
@@ -78,7 +79,7 @@ class Store:
 
     def start(self) -> None:
         self.has_bucket = False
-        server = Machine(self.folder, {"AZURITE_ACCOUNTS": f"{ACCOUNT}:{SECRET}"})
+        server = Machine(self.folder, self.environment)
         with open(self.folder / "out", "ab") as log:
             self.process = subprocess.Popen([str(word) for word in self.command()], cwd=self.folder, env=server.env,
                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -147,6 +148,15 @@ class SeaweedFs(Store):
                 "-s3", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0", "-s3.iam=false", "-s3.config=s3.json"]
 
 
+class Minio(Store):
+    name = "MinIO"
+    environment: ClassVar[dict[str, str]] = {"MINIO_ROOT_USER": ACCOUNT, "MINIO_ROOT_PASSWORD": SECRET, "MINIO_BROWSER": "off",
+                                             "MINIO_UPDATE": "off"}
+
+    def command(self) -> Sequence[object]:
+        return [installed("minio"), "server", "--quiet", "--address", f"127.0.0.1:{self.port}", "data"]
+
+
 class RcloneServer(Store):
     """Accepts a write whose condition does not hold."""
 
@@ -159,6 +169,7 @@ class RcloneServer(Store):
 class Azurite(Store):
     name = "Azurite"
     scheme = "az"
+    environment: ClassVar[dict[str, str]] = {"AZURITE_ACCOUNTS": f"{ACCOUNT}:{SECRET}"}
 
     def command(self) -> Sequence[object]:
         # rclone asks for a newer version of the API than Azurite knows.
@@ -241,11 +252,13 @@ class Relay:
 class Proxy:
     """Passes HTTP/1.1 to one store, whichever host a request names; so it serves as an endpoint and as `http_proxy`.
 
-    Each request waits for `delay_seconds`. If the proxy `is_faulty`, every other one meets the next of FAULTS."""
+    Each request waits for `delay_seconds`. If the proxy `is_faulty`, every other one meets the next of FAULTS. What `answer`
+    returns for the head of a request is sent in place of the store's response."""
 
     def __init__(self, store: Store, delay_seconds: float = 0, is_faulty: bool = False) -> None:
         self.store, self.delay_seconds = store, delay_seconds
         self.plan = itertools.cycle([step for fault in FAULTS for step in (None, fault)] if is_faulty else [None])
+        self.answer: Callable[[bytes], bytes | None] = lambda _: None
         self.lock = threading.Lock()
         self.requests = 0
         self.faults: Counter[str] = Counter()
@@ -288,8 +301,11 @@ class Proxy:
             client.sendall(b"HTTP/1.1 100 Continue\r\n\r\n")
         if fault == REFUSE:
             self.note(fault)
+        with self.lock:
+            answer = UNAVAILABLE if fault == REFUSE else self.answer(request)
+        if answer:
             relay.body(request, client, relay.nowhere)
-            client.sendall(UNAVAILABLE)
+            client.sendall(answer)
             return True
         server.sendall(request)
         if fault == CUT_REQUEST and length_of(request):

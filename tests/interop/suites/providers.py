@@ -1,6 +1,10 @@
 """The commands log in to Apache Kafka with tokens from a mock identity provider and from a command, and outlive them."""
 
 import json
+import os
+import select
+import socket
+import ssl
 import subprocess
 import threading
 from base64 import b64encode
@@ -8,17 +12,22 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qs
 
-from harness import Book, World, expect, expect_in, klamm, klamm_out, read_line, run_klamm, wait_until
+from harness import Book, World, expect, expect_in, free_ports, klamm, klamm_out, read_line, run_klamm, wait_until
 from secured import SECURITY, Issuer, Secured, module
 
 
 class Provider(ThreadingHTTPServer):
-    """Issues tokens of `seconds` to the client anna."""
+    """Issues tokens of `seconds` to the client anna. It is also a proxy to the ports of loopback."""
 
-    def __init__(self, issuer: Issuer, seconds: int) -> None:
+    def __init__(self, issuer: Issuer, seconds: int, certificate: Path | None = None) -> None:
         super().__init__(("127.0.0.1", 0), TokenRequest)
         self.issuer, self.seconds, self.issued = issuer, seconds, 0
-        self.url = f"http://127.0.0.1:{self.server_port}/token"
+        self.url = f"http{'s' if certificate else ''}://127.0.0.1:{self.server_port}/token"
+        self.tunnels: list[str] = []
+        if certificate:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(certificate)
+            self.socket = context.wrap_socket(self.socket, server_side=True)
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
 
@@ -36,6 +45,15 @@ class TokenRequest(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(answer)))
         self.end_headers()
         self.wfile.write(answer.encode())
+
+    def do_CONNECT(self) -> None:
+        self.server.tunnels.append(self.path)
+        with socket.create_connection(("127.0.0.1", int(self.path.split(":")[1]))) as target:
+            self.send_response(200)
+            self.end_headers()
+            other = {target: self.connection, self.connection: target}
+            while data := (ready := select.select(list(other), [], [])[0][0]).recv(1 << 16):
+                other[ready].sendall(data)
 
     def log_message(self, format: str, *args: object) -> None:
         pass
@@ -58,6 +76,12 @@ def refused(file: Path, words: str) -> None:
     code, _, err = run_klamm("topics", "list", "-F", file)
     expect("the exit code", code, 1)
     expect_in("the message", words, err.decode())
+
+
+def goes_through(proxy: Provider, provider: Provider, file: Path) -> None:
+    for port in (proxy.server_port, free_ports()):
+        klamm_out("topics", "list", "-F", file, env={"PATH": os.environ["PATH"], "https_proxy": f"http://127.0.0.1:{port}"})
+        expect("the tunnels", proxy.tunnels, [f"127.0.0.1:{provider.server_port}"])
 
 
 def outlives_tokens(broker: Secured, provider: Provider, file: Path) -> None:
@@ -91,5 +115,8 @@ def cases(world: World, book: Book) -> None:
               properties(broker, "stranger", "sasl.oauthbearer.token.command=echo " + Issuer(broker.folder / "stranger").token("anna")),
               "invalid_token")
     book.case("a consumer outlives its tokens", outlives_tokens, broker, brief, properties(broker, "brief", endpoint + brief.url, *librdkafka))
-    for provider in (lasting, brief):
+    encrypted = Provider(broker.issuer, 3600, broker.folder / "node.pem")
+    book.case("the endpoint is reached through https_proxy, or else directly", goes_through, lasting, encrypted,
+              properties(broker, "proxied", endpoint + encrypted.url, *librdkafka))
+    for provider in (lasting, brief, encrypted):
         provider.shutdown()
