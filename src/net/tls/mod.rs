@@ -28,7 +28,7 @@ pub use client::{BlockingTlsStream, TlsClient};
 pub use handshake_error::{ConnectError, HandshakeError};
 use klamm_config::{TlsSettings, TlsVersion};
 use klamm_security::mapping::InvalidRules;
-pub use rehearsal::{inlined, rehearse_as_client, rehearse_handshake};
+pub use rehearsal::{inlined, rehearse_as_client, rehearse_handshake, verify_client};
 use rustls::SupportedProtocolVersion;
 use rustls::crypto::ring::kx_group;
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};

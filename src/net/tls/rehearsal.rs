@@ -1,7 +1,7 @@
 //! Handshakes in memory, which show whether two nodes' settings fit before either uses them.
 
 use klamm_config::{ClientAuth, ListenerTls, ServerVerification, TlsSettings};
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier as _;
 use rustls::{Connection, Error};
 
@@ -66,26 +66,32 @@ fn refused_by_server(error: Error) -> TlsError {
 /// Checks the change from `old` to `new` of a node that only connects. Its certificate may be unfit for a listener, so
 /// the old truststore stands for the listeners: for the clients that they accept, and for the authorities that they have.
 pub fn rehearse_as_client(old: &TlsSettings, new: &TlsSettings, read: &ReadFile<'_>) -> Result<(), TlsError> {
-    let trusted = |settings: &TlsSettings| {
-        settings.trust_store.as_ref().map_or(Ok(Vec::new()), |store| stores::authorities(store, read))
-    };
-    let accepts = |listener: &TlsSettings, client: &TlsSettings| {
-        let store =
-            client.key_store.as_ref().ok_or_else(|| refused_by_server(Error::NoCertificatesPresented))?;
-        let chain = stores::identity(store, read)?.certificates;
-        let (own, issuers) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
-        let trust = Trust::new(trusted(listener)?, &*provider(listener, SERVER_GROUPS)?);
-        let verified =
-            ClientTrust::new(trust, ClientAuth::Required).verify_client_cert(own, issuers, UnixTime::now());
-        verified.map(drop).map_err(refused_by_server)
-    };
-    let (before, after) = (trusted(old)?, trusted(new)?);
+    let (before, after) = (trusted(old, read)?, trusted(new, read)?);
     if !before.is_empty() && !before.iter().any(|authority| after.contains(authority)) {
         return Err(TlsError::Handshake("the new truststore has no certificate of the old one".to_owned()));
     }
-    if accepts(old, old).is_ok() {
-        accepts(old, new)?;
-        accepts(new, old)?;
+    if verify_client(old, old, read).is_ok() {
+        verify_client(old, new, read)?;
+        verify_client(new, old, read)?;
     }
     Ok(())
+}
+
+/// Checks that a listener with the truststore of `listener` accepts the certificate of `client`.
+pub fn verify_client(
+    listener: &TlsSettings,
+    client: &TlsSettings,
+    read: &ReadFile<'_>,
+) -> Result<(), TlsError> {
+    let store = client.key_store.as_ref().ok_or_else(|| refused_by_server(Error::NoCertificatesPresented))?;
+    let chain = stores::identity(store, read)?.certificates;
+    let (own, issuers) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
+    let trust = Trust::new(trusted(listener, read)?, &*provider(listener, SERVER_GROUPS)?);
+    let verified =
+        ClientTrust::new(trust, ClientAuth::Required).verify_client_cert(own, issuers, UnixTime::now());
+    verified.map(drop).map_err(refused_by_server)
+}
+
+fn trusted(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    settings.trust_store.as_ref().map_or(Ok(Vec::new()), |store| stores::authorities(store, read))
 }

@@ -21,6 +21,7 @@ use klamm_metadata::Image;
 use klamm_net::outgoing::ConnectionOptions;
 use klamm_net::tls::{
     TlsClient, TlsError, TlsServer, inlined, rehearse_as_client, rehearse_handshake, trusted_as_pem,
+    verify_client,
 };
 use klamm_types::{Clock, SystemClock};
 use parking_lot::Mutex;
@@ -266,9 +267,15 @@ impl Certificates {
         if self.clients.contains_key(name) {
             TlsClient::new(&tls.settings, &read)?;
         }
-        let Some(server) = self.servers.get(name) else { return Ok(()) };
-        server.check(tls, &read)?;
-        if self.is_between_nodes(name) { made.rehearse(&[(tls, tls, FROM_OTHERS)]) } else { Ok(()) }
+        let server = self.servers.get(name);
+        server.map_or(Ok(()), |server| server.check(tls, &read))?;
+        let trusts_itself = |tls: &ListenerTls| verify_client(&tls.settings, &tls.settings, &read);
+        match server {
+            _ if !self.is_between_nodes(name) => Ok(()),
+            Some(_) => made.rehearse(&[(tls, tls, FROM_OTHERS)]),
+            None if trusts_itself(&made.in_effect).is_ok() => trusts_itself(tls).map_err(cut_off(TO_OTHERS)),
+            None => Ok(()),
+        }
     }
 
     fn is_between_nodes(&self, name: &str) -> bool {

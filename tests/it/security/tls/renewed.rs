@@ -90,10 +90,14 @@ async fn new_certificates_are_taken_where_they_fit_and_connections_go_on() {
 
 /// Sets one key of broker 1; the code, and the words that go with it.
 pub async fn alter(client: &mut Client, name: &str, value: &str) -> (&'static str, String) {
+    alter_on(client, "1", name, value).await
+}
+
+pub async fn alter_on(client: &mut Client, broker: &str, name: &str, value: &str) -> (&'static str, String) {
     let config = AlterableConfig { name: name.into(), value: Some(value.into()), ..Default::default() };
     let resource = AlterConfigsResource {
         resource_type: 4,
-        resource_name: "1".into(),
+        resource_name: broker.into(),
         configs: vec![config],
         ..Default::default()
     };

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use super::authority::{Authority, Issued};
 use super::listeners::{client, connect, speaking};
-use super::renewed::alter;
+use super::renewed::{alter, alter_on};
 use crate::support::nodes::Nodes;
 use crate::support::ports::free_port;
 use crate::support::{CommandOutput, eventually};
@@ -169,6 +169,19 @@ async fn an_authority_is_replaced_in_three_steps_and_restarted_nodes_keep_the_ne
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_keystore_that_was_stored_past_its_broker_does_not_lock_that_out() {
+    let mut world = World::start(&[("ssl.client.auth", "required")]);
+    let connector = client(&world.old, &[&TLS13], Some(&world.old.issue("node", HOSTS)));
+    let stream = connect(&connector, &format!("127.0.0.1:{}", world.nodes.controllers[0])).await.unwrap();
+    let key = "listener.name.controller.ssl.keystore.location";
+    assert_eq!(alter_on(&mut speaking(stream), "3", key, &world.path("new-key")).await.0, "NONE");
+    world.nodes.until_logged(2, "cannot reload the TLS keystore").await;
+    world.nodes.stop(2).succeeded();
+    world.nodes.start_one(2);
+    world.replicates("t").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_keystore_file_waits_until_the_truststore_has_its_authority() {
     let mut world = World::start(&[]);
     let replace = |store: &str, file: &str| fs::copy(world.path(file), world.path(store)).unwrap();
@@ -177,6 +190,7 @@ async fn a_new_keystore_file_waits_until_the_truststore_has_its_authority() {
     let address = format!("127.0.0.1:{}", world.nodes.controllers[0]);
     connect(&client(&world.old, &[&TLS13], None), &address).await.unwrap();
     assert!(world.set(BROKERS[0], "inside", &[(KEYS, KEYS)]).failed(1).contains("could not connect"));
+    world.nodes.until_logged(1, "keeping the old: this node could not connect to the others").await;
     replace(TRUST, "both");
     let connector = client(&world.new, &[&TLS13], None);
     eventually("it has the new certificate", || async { connect(&connector, &address).await.ok() }).await;
