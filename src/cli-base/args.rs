@@ -240,7 +240,12 @@ impl Connection {
     /// Builds the client configuration from `-F`, `-X` and `--timeout`, and warns about properties that have no effect.
     pub fn client_config(&self, output: &mut Output) -> anyhow::Result<ClientConfig> {
         let connects = matches!(self.target()?, Target::Cluster(_));
-        self.properties.config_over(self.named_cluster()?.as_ref(), self.timeout.time, connects, output)
+        let named = self.named_cluster()?;
+        let mut config = self.properties.config_over(named.as_ref(), self.timeout.time, connects, output)?;
+        if self.timeout.is_given {
+            config.client.token_timeout = self.timeout.time;
+        }
+        Ok(config)
     }
 
     /// Client options for a short-lived command. `--timeout` limits the wait for an unresponsive broker, and for a

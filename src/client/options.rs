@@ -29,6 +29,8 @@ pub struct ClientOptions {
     pub backoff: Backoff,
     /// The timeout of a call including its retries.
     pub api_timeout: Duration,
+    /// A further limit on the wait for the first OAuth token.
+    pub token_timeout: Duration,
     /// How long to wait for a leaderless partition, if less than `api_timeout`.
     pub leader_timeout: Option<Duration>,
     /// The maximum size of a response.
@@ -55,6 +57,7 @@ impl Default for ClientOptions {
             unresponsive_timeout: None,
             backoff: Backoff::default(),
             api_timeout: Duration::from_secs(60),
+            token_timeout: Duration::MAX,
             leader_timeout: None,
             receive_bytes_max: 256 << 20,
             login: None,

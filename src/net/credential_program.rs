@@ -1,6 +1,7 @@
 //! Runs the programs that print credentials. None outlasts its time limit, or a process that ends in order.
 
-use std::process::{Command, Output, Stdio};
+use std::io::{self, Read};
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use nix::unistd::Pid;
 use parking_lot::Mutex;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 
 static RUNNING: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
 
@@ -25,11 +27,24 @@ fn run_within(command: &mut Command, timeout: Duration) -> Result<Output, String
     let pid = Pid::from_raw(child.id().cast_signed());
     RUNNING.lock().push(pid);
     let (sender, ended) = mpsc::channel();
-    std::thread::spawn(move || sender.send(child.wait_with_output()));
+    std::thread::spawn(move || sender.send(output_of(child)));
     let output = ended.recv_timeout(timeout).inspect_err(|_| kill_tree(pid));
     RUNNING.lock().retain(|it| *it != pid);
     let output = output.map_err(|_| format!("did not end within {}", print_duration(timeout)))?;
     output.map_err(|error| format!("failed: {error}"))
+}
+
+/// A program that prints without end finds its pipe closed.
+fn output_of(mut child: Child) -> io::Result<Output> {
+    fn read(pipe: Option<impl Read>) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let _ = pipe.map(|pipe| pipe.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes));
+        bytes
+    }
+    let stderr = child.stderr.take();
+    let stderr = std::thread::spawn(|| read(stderr));
+    let stdout = read(child.stdout.take());
+    Ok(Output { status: child.wait()?, stdout, stderr: stderr.join().unwrap_or_default() })
 }
 
 /// A program that is left behind would keep this process's stderr open, and with it a pipeline.
@@ -57,13 +72,17 @@ fn children_of(parent: Pid) -> Vec<Pid> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read as _;
-
     use super::*;
 
     #[test]
+    fn a_program_that_prints_without_end_is_cut_off() {
+        let output = run(Command::new("yes").stderr(Stdio::piped())).unwrap();
+        assert_eq!((output.status.success(), output.stdout.len() as u64), (false, OUTPUT_BYTES_MAX));
+    }
+
+    #[test]
     fn a_program_that_hangs_is_killed() {
-        let (mut reader, writer) = std::io::pipe().unwrap();
+        let (mut reader, writer) = io::pipe().unwrap();
         let mut command = Command::new("sleep");
         let error = run_within(command.arg("1000").stderr(writer), Duration::from_millis(50)).unwrap_err();
         assert!(error.contains("did not end within"), "{error}");

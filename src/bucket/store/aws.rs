@@ -45,7 +45,10 @@ pub(super) fn connect(mut setup: Setup<'_>) -> Result<Client, BucketError> {
     } else if let Some(url) = container_url.filter(|_| !has_token && !has_task_role) {
         Some(of_container(url, variables, connector.for_credentials()))
     } else {
-        Some(renewal::of_library(build(builder.clone(), connector.for_credentials())?.credentials()))
+        let (builder, connector) = (builder.clone(), connector.for_credentials());
+        Some(renewal::of_library(move || {
+            Ok(Arc::clone(build(builder.clone(), connector.clone())?.credentials()))
+        })?)
     };
     let renewal = source.map(|source| setup.renewal(source));
     if let Some(renewal) = &renewal {
@@ -83,7 +86,7 @@ fn complete(variables: &mut Variables, profile: &Profile, bucket: &str) {
 /// `object_store` takes the token only from a file, and panics if that ends with a line break.
 fn of_container(url: &str, variables: &Variables, connector: Connector) -> Source<AwsCredential> {
     let (url, variables) = (url.to_owned(), variables.clone());
-    Box::new(move || {
+    Box::new(move |_| {
         let token = match variables.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
             Some(path) => {
                 std::fs::read_to_string(path).map_err(|error| format!("cannot read {path}: {error}"))

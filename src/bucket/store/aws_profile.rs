@@ -8,7 +8,7 @@ use std::{fs, io};
 use object_store::aws::AwsCredential;
 use serde_json::Value;
 
-use super::renewal::{Issued, Lifetime, json_of_program};
+use super::renewal::{Issued, Lifetime, fits_header, json_of_program};
 use super::settings::Variables;
 use crate::error::BucketError;
 
@@ -75,7 +75,7 @@ impl Profile {
     pub(super) fn credentials(&self) -> Result<Issued<AwsCredential>, String> {
         let name = &self.name;
         let of_program = |shown: &str, words: &[&str]| {
-            let without_keys = || "has printed no AccessKeyId and SecretAccessKey".to_owned();
+            let without_keys = || "has printed no usable AccessKeyId and SecretAccessKey".to_owned();
             let keys = json_of_program(words).and_then(|json| keys_in(&json).ok_or_else(without_keys));
             keys.map_err(|why| format!("{shown} for the AWS profile {name} {why}"))
         };
@@ -91,7 +91,9 @@ impl Profile {
         ) {
             (Some((key_id, secret_key)), _) => {
                 let credential = AwsCredential { key_id, secret_key, token: self.get("aws_session_token") };
-                Ok(Issued { credential: Arc::new(credential), lifetime: Lifetime::Unknown })
+                issued(credential, Lifetime::Unknown).ok_or_else(|| {
+                    format!("a key of the AWS profile {name} has a character that is not printable ASCII")
+                })
             }
             (None, Some(line)) => of_program("the credential_process", &["sh", "-c", &line]),
             (None, None) => Err(format!("the AWS profile {name} has no keys")),
@@ -99,15 +101,18 @@ impl Profile {
     }
 }
 
-/// From a program's output, or the response for a container. `object_store` panics at a value that a header cannot have.
+/// From a program's output, or the response for a container.
 pub(super) fn keys_in(json: &Value) -> Option<Issued<AwsCredential>> {
-    let field = |name: &str| {
-        json[name].as_str().map(str::trim).filter(|it| !it.contains(char::is_control)).map(str::to_owned)
-    };
+    let field = |name: &str| json[name].as_str().map(|it| it.trim().to_owned());
     let token = field("SessionToken").or_else(|| field("Token"));
     let credential =
         AwsCredential { key_id: field("AccessKeyId")?, secret_key: field("SecretAccessKey")?, token };
-    Some(Issued { credential: Arc::new(credential), lifetime: Lifetime::until(&json["Expiration"]) })
+    issued(credential, Lifetime::until(&json["Expiration"]))
+}
+
+fn issued(credential: AwsCredential, lifetime: Lifetime) -> Option<Issued<AwsCredential>> {
+    let is_usable = credential.token.iter().chain([&credential.key_id]).all(|it| fits_header(it));
+    is_usable.then(|| Issued { credential: Arc::new(credential), lifetime })
 }
 
 /// Empty if the file is missing.

@@ -44,7 +44,12 @@ pub(super) fn connect(mut setup: Setup<'_>) -> Result<Client, BucketError> {
     let source = match runs_az {
         true => renewal::blocking(token_of_az),
         false if is_fixed => return Ok(Client::new(build(builder, connector.clone())?, connector, None)),
-        false => renewal::of_library(build(builder.clone(), connector.for_credentials())?.credentials()),
+        false => {
+            let (builder, connector) = (builder.clone(), connector.for_credentials());
+            renewal::of_library(move || {
+                Ok(Arc::clone(build(builder.clone(), connector.clone())?.credentials()))
+            })?
+        }
     };
     let renewal = setup.renewal(source);
     let objects = build(builder.with_credentials(renewal.clone()), connector.clone())?;
@@ -63,7 +68,7 @@ fn token_of_az() -> Result<Issued<AzureCredential>, String> {
         "https://storage.azure.com/.default",
     ];
     let json = renewal::json_of_program(&words).map_err(|why| format!("az {why}"))?;
-    let token = json["accessToken"].as_str().filter(|it| !it.contains(char::is_control));
+    let token = json["accessToken"].as_str().filter(|it| renewal::fits_header(it));
     let credential = AzureCredential::BearerToken(token.ok_or("az has printed no accessToken")?.to_owned());
     // Versions before 2.54 give only a local time.
     let local = || {

@@ -103,6 +103,12 @@ impl Connector {
         self.0.has_responded.load(Ordering::Relaxed)
     }
 
+    /// A store's response has been understood.
+    pub(super) fn note_success(&self) {
+        HAS_SUCCEEDED.store(true, Ordering::Relaxed);
+        self.0.is_in_outage.store(false, Ordering::Relaxed);
+    }
+
     /// True once, until a request succeeds.
     pub(super) fn begins_outage(&self) -> bool {
         !self.0.is_in_outage.swap(true, Ordering::Relaxed)
@@ -148,16 +154,9 @@ impl Connector {
         let exchange = Exchange { responder: self.1, server: &server, method: &method, response: &response };
         self.0.has_responded.fetch_or(exchange.is_from_service(), Ordering::Relaxed);
         match exchange.check(address, clock.now_ms()) {
-            Err(failure) if !matches!(failure.class, Class::Missing | Class::Conflict) => {
-                return Err(failure);
-            }
-            _ if self.1 == Responder::Store => {
-                HAS_SUCCEEDED.store(true, Ordering::Relaxed);
-                self.0.is_in_outage.store(false, Ordering::Relaxed);
-            }
-            _ => {}
+            Err(failure) if !matches!(failure.class, Class::Missing | Class::Conflict) => Err(failure),
+            _ => Ok(response),
         }
-        Ok(response)
     }
 }
 

@@ -12,6 +12,7 @@ use crate::address::{Address, Cloud};
 
 /// All three clouds reject a signature whose time is further off.
 const SKEW_MS_MAX: u64 = 15 * 60_000;
+const ROOT_BYTES_MAX: usize = 200;
 const CODE_BYTES_MAX: usize = 60;
 /// Stands for the address of the object in a text, since a response does not have it.
 pub(super) const OBJECT: &str = "{object}";
@@ -85,6 +86,24 @@ impl Exchange<'_> {
         code.filter(|it| is_word(it)).unwrap_or_default().to_owned()
     }
 
+    /// Whether a store's 200 has markup with one of these starts. No object begins so, and a part of one comes with 206.
+    fn has_root(&self, starts: &[&str]) -> bool {
+        let body = self.response.body();
+        let start = String::from_utf8_lossy(&body[..body.len().min(ROOT_BYTES_MAX)]).to_lowercase();
+        let root = start.strip_prefix("<?xml").and_then(|it| it.split_once("?>")).map_or(&*start, |it| it.1);
+        self.responder == Responder::Store
+            && self.response.status() == 200
+            && starts.iter().any(|it| root.trim_start().starts_with(it))
+    }
+
+    fn is_web_page(&self) -> bool {
+        let is_no_object = self.response.status().is_success()
+            && self.header("content-type").is_some_and(|it| it.starts_with("text/html"))
+            && self.header("etag").is_none()
+            && (self.responder, self.method) == (Responder::Store, &Method::GET);
+        is_no_object || self.has_root(&["<!doctype html", "<html"])
+    }
+
     /// How far the responder's clock is from `now_ms`, if it tells.
     fn skew_ms(&self, now_ms: i64) -> Option<u64> {
         let date = jiff::fmt::rfc2822::parse(self.header("date")?).ok()?;
@@ -93,19 +112,19 @@ impl Exchange<'_> {
 
     pub(super) fn check(&self, address: &Address, now_ms: i64) -> Result<(), Failure> {
         let (server, status) = (self.server, self.status());
-        if (200..300).contains(&status) {
-            let is_page = self.header("content-type").is_some_and(|it| it.starts_with("text/html"))
-                && self.header("etag").is_none()
-                && (self.responder, self.method) == (Responder::Store, &Method::GET);
-            let why = || {
-                format!(
-                    "{server} responded with a web page, so it is no store; check the endpoint and its port"
-                )
-            };
-            return if is_page { Err(Failure::new(Class::PassingAfterSuccess, why())) } else { Ok(()) };
+        if self.is_web_page() {
+            let why = format!(
+                "{server} responded with a web page, so it is no store; check the endpoint and its port"
+            );
+            return Err(Failure::new(Class::PassingAfterSuccess, why));
+        }
+        // S3 reports an error in this way once it has begun its response.
+        let is_late_error = self.has_root(&["<error>"]);
+        if (200..300).contains(&status) && !is_late_error {
+            return Ok(());
         }
         let code = self.code();
-        let mut answer = Answer::of(self.responder, status, &code);
+        let mut answer = Answer::of(self.responder, if is_late_error { 500 } else { status }, &code);
         let mut by = String::new();
         let skewed = Answer::of(Responder::Store, 403, "RequestTimeTooSkewed");
         match self.skew_ms(now_ms) {
@@ -129,7 +148,7 @@ impl Exchange<'_> {
         let text = format!("{cause}{by}: {}; {remedy}", responded.trim_end())
             .trim_end_matches("; ")
             .replace("{bucket}", &address.bucket)
-            .replace("{region}", region.unwrap_or("…"))
+            .replace("{region}", region.unwrap_or("REGION"))
             .replace("{keys}", key_variables(address.cloud));
         Err(Failure { class, text })
     }

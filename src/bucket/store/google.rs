@@ -39,7 +39,12 @@ pub(super) fn connect(mut setup: Setup<'_>) -> Result<Client, BucketError> {
     }
     let source = match file.filter(|_| !has_account).map(|path| federation(&path)).transpose()?.flatten() {
         Some(account) => federated(account, connector.for_credentials(), &setup),
-        None => renewal::of_library(build(builder.clone(), connector.for_credentials())?.credentials()),
+        None => {
+            let (builder, connector) = (builder.clone(), connector.for_credentials());
+            renewal::of_library(move || {
+                Ok(Arc::clone(build(builder.clone(), connector.clone())?.credentials()))
+            })?
+        }
     };
     let renewal = setup.renewal(source);
     let objects = build(builder.with_credentials(renewal.clone()), connector.clone())?;
@@ -65,7 +70,7 @@ fn federation(path: &std::path::Path) -> Result<Option<Value>, BucketError> {
 
 fn federated(account: Value, connector: Connector, setup: &Setup<'_>) -> Source<GcpCredential> {
     let (account, clock) = (Arc::new(account), Arc::clone(&setup.clock));
-    Box::new(move || {
+    Box::new(move |_| {
         let (account, connector, now_ms) = (Arc::clone(&account), connector.clone(), clock.now_ms());
         Box::pin(async move { exchange(&account, &connector, now_ms).await })
     })
@@ -125,9 +130,8 @@ async fn subject_token(source: &Value, connector: &Connector) -> Result<String, 
     }
 }
 
-/// `object_store` panics at a token that a header cannot have.
 fn text<'a>(json: &'a Value, field: &str) -> Result<&'a str, Failure> {
-    let text = json[field].as_str().filter(|it| !it.contains(char::is_control));
+    let text = json[field].as_str().filter(|it| renewal::fits_header(it));
     text.ok_or_else(|| {
         no_credentials(format!("the file or a response of the workload identity lacks {field}"))
     })

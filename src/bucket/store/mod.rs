@@ -336,11 +336,14 @@ impl Store {
         let began = self.clock.elapsed();
         let mut failures = 0;
         loop {
+            let connector = self.client.connector.as_ref();
             let error = match attempt().await {
-                Ok(done) => return Ok(done),
+                Ok(done) => {
+                    connector.into_iter().for_each(Connector::note_success);
+                    return Ok(done);
+                }
                 Err(error) => self.error_for(key, failure_in(&error)),
             };
-            let connector = self.client.connector.as_ref();
             let default =
                 if connector.is_none_or(Connector::has_responded) { PATIENCE } else { FIRST_CONTACT };
             let limit = self.patience.limit.unwrap_or(default);
@@ -378,7 +381,9 @@ impl Store {
 }
 
 fn failure_in(error: &Error) -> Failure {
-    let unexpected =
-        |text| Failure::new(Class::Permanent, format!("unexpected response ({text}); check the endpoint"));
+    // Such as a listing that breaks off.
+    let unexpected = |text| {
+        Failure::new(Class::PassingAfterSuccess, format!("unexpected response ({text}); check the endpoint"))
+    };
     Failure::within(error, unexpected)
 }

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use super::Patience;
 use super::failure::Failure;
+use crate::error::BucketError;
 
 /// Credentials are renewed this long before they expire.
 const RENEWAL_MS: i64 = 300_000;
@@ -47,13 +48,14 @@ impl Lifetime {
     }
 }
 
-pub(super) type Source<T> = Box<dyn Fn() -> Boxed<'static, Result<Issued<T>, Failure>> + Send + Sync>;
+/// It is told whether there are no valid credentials, so that those in a cache of its own are of no use either.
+pub(super) type Source<T> = Box<dyn Fn(bool) -> Boxed<'static, Result<Issued<T>, Failure>> + Send + Sync>;
 
 /// A source that blocks, because it reads files or runs a program.
 pub(super) fn blocking<T: Send + Sync + 'static>(
     fetch: impl Fn() -> Result<Issued<T>, String> + Clone + Send + Sync + 'static,
 ) -> Source<T> {
-    Box::new(move || {
+    Box::new(move |_| {
         let fetched = tokio::task::spawn_blocking(fetch.clone());
         Box::pin(async {
             fetched.await.unwrap_or_else(|error| Err(error.to_string())).map_err(no_credentials)
@@ -61,17 +63,28 @@ pub(super) fn blocking<T: Send + Sync + 'static>(
     })
 }
 
-/// A source that `object_store` has chosen.
-pub(super) fn of_library<T: 'static>(provider: &Arc<dyn CredentialProvider<Credential = T>>) -> Source<T> {
-    let provider = Arc::clone(provider);
-    Box::new(move || {
-        let provider = Arc::clone(&provider);
+/// A source that `object_store` chooses in `build`. It reads its files and empties its cache only there.
+pub(super) fn of_library<T: 'static>(
+    build: impl Fn() -> Result<Arc<dyn CredentialProvider<Credential = T>>, BucketError> + Send + Sync + 'static,
+) -> Result<Source<T>, BucketError> {
+    let current = Mutex::new(build()?);
+    Ok(Box::new(move |has_none| {
+        // A file may be being rewritten.
+        if let Some(Ok(provider)) = has_none.then(&build) {
+            *current.lock() = provider;
+        }
+        let provider = Arc::clone(&current.lock());
         Box::pin(async move {
             let credential = provider.get_credential().await;
             let credential = credential.map_err(|error| Failure::within(&error, no_credentials))?;
             Ok(Issued { credential, lifetime: Lifetime::Unknown })
         })
-    })
+    }))
+}
+
+/// `object_store` panics at a key or a token that a header cannot have.
+pub(super) fn fits_header(text: &str) -> bool {
+    text.bytes().all(|it| it == b' ' || it.is_ascii_graphic())
 }
 
 /// What has worked before has probably met an outage, or a file that is being rewritten.
@@ -144,7 +157,7 @@ impl<T: Send + Sync + 'static> Renewal<T> {
             let (sender, receiver) = watch::channel(());
             let shared = Arc::clone(&self.0);
             tokio::spawn(async move {
-                shared.finish((shared.source)().await);
+                shared.finish((shared.source)(!has_valid).await);
                 drop(sender);
             });
             (receiver, clock.elapsed())

@@ -13,7 +13,7 @@ use object_store::{ObjectStore, RetryConfig};
 use super::Patience;
 use super::connector::Connector;
 use super::failure::key_variables;
-use super::renewal::{Renew, Renewal, Source};
+use super::renewal::{Renew, Renewal, Source, fits_header};
 use crate::address::Address;
 use crate::error::BucketError;
 
@@ -34,11 +34,15 @@ impl Variables {
 
     /// `object_store` panics at a value that a header cannot have. A key in JSON is no header.
     pub(super) fn check_characters(&self, prefix: &str) -> Result<(), BucketError> {
-        let is_invalid = |value: &str| value.contains(char::is_control) && !value.starts_with('{');
-        match self.0.iter().find(|(name, value)| name.starts_with(prefix) && is_invalid(value)) {
-            Some((name, _)) => {
-                Err(BucketError::Invalid(format!("{name} has a line break or another control character")))
-            }
+        let is_invalid = |name: &str, value: &str| match name.ends_with("_TOKEN") || name.ends_with("_KEY_ID")
+        {
+            true => !fits_header(value),
+            false => value.contains(char::is_control) && !value.starts_with('{'),
+        };
+        match self.0.iter().find(|(name, value)| name.starts_with(prefix) && is_invalid(name, value)) {
+            Some((name, _)) => Err(BucketError::Invalid(format!(
+                "{name} has a line break or another character that it cannot have"
+            ))),
             None => Ok(()),
         }
     }

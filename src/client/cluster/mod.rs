@@ -70,11 +70,12 @@ impl Cluster {
     /// within [`ClientOptions::bootstrap_timeout`].
     pub async fn connect(bootstrap: Bootstrap, options: ClientOptions) -> Result<Self, ClientError> {
         if let Some(login) = &options.login {
+            let after = options.token_timeout.min(options.api_timeout);
             tokio::select! {
                 () = login.prepare(&options.clock) => {}
-                () = options.clock.wait(options.api_timeout) => {
+                () = options.clock.wait(after) => {
                     let why = "no token has come from the token endpoint or command".to_owned();
-                    return Err(ClientError::NoBroker { bootstrap: bootstrap.to_string(), why, after: options.api_timeout });
+                    return Err(ClientError::NoBroker { bootstrap: bootstrap.to_string(), why, after });
                 }
             }
         }

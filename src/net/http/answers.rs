@@ -67,6 +67,7 @@ const fn row(
 
 const BUSY: &str = "the service is busy";
 const AWAY: &str = "the service is unavailable";
+const NO_STORE: &str = "the response is not that of a store";
 /// What passes by itself needs no remedy.
 const WAIT: &str = "";
 
@@ -74,7 +75,7 @@ const WAIT: &str = "";
 #[rustfmt::skip]
 const ANSWERS: &[Row] = &[
     row(STORE, 404..=404, "NoSuchKey BlobNotFound PathNotFound", Missing, "{object} is missing", "put it back"),
-    row(STORE, 416..=416, "*", TooShort, "{object} is too short", "put it back"),
+    row(STORE, 416..=416, "InvalidRange", TooShort, "{object} is too short", "put it back"),
     row(STORE, ANY, "Lease*", Permanent, "another program has a lease on {object}", "break the lease"),
     row(STORE, 304..=304, "*", Conflict, "{object} exists", "run one writer"),
     row(STORE, 409..=409, "BlobAlreadyExists", Conflict, "{object} exists", "run one writer"),
@@ -101,9 +102,9 @@ const ANSWERS: &[Row] = &[
         Passing, "the request has not arrived whole", "check the network"),
     row(None, 408..=408, "*", Passing, "the request has not arrived in time", "check the network"),
     row(None, 499..=499, "*", Passing, "the request has not arrived in time", "check the network"),
-    row(STORE, 409..=409, "ConditionalRequestConflict OperationAborted Conflict -", Passing,
-        "another request for {object} is in progress", WAIT),
-    row(STORE, 404..=404, NO_CODE, Passing, "the response is not that of a store", "check the endpoint and any proxy"),
+    row(STORE, 404..=404, NO_CODE, Passing, NO_STORE, "check the endpoint and any proxy"),
+    row(STORE, 416..=416, NO_CODE, Passing, NO_STORE, "check the endpoint and any proxy"),
+    row(STORE, 302..=303, "*", PassingAfterSuccess, NO_STORE, "check the endpoint and any proxy"),
     row(SERVICE, 410..=410, "*", Passing, AWAY, WAIT),
     row(None, 407..=407, "*", Permanent,
         "the proxy needs a login", "give it in http_proxy, as in http://USER:PASSWORD@HOST:PORT"),
@@ -122,6 +123,8 @@ const ANSWERS: &[Row] = &[
     row(STORE, ANY, "InvalidBucketName InvalidResourceName", Permanent, "{bucket} is no name of a bucket", "check the address"),
     row(STORE, ANY, "RequestTimeTooSkewed RequestExpired", Permanent,
         "the clock of this machine differs from that of the store", "set the clock"),
+    // S3 also gives it while its DNS is being updated.
+    row(STORE, 307..=307, "*", PassingAfterSuccess, "the bucket {bucket} is in another region", "set AWS_REGION={region}"),
     row(STORE, 301..=308, "*", Permanent, "the bucket {bucket} is in another region", "set AWS_REGION={region}"),
     row(STORE, ANY, "AuthorizationHeaderMalformed IllegalLocationConstraintException IncorrectEndpoint", Permanent,
         "the bucket {bucket} is in another region", "set AWS_REGION={region}"),
@@ -141,6 +144,18 @@ const ANSWERS: &[Row] = &[
         "the bucket {bucket} is full", "raise its quota, or keep fewer records"),
     row(STORE, ANY, "KMS.*", Permanent,
         "the encryption key cannot be used", "check that it is enabled, and allow kms:GenerateDataKey and kms:Decrypt"),
+    row(STORE, ANY, "KeyVault* BlobUsesCustomerSpecifiedEncryption ResourceIsEncryptedWithCustomerEncryptionKey", Permanent,
+        "the encryption key of {object} cannot be used", "check that it exists, and that the storage account may use it"),
+    row(STORE, ANY, "AuthorizationFailure AuthorizationSourceIPMismatch", Permanent,
+        "this machine is not admitted", "check the account's firewall, and the addresses and permissions in a signature"),
+    row(STORE, ANY, "KeyBasedAuthenticationNotPermitted", Permanent,
+        "the account takes no keys", "log in with AZURE_TENANT_ID, AZURE_CLIENT_ID and a secret or a federated token"),
+    row(STORE, ANY, "AccountRequiresHttps AuthorizationProtocolMismatch", Permanent,
+        "the store takes only HTTPS", "use an endpoint with https://"),
+    row(STORE, ANY, "UserProjectMissing", Permanent, "the bucket {bucket} bills the requester", "turn off Requester Pays"),
+    row(STORE, ANY, "InvalidBucketState InvalidBlobType BlobOperationNotSupported FeatureVersionMismatch", Permanent,
+        "the state or the type of the bucket does not allow the request for {object}", "use an ordinary bucket and a new prefix"),
+    row(STORE, 413..=413, "*", Permanent, "{object} is too large for the store or a proxy", "raise the limit on a request's body"),
     row(STORE, ANY,
         "AccountProblem AllAccessDisabled NotSignedUp InvalidPayer AccountIsDisabled ContainerDisabled UserSuspended \
          UserProjectAccountProblem",
@@ -150,6 +165,7 @@ const ANSWERS: &[Row] = &[
     row(STORE, 403..=404, "ResourceNotFound", Permanent,
         "the bucket {bucket} does not exist or is not public", "check {keys}"),
     row(STORE, 403..=403, "*", Permanent, "access is denied", "check {keys}, and their permissions on the bucket {bucket}"),
+    row(STORE, 409..=409, "*", Passing, "another request for {object} is in progress", WAIT),
 ];
 
 impl Row {

@@ -1,5 +1,7 @@
 //! What commands make of a store's answers: those that pass, those that stay, and the demands of some stores.
 
+use std::collections::BTreeSet;
+
 use nix::sys::signal::Signal;
 
 use super::Scene;
@@ -20,6 +22,8 @@ fn a_follower_outlasts_every_passing_answer() {
         (404, ""),
         (409, "OperationAborted"),
         (409, "ConditionalRequestConflict"),
+        (409, "ConcurrentModification"),
+        (416, ""),
         (429, ""),
         (499, ""),
         (502, ""),
@@ -48,7 +52,7 @@ fn a_permanent_answer_is_not_repeated_and_names_its_object() {
         (409, "BlobImmutableDueToPolicy", "retention policy"),
         (412, "LeaseIdMissing", "lease"),
         (404, "NoSuchVersion", "refuses the request"),
-        (409, "InvalidBucketState", "refuses the request"),
+        (409, "InvalidBucketState", "does not allow"),
     ] {
         let harmed = key.clone();
         scene.bucket.fail(move |request| (request.key == harmed).then_some(Fault::Status(status, code)));
@@ -57,6 +61,35 @@ fn a_permanent_answer_is_not_repeated_and_names_its_object() {
         assert!([cause, code, &format!("s3://b/{key}")].iter().all(|it| message.contains(it)), "{message}");
         assert!(scene.bucket.take_requests().iter().filter(|it| it.key == *key).count() <= 2, "{code}");
     }
+}
+
+#[test]
+fn a_success_with_an_error_a_page_or_half_a_listing_is_repeated() {
+    const ERROR: &str = "<?xml version=\"1.0\"?>\n<Error><Code>InternalError</Code></Error>";
+    const PAGE: &str = "<!DOCTYPE html><p>Back soon";
+    let scene = Scene::backed_up();
+    for body in [ERROR, PAGE, "<ListBucketResult><Contents><Ke"] {
+        let spoil_first_requests = || {
+            let (mut seen, mut is_first) = (BTreeSet::new(), true);
+            scene.bucket.fail(move |request| {
+                // Before any success, they point to a wrong endpoint.
+                if std::mem::take(&mut is_first) {
+                    return None;
+                }
+                let is_plausible =
+                    [ERROR, PAGE].contains(&body) || request.method == "PUT" || request.key.is_empty();
+                (is_plausible && seen.insert((request.method.clone(), request.key.clone())))
+                    .then_some(Fault::Body(body))
+            });
+        };
+        spoil_first_requests();
+        scene.produce("t", 20..21);
+        scene.back_up().succeeded();
+        spoil_first_requests();
+        scene.run("verify s3://b/p").succeeded();
+    }
+    scene.bucket.recover();
+    scene.assert_equals_source();
 }
 
 #[test]

@@ -99,7 +99,7 @@ fn a_follower_outlasts_a_program_that_fails_and_keys_that_the_store_rejects() {
 fn a_program_that_hangs_yields_to_a_timeout_and_to_a_signal_and_is_not_left_behind() {
     let (scene, home) = (Scene::backed_up(), Home::new());
     for name in ["keys", "az"] {
-        home.script(name, "sleep 1000 & echo waiting >&2; wait");
+        home.script(name, "sleep 150 & echo waiting >&2; wait");
     }
     for url in ["s3://b/p", "az://b/p"] {
         let command = |more: &str| {
@@ -139,6 +139,40 @@ fn keys_are_kept_while_their_service_fails_and_its_refusal_names_the_role() {
     scene.await_key("sts");
     scene.bucket.fail(|_| Some(Fault::Status(400, "ExpiredToken")));
     assert!(backup.wait().failed(1).contains("AWS_ROLE_ARN"));
+}
+
+#[test]
+fn keys_of_a_web_identity_are_replaced_when_the_store_rejects_them_before_their_time() {
+    let (scene, home, sts) = (Scene::new(), Home::new(), Bucket::start());
+    let issue = |key: &str| {
+        let body = STS_KEYS.replace("2020", "2100").replace(">sts<", &format!(">{key}<"));
+        let body: &str = body.leak();
+        sts.fail(move |_| Some(Fault::Body(body)));
+    };
+    issue("first");
+    let mut command = home.command(&scene, &scene.following());
+    command.env("AWS_WEB_IDENTITY_TOKEN_FILE", home.write("token", "t")).env("AWS_ROLE_ARN", "role");
+    let _backup = Process::start(command.env("AWS_ENDPOINT_URL_STS", &sts.variables()[0].1));
+    eventually_blocking("it has stored something", || !scene.bucket.keys().is_empty());
+    issue("second");
+    scene.bucket.fail(|it| {
+        it.headers["authorization"].contains("=first/").then_some(Fault::Status(400, "ExpiredToken"))
+    });
+    scene.await_key("second");
+}
+
+#[test]
+fn a_token_that_no_header_can_have_is_refused() {
+    let (scene, home) = (Scene::new(), Home::new());
+    let command = || home.command(&scene, "count t -d s3://b/p");
+    home.script("keys", r#"echo '{"AccessKeyId": "k", "SecretAccessKey": "s", "SessionToken": "ä"}'"#);
+    assert!(run(&mut command()).failed(1).contains("no usable"));
+    home.write(
+        "config",
+        "[default]\naws_access_key_id=k\naws_secret_access_key=s\naws_session_token=a\u{1b}b\n",
+    );
+    assert!(run(&mut command()).failed(1).contains("printable"));
+    assert!(run(command().env("AWS_SESSION_TOKEN", "ä")).err.contains("AWS_SESSION_TOKEN has"));
 }
 
 #[test]

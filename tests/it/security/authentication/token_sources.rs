@@ -209,4 +209,8 @@ fn a_token_command_prints_a_token_or_json_and_does_not_take_stdin() {
         let message = run(&mut with("topics list --timeout 5s", command)).failed(1);
         assert!(message.contains(words) && !message.contains(&token), "{message}");
     }
+    for line in ["produce t", "consume t", "count t"] {
+        let message = run(&mut with(&format!("{line} --timeout 100ms"), "exec sleep 30")).failed(1);
+        assert!(message.contains("no token has come"), "{message}");
+    }
 }
