@@ -9,20 +9,21 @@ groups:
       - record: klamm:nodes
         expr: |
           klamm_node_info
-          or on (job, instance) (klamm:nodes and on (job, instance) up == 0)
-          or on (job, instance) (last_over_time(klamm_node_info[1d]) and on (job, instance) up == 0)
-      # A leader in another job counts too, unless a node ID occurs twice: then two clusters have the same ID.
+          or ignoring (kafka_cluster_id, kafka_node_id) (klamm:nodes and ignoring (kafka_cluster_id, kafka_node_id) up == 0)
+          or ignoring (kafka_cluster_id, kafka_node_id)
+            (last_over_time(klamm_node_info[1d]) and ignoring (kafka_cluster_id, kafka_node_id) up == 0)
+      # A leader in another job or namespace counts too, unless a node ID occurs twice: then two clusters may have the same ID.
       - record: klamm:jobs_without_leader
         expr: |
-          group by (job, kafka_cluster_id) (klamm:nodes)
-          unless on (job, kafka_cluster_id) (klamm:nodes and on (job, instance) klamm_quorum_has_leader == 1)
+          group by (job, namespace, kafka_cluster_id) (klamm:nodes)
+          unless on (job, namespace, kafka_cluster_id)
+            (klamm:nodes and ignoring (kafka_cluster_id, kafka_node_id) klamm_quorum_has_leader == 1)
           unless on (kafka_cluster_id) (
-            klamm:nodes and on (job, instance) klamm_quorum_has_leader == 1
-            unless on (kafka_cluster_id)
-              count without (instance) (group by (kafka_cluster_id, kafka_node_id, instance) (klamm:nodes)) > 1
+            klamm:nodes and ignoring (kafka_cluster_id, kafka_node_id) klamm_quorum_has_leader == 1
+            unless on (kafka_cluster_id) count by (kafka_cluster_id, kafka_node_id) (klamm:nodes) > 1
           )
       - alert: KlammNodeDown
-        expr: up{job=~"klamm.*"} == 0 or (up == 0 and on (job, instance) klamm:nodes)
+        expr: up{job=~"klamm.*"} == 0 or (up == 0 and ignoring (kafka_cluster_id, kafka_node_id) klamm:nodes)
         for: 1m
         labels:
           severity: critical
@@ -41,7 +42,7 @@ groups:
           summary: "The quorum has no leader. Failed brokers are not replaced, and metadata cannot change."
           description: "Bring back a majority of the voters. The nodes log which controllers are unreachable."
       - alert: KlammOfflinePartitions
-        expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0 and on (job, instance) klamm_build_info
+        expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0 and on (job, namespace, instance) klamm_build_info
         for: 1m
         labels:
           severity: critical
@@ -49,7 +50,7 @@ groups:
           summary: "Partitions have no leader and cannot be read or written."
           description: "List them with `klamm topics describe --offline`, and start their brokers. The last resort is an unclean election."
       - alert: KlammUnderMinIsrPartitions
-        expr: kafka_server_replicamanager_underminisrpartitioncount > 0 and on (job, instance) klamm_build_info
+        expr: kafka_server_replicamanager_underminisrpartitioncount > 0 and on (job, namespace, instance) klamm_build_info
         for: 1m
         labels:
           severity: critical
@@ -59,7 +60,7 @@ groups:
       - alert: KlammOfflineLogDirectory
         expr: |
           last_over_time(kafka_log_logmanager_offlinelogdirectorycount[5m]) > 0
-          and on (job, instance) last_over_time(klamm_build_info[5m])
+          and on (job, namespace, instance) last_over_time(klamm_build_info[5m])
         labels:
           severity: critical
         annotations:
@@ -80,17 +81,17 @@ groups:
             increase(kafka_controller_controllerstats_uncleanleaderelections_total[10m]) > 0
             or (
               kafka_controller_controllerstats_uncleanleaderelections_total > 0
-              and on (job, instance) time() - process_start_time_seconds < 600
+              and on (job, namespace, instance) time() - process_start_time_seconds < 600
             )
           )
-          and on (job, instance) last_over_time(klamm_build_info[10m])
+          and on (job, namespace, instance) last_over_time(klamm_build_info[10m])
         labels:
           severity: critical
         annotations:
           summary: "Acknowledged records may have been lost."
           description: "Find the partitions in the controller's log, and tell the topics' owners."
       - alert: KlammUnderReplicatedPartitions
-        expr: kafka_server_replicamanager_underreplicatedpartitions > 0 and on (job, instance) klamm_build_info
+        expr: kafka_server_replicamanager_underreplicatedpartitions > 0 and on (job, namespace, instance) klamm_build_info
         for: 10m
         labels:
           severity: warning
@@ -100,7 +101,7 @@ groups:
       - alert: KlammIsrShrinks
         expr: |
           increase(kafka_server_replicamanager_isrshrinks_total[15m]) > 0
-          and on (job, instance) last_over_time(klamm_build_info[15m])
+          and on (job, namespace, instance) last_over_time(klamm_build_info[15m])
         for: 30m
         labels:
           severity: warning
@@ -111,12 +112,12 @@ groups:
         # A broker's series does not count if `klamm metrics` reports the same one for its cluster.
         expr: |
           last_over_time(klamm_consumergroup_lag_seconds[5m]) > 300
-          unless on (job, instance, consumergroup, topic, partition) (
-            last_over_time(klamm_consumergroup_lag_seconds[5m]) * on (job, instance) group_left (kafka_cluster_id)
-              topk by (job, instance) (1, last_over_time(klamm_node_info[5m]))
+          unless on (job, namespace, instance, consumergroup, topic, partition) (
+            last_over_time(klamm_consumergroup_lag_seconds[5m]) * on (job, namespace, instance) group_left (kafka_cluster_id)
+              topk by (job, namespace, instance) (1, last_over_time(klamm_node_info[5m]))
             and on (kafka_cluster_id, consumergroup, topic, partition)
-            last_over_time(klamm_consumergroup_lag_seconds[5m]) * on (job, instance) group_left (kafka_cluster_id)
-              topk by (job, instance) (1, last_over_time(klamm_exporter_info[5m]))
+            last_over_time(klamm_consumergroup_lag_seconds[5m]) * on (job, namespace, instance) group_left (kafka_cluster_id)
+              topk by (job, namespace, instance) (1, last_over_time(klamm_exporter_info[5m]))
           )
         for: 10m
         labels:
@@ -128,7 +129,7 @@ groups:
         # The series without a topic is the total.
         expr: |
           rate(kafka_server_brokertopicmetrics_failedproducerequests_total{topic!=""}[5m]) > 0
-          and on (job, instance) last_over_time(klamm_build_info[5m])
+          and on (job, namespace, instance) last_over_time(klamm_build_info[5m])
         for: 10m
         labels:
           severity: warning
@@ -144,7 +145,7 @@ groups:
           summary: "Writes are slow."
           description: "Check disk latency and the followers."
       - alert: KlammRequestHandlersBusy
-        expr: kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent < 0.2 and on (job, instance) klamm_build_info
+        expr: kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent < 0.2 and on (job, namespace, instance) klamm_build_info
         for: 15m
         labels:
           severity: warning
@@ -152,7 +153,7 @@ groups:
           summary: "The broker is short of CPU."
           description: "Add a broker, or set quotas."
       - alert: KlammTooManyOpenFiles
-        expr: (process_open_fds and on (job, instance) klamm_build_info) / process_max_fds > 0.8
+        expr: (process_open_fds and on (job, namespace, instance) klamm_build_info) / process_max_fds > 0.8
         for: 10m
         labels:
           severity: warning
@@ -166,7 +167,7 @@ groups:
             max_over_time(klamm_copy_last_success_timestamp_seconds[1d]) > 0
             or min_over_time(klamm_copy_start_timestamp_seconds[1d])
           ) > 900
-          and on (job, instance) (up or klamm_copy_start_timestamp_seconds)
+          and on (job, namespace, instance) (up or klamm_copy_start_timestamp_seconds)
         labels:
           severity: warning
         annotations:
@@ -178,7 +179,7 @@ groups:
           klamm_tier_stopped == 1
           or (
             max_over_time(klamm_tier_stopped[5m]) == 1
-            unless on (job, instance) time() - process_start_time_seconds > 120
+            unless on (job, namespace, instance) time() - process_start_time_seconds > 120
           )
         for: 10m
         labels:
@@ -192,7 +193,7 @@ groups:
           klamm_tier_unknown_folders > 0
           or (
             max_over_time(klamm_tier_unknown_folders[5m]) > 0
-            unless on (job, instance) time() - process_start_time_seconds > 120
+            unless on (job, namespace, instance) time() - process_start_time_seconds > 120
           )
         for: 10m
         labels:
@@ -211,7 +212,7 @@ groups:
       - alert: KlammTierReadsFail
         expr: |
           rate(kafka_server_brokertopicmetrics_remotefetcherrors_total[5m]) > 0
-          and on (job, instance) last_over_time(klamm_build_info[5m])
+          and on (job, namespace, instance) last_over_time(klamm_build_info[5m])
         for: 10m
         labels:
           severity: warning

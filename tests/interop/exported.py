@@ -226,6 +226,8 @@ class Target:
     job: str
     instance: str
     pages: dict[float, Page]
+    # Further labels, each with a comma before it.
+    labels: str = ""
 
     def input_series(self) -> list[dict[str, str]]:
         names = {name for page in self.pages.values() for name in page.series if name.split("{")[0] in NAMES}
@@ -240,7 +242,7 @@ class Target:
                 value = started if name in STARTS and name in now else now.get(name)
                 absent = "stale" if earlier and earlier[-1] not in ("stale", "_") else "_"
                 earlier.append(absent if value is None else f"{value(seconds) if callable(value) else value:f}")
-        own = f'job="{self.job}",instance="{self.instance}"'
+        own = f'job="{self.job}",instance="{self.instance}"{self.labels}'
         return [{"series": name.replace("{", f"{{{own},") if "{" in name else f"{name}{{{own}}}", "values": " ".join(samples)}
                 for name, samples in values.items()]
 

@@ -5,6 +5,7 @@ States that a test cannot cause quickly, such as a full disk, are real pages wit
 
 import re
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 
 from exported import (
     ACTIVE,
@@ -99,6 +100,14 @@ def quorum(real: Recording) -> Cases:
     twin = cluster({0: healthy}, lambda _: "klamm-staging", "staging")
     yield alert, "another cluster has the same ID", History([*cluster({0: running, 20: leaderless}), *twin], [Firing(alert, PROD, "", 21)])
     rebuilt = {node: page.replaced(cluster_id(page), "rebuilt") for node, page in healthy.items()}
+    namesakes = {
+        "the same ID in another job": cluster({0: healthy}, lambda _: "klamm-staging"),
+        "the same ID in another namespace": [replace(it, labels=',namespace="staging"') for it in cluster({0: healthy})],
+        "another ID and label": [replace(it, labels=',site="west"') for it in cluster({0: rebuilt})],
+    }
+    for name, others in namesakes.items():
+        yield alert, f"a cluster with the same instances has {name}", History(
+            [*cluster({0: running, 20: leaderless}), *others], [Firing(alert, PROD, "", 21)])
     yield "NodeDown", "of a new cluster at old addresses", History(
         cluster({0: healthy, 10: rebuilt, 20: {node: rebuilt[node] for node in (1, 2, 3)}}), down({4}))
     yield "NodeDown", "in a job of its own", History(cluster({0: healthy, 20: {node: healthy[node] for node in (1, 2, 3)}}, own_job),
