@@ -17,6 +17,7 @@ use std::sync::LazyLock;
 use anstyle::{AnsiColor, Style};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use klamm_observe::{acts, printable};
+use nix::fcntl::{FcntlArg, fcntl};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use serde::Serialize;
 pub use table::Table;
@@ -105,6 +106,16 @@ impl Output {
     /// The reader of a pipe may exit without consuming what it contains.
     pub fn is_pipe(&self) -> bool {
         self.is_pipe
+    }
+
+    /// Lets a pipe take a write of `bytes` at once, so that its two ends wait for each other less often.
+    pub fn grow_pipe(&self, bytes: i32) {
+        if let Sink::Stdout(stdout) = &self.sink
+            && fcntl(stdout.get_ref(), FcntlArg::F_GETPIPE_SZ).is_ok_and(|size| size < bytes)
+        {
+            // The user's pipes may have all the memory that they are allowed.
+            let _ = fcntl(stdout.get_ref(), FcntlArg::F_SETPIPE_SZ(bytes));
+        }
     }
 
     pub fn reader(&self) -> ReaderProgress {

@@ -152,6 +152,11 @@ impl Renderer {
         matches!(self.layout, Layout::Format(RecordFormat::Json { .. }))
     }
 
+    /// Whether every record is selected, and only counted.
+    pub fn only_counts(&self) -> bool {
+        matches!(self.layout, Layout::Nothing) && !self.selection.tests_content()
+    }
+
     /// Whether a record's output depends on nothing but the record.
     pub fn is_stateless(&self) -> bool {
         match &self.layout {

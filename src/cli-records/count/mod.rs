@@ -27,7 +27,7 @@ const PERCENTILES: [f64; 4] = [50.0, 90.0, 95.0, 99.0];
 
 /// Count records, in all or by a field and by time.
 ///
-/// count reads every record up to the current end, so it is exact with transactions, trims and compaction. It selects
+/// count reads and checks every batch up to the current end, so it is exact with transactions, trims and compaction. It selects
 /// records as 'klamm consume' and 'klamm tail' do.
 ///
 /// With --by or --per, a terminal gets a bar chart, and with statistics a table. A pipe gets one row for each group,

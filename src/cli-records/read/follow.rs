@@ -238,6 +238,9 @@ impl Follower<'_, '_> {
     }
 
     fn take(&mut self, fetched: &Fetched) -> anyhow::Result<()> {
+        if self.pipeline.is_empty() && self.reader.sink.count_batches(fetched) {
+            return Ok(());
+        }
         if self.cursors.len() == 1 || self.options.window.is_zero() {
             if !self.pipeline.submit(fetched, self.reader.sink) {
                 return self.reader.print(fetched);

@@ -29,6 +29,8 @@ const FETCHED_BYTES_MIN: usize = 32 << 10;
 /// Fetched data is divided between threads at the first batch boundary after this.
 const JOB_BYTES: usize = 192 << 10;
 const CHUNK_BYTES: usize = 256 << 10;
+/// A larger pipe is no faster.
+const PIPE_BYTES: i32 = 256 << 10;
 /// These limits bound memory, whatever the compression ratio and however slowly stdout is read.
 const JOBS_PER_THREAD: usize = 3;
 const PENDING_BYTES_MAX: usize = 16 << 20;
@@ -42,6 +44,7 @@ pub(super) struct Pipeline {
     /// Jobs in the order of their output.
     pending: VecDeque<(Fetched, Receiver<Chunk>)>,
     pending_bytes: usize,
+    has_grown_pipe: bool,
     spare: SpareBuffers,
 }
 
@@ -103,6 +106,9 @@ impl Pipeline {
         for Chunk { mut text, printed, totals, next_offset } in chunks {
             if printed >= sink.remaining() {
                 break;
+            }
+            if text.len() >= JOB_BYTES / 2 && !std::mem::replace(&mut self.has_grown_pipe, true) {
+                output.grow_pipe(PIPE_BYTES);
             }
             output.write_all(&text)?;
             sink.printed += printed;

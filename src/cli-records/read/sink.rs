@@ -148,6 +148,14 @@ impl Sink {
             && !self.is_unbuffered
     }
 
+    /// Counts the records of `fetched` by its batches' headers. Returns false if they have to be printed.
+    pub(super) fn count_batches(&mut self, fetched: &Fetched) -> bool {
+        let is_enough = self.renderer.only_counts() && self.is_stateless();
+        let count = is_enough.then(|| fetched.count(&self.reading)).flatten();
+        self.printed += count.unwrap_or(0);
+        count.is_some()
+    }
+
     /// Warns, once, of the records that `--where` has skipped. For commands that may never end.
     pub(crate) fn report_early(&mut self, output: &mut Output) {
         self.renderer.report_early(output);

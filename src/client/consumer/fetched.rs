@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_record::{BatchError, BatchHeader, DecompressionLimits, RecordRef, Scratch, batches};
+use klamm_record::{BatchError, BatchHeader, BatchRef, DecompressionLimits, RecordRef, Scratch, batches};
 use klamm_types::{InvalidTopicName, TopicName, TopicPartition};
 use memchr::memmem::Finder;
 
@@ -70,28 +70,10 @@ impl Fetched {
         E: From<(i64, BatchError)>,
         F: FnMut(&BatchHeader, &RecordRef<'_>) -> Result<ControlFlow<()>, E>,
     {
-        let mut aborted_producers = BTreeSet::new();
-        let mut aborted = self.aborted.iter().peekable();
         let limits = DecompressionLimits::default();
-        let mut at = self.from;
-        for batch in batches(&self.batches) {
-            let batch = batch.map_err(|error| (at, error))?;
-            at = batch.header.base_offset.0;
-            let last = batch.header.last_offset().0;
-            while let Some((producer, _)) = aborted.next_if(|(_, first)| *first <= last) {
-                aborted_producers.insert(*producer);
-            }
-            let producer = batch.header.producer_id.0;
-            if batch.header.is_control() {
-                if batch.is_abort_marker() {
-                    aborted_producers.remove(&producer);
-                }
-                if !reading.shows_control {
-                    continue;
-                }
-            } else if batch.header.is_transactional() && aborted_producers.contains(&producer) {
-                continue;
-            }
+        for batch in self.visible_batches(reading.shows_control) {
+            let batch = batch?;
+            let at = batch.header.base_offset.0;
             let mut records = batch.records(&limits, &mut reading.scratch).map_err(|error| (at, error))?;
             loop {
                 if let Some(required) = &reading.required {
@@ -108,6 +90,49 @@ impl Fetched {
             }
         }
         Ok(ControlFlow::Continue(()))
+    }
+
+    /// How many records [`Self::read`] would pass, from the batches' headers. `None` if that takes a look at the records.
+    pub fn count(&self, reading: &ReadState) -> Option<u64> {
+        let count = |batch: Result<BatchRef<'_>, _>| {
+            let header = batch.ok()?.header;
+            let (first, next) = (header.base_offset.0, header.next_offset().0);
+            let is_whole =
+                self.from <= first && next <= self.end && i64::from(header.record_count) <= next - first;
+            u64::try_from(header.record_count).ok().filter(|_| is_whole)
+        };
+        self.visible_batches(reading.shows_control).map(count).sum()
+    }
+
+    /// Leaves out aborted transactions.
+    fn visible_batches(
+        &self,
+        shows_control: bool,
+    ) -> impl Iterator<Item = Result<BatchRef<'_>, (i64, BatchError)>> {
+        let mut aborted_producers = BTreeSet::new();
+        let mut aborted = self.aborted.iter().peekable();
+        let mut at = self.from;
+        batches(&self.batches).filter_map(move |batch| {
+            let batch = match batch {
+                Ok(batch) => batch,
+                Err(error) => return Some(Err((at, error))),
+            };
+            at = batch.header.base_offset.0;
+            let last = batch.header.last_offset().0;
+            while let Some((producer, _)) = aborted.next_if(|(_, first)| *first <= last) {
+                aborted_producers.insert(*producer);
+            }
+            let producer = batch.header.producer_id.0;
+            let is_visible = if batch.header.is_control() {
+                if batch.is_abort_marker() {
+                    aborted_producers.remove(&producer);
+                }
+                shows_control
+            } else {
+                !(batch.header.is_transactional() && aborted_producers.contains(&producer))
+            };
+            is_visible.then_some(Ok(batch))
+        })
     }
 }
 

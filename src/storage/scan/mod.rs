@@ -15,6 +15,7 @@ pub use batch::ScannedBatch;
 use bytes::Bytes;
 use klamm_record::{BATCH_HEADER_SIZE, BatchFrame};
 use klamm_types::Offset;
+pub use window::BULK_READ_BYTES;
 use window::Window;
 
 use crate::disk::ReadFile;

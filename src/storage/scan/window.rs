@@ -3,8 +3,33 @@
 use std::io;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::disk::ReadFile;
+
+/// The size of the reads that go through a whole log. Clearing a new buffer for each would take a third of their time.
+pub const BULK_READ_BYTES: usize = 1 << 20;
+const SPARE_BUFFERS_MAX: usize = 8;
+
+static SPARE_BUFFERS: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
+
+/// A buffer of [`BULK_READ_BYTES`] that has been handed over, and is used again afterward.
+struct Reused(Vec<u8>);
+
+impl AsRef<[u8]> for Reused {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Drop for Reused {
+    fn drop(&mut self) {
+        let mut spare = SPARE_BUFFERS.lock();
+        if spare.len() < SPARE_BUFFERS_MAX {
+            spare.push(std::mem::take(&mut self.0));
+        }
+    }
+}
 
 /// Never reads at or after `end`.
 pub(super) struct Window<'a> {
@@ -58,7 +83,9 @@ impl<'a> Window<'a> {
             return Bytes::copy_from_slice(&self.buffered_from(position)[..size]);
         }
         let skipped = (position - self.start) as usize;
-        Bytes::from(self.owned).slice(skipped..skipped + size)
+        let is_reused = self.owned.len() == BULK_READ_BYTES;
+        let bytes = if is_reused { Bytes::from_owner(Reused(self.owned)) } else { Bytes::from(self.owned) };
+        bytes.slice(skipped..skipped + size)
     }
 
     fn left_from(&self, position: u64) -> usize {
@@ -70,7 +97,8 @@ impl<'a> Window<'a> {
         let kept = self.buffered_from(position).len();
         let kept_from = self.filled - kept;
         if length > self.lent.len().max(self.owned.len()) {
-            let mut larger = vec![0; length];
+            let spare = if length == BULK_READ_BYTES { SPARE_BUFFERS.lock().pop() } else { None };
+            let mut larger = spare.unwrap_or_else(|| vec![0; length]);
             larger[..kept].copy_from_slice(self.buffered_from(position));
             self.owned = larger;
         } else if self.owned.is_empty() {

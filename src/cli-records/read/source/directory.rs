@@ -12,12 +12,12 @@ use std::sync::Arc;
 
 use klamm_client::{Assignment, Consumer, ConsumerEvent};
 use klamm_directory::{Directory, PartitionReader, added_readers, note_whole_topics};
+use klamm_storage::scan::BULK_READ_BYTES;
 use klamm_types::{Clock, task};
 use tokio::sync::mpsc;
 
 use super::watch::{Changes, Watch};
 
-const READ_BYTES: usize = 1 << 20;
 /// The capacity of the channel to the printer, in events.
 const WAITING_MAX: usize = 4;
 
@@ -33,7 +33,7 @@ pub(super) fn start(
     let follows = assignments.iter().any(|assignment| assignment.end.is_none());
     let location = directory.location().clone();
     let is_in_order = !follows && share.is_none() && location.is_bucket();
-    let bytes_max = share.map_or(READ_BYTES, |share| share.min(READ_BYTES));
+    let bytes_max = share.map_or(BULK_READ_BYTES, |share| share.min(BULK_READ_BYTES));
     let open = move |assignment| PartitionReader::open(&directory, assignment, bytes_max);
     let mut readers = assignments.into_iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
     note_whole_topics(&mut readers);
