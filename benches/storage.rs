@@ -158,7 +158,7 @@ fn open_1000_clean(bencher: Bencher<'_, '_>) {
             log.checkpoint()
         })
         .collect();
-    directories.finish_clean(&points, 1);
+    directories.finish_clean(&points, 1, None);
     drop((logs, directories));
     let mark = dir.path().join(".kafka_cleanshutdown");
     let marked = || std::fs::write(&mark, "{}").unwrap();

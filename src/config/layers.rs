@@ -80,12 +80,12 @@ impl BrokerLayers {
             (&self.cluster, ConfigSource::DynamicDefaultBrokerConfig),
             (&self.fixed, ConfigSource::StaticBrokerConfig),
         ];
-        let is_dynamic = key(name).is_ok_and(ConfigKey::is_dynamic);
+        let is_dynamic = || key(name).is_ok_and(ConfigKey::is_dynamic);
         layers
             .into_iter()
-            .filter(|(_, source)| is_dynamic || *source == ConfigSource::StaticBrokerConfig)
-            .filter(|(_, source)| !self.is_ignored(name, *source))
-            .find_map(|(layer, source)| Some((layer.get(name)?.as_str(), source)))
+            .filter_map(|(layer, source)| Some((layer.get(name)?.as_str(), source)))
+            .filter(|(_, source)| *source == ConfigSource::StaticBrokerConfig || is_dynamic())
+            .find(|(_, source)| !self.is_ignored(name, *source))
     }
 
     pub(super) fn is_ignored(&self, name: &str, source: ConfigSource) -> bool {

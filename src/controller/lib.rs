@@ -3,7 +3,8 @@
 //!
 //! Decisions are pure functions of a request and an [`Image`] (`topics`, `topic_changes`, `configs`,
 //! `producer_ids`, `brokers`, `placement`). `quorum` is the Raft state machine, and `member` is the thread that runs
-//! both on the log. A standalone node is a quorum of one: each of its starts is a new leader epoch and broker epoch.
+//! both on the log. A standalone node is a quorum of one: each of its starts is a new leader epoch and broker epoch,
+//! unless a command continues after another.
 //!
 //! Guarantees: a change is on disk and in [`Controller::image`] before it is acknowledged; a request's records are
 //! atomic; a directory of another quorum or cluster, or in a newer format, is rejected without being modified.
@@ -191,13 +192,13 @@ impl ControllerOptions {
 }
 
 /// The controller thread's command channel; `None` after shutdown.
-type Commands = Arc<Mutex<Option<Sender<Command>>>>;
+type CommandSlot = Mutex<Option<Sender<Command>>>;
 
 /// A handle to the controller. Clones share the same controller.
 #[derive(Clone, Debug)]
 pub struct Controller {
     shared: Arc<Shared>,
-    commands: Commands,
+    commands: Arc<CommandSlot>,
     /// Declared after `commands`, so that the channel is dropped before the thread is joined.
     _thread: Arc<ControllerThread>,
     node_id: i32,

@@ -96,8 +96,7 @@ impl MetadataDir<'_> {
         let options = log_options(self.config);
         let now_ms = self.now_ms;
         let snapshot_end = replayed.snapshot.map(|id| id.end_offset);
-        // A clean shutdown leaves a producer snapshot at the end of the log.
-        let clean = self.is_clean && replayed.producer_snapshots.last() == Some(&replayed.end_offset);
+        let clean = self.is_clean && replayed.is_closed_cleanly();
         // Otherwise only the indexes can be stale, because replay has validated every batch. After a crash that includes
         // the previous segment's, which may not have been synced after a roll.
         let may_be_behind = if self.is_clean { 1 } else { 2 };

@@ -41,7 +41,7 @@ pub struct NodeIdentity {
 }
 
 /// A directory's metadata, replayed and validated.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct FoundMetadata {
     pub(super) replayed: Replayed,
     pub(super) state: Option<QuorumState>,

@@ -16,7 +16,7 @@ use super::error::ControllerError;
 const WINDOW: usize = 256 << 10;
 
 /// The result of a replay.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Replayed {
     pub image: Image,
     /// The bootstrap records, for a log that is still empty.
@@ -33,6 +33,13 @@ pub(super) struct Replayed {
     pub snapshot: Option<SnapshotId>,
     /// The size of the batches after the snapshot.
     pub bytes_since_snapshot: u64,
+}
+
+impl Replayed {
+    /// A clean shutdown leaves a producer snapshot at the end of the log.
+    pub(super) fn is_closed_cleanly(&self) -> bool {
+        self.producer_snapshots.last() == Some(&self.end_offset)
+    }
 }
 
 /// Replays `__cluster_metadata-0`. A missing directory is treated as empty.

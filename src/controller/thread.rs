@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use arc_swap::ArcSwap;
 use klamm_metadata::Image;
 use klamm_metadata::snapshot::SnapshotId;
-use klamm_protocol::ApiError;
+use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::Offset;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -56,6 +56,16 @@ impl Shared {
             is_member: watch::Sender::default(),
             failure: OnceLock::new(),
         })
+    }
+
+    /// Notes that the metadata log has failed, and returns what requests are rejected with.
+    pub(super) fn fail(&self, why: &str) -> &ApiError {
+        tracing::error!(
+            why,
+            "the metadata log failed; this node has left the quorum and rejects all metadata changes until it is restarted"
+        );
+        let message = format!("The metadata log failed: {why}. Restart the node once its disk works.");
+        self.failure.get_or_init(|| ApiError::new(ErrorCode::KafkaStorageError, message))
     }
 
     pub(super) fn publish(&self, image: &Arc<Image>) {

@@ -17,6 +17,7 @@ pub mod credential_program;
 pub mod frames;
 mod hold;
 pub mod http;
+pub mod in_process;
 pub mod listener;
 pub mod outbox;
 pub mod outgoing;

@@ -1,4 +1,4 @@
-//! One connected socket, TCP, Unix or TLS, as the connection's poll loop sees it.
+//! One connected socket of any kind, as the connection's poll loop sees it.
 
 use std::fs::File;
 use std::future::Future as _;
@@ -15,6 +15,7 @@ use socket2::SockRef;
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, Interest};
 use tokio::net::{TcpStream, UnixStream};
 
+use super::in_process::{BrokerEnd, Requests};
 use super::tls::TlsStream;
 
 #[derive(Debug)]
@@ -22,9 +23,16 @@ pub enum Socket {
     Tcp(TcpStream),
     Unix(UnixStream),
     Tls(Box<TlsStream>),
+    /// The stream carries only responses.
+    InProcess(UnixStream, Requests),
 }
 
 impl Socket {
+    /// To be called on the broker's runtime.
+    pub fn in_process(end: BrokerEnd) -> io::Result<Self> {
+        Ok(Self::InProcess(UnixStream::from_std(end.responses)?, end.requests))
+    }
+
     /// Reads into the spare room of `buffer`, at most `room` bytes. `Ok(0)` is the end.
     pub fn poll_read(
         &mut self,
@@ -36,6 +44,7 @@ impl Socket {
             Self::Tcp(stream) => pin!(stream.read_buf(&mut buffer.limit(room))).poll(context),
             Self::Unix(stream) => pin!(stream.read_buf(&mut buffer.limit(room))).poll(context),
             Self::Tls(stream) => stream.poll_read(context, buffer, room),
+            Self::InProcess(_, requests) => requests.poll_read(context, buffer, room).map(Ok),
         }
     }
 
@@ -48,8 +57,12 @@ impl Socket {
         match (self, slices) {
             (Self::Tcp(stream), [one]) => Pin::new(stream).poll_write(context, one),
             (Self::Tcp(stream), many) => Pin::new(stream).poll_write_vectored(context, many),
-            (Self::Unix(stream), [one]) => Pin::new(stream).poll_write(context, one),
-            (Self::Unix(stream), many) => Pin::new(stream).poll_write_vectored(context, many),
+            (Self::Unix(stream) | Self::InProcess(stream, _), [one]) => {
+                Pin::new(stream).poll_write(context, one)
+            }
+            (Self::Unix(stream) | Self::InProcess(stream, _), many) => {
+                Pin::new(stream).poll_write_vectored(context, many)
+            }
             (Self::Tls(stream), slices) => stream.poll_write(context, slices),
         }
     }
@@ -61,7 +74,7 @@ impl Socket {
             Self::Tcp(stream) => poll_writable(context, stream, |socket| {
                 SockRef::from(socket).send_with_flags(bytes, MORE_FOLLOWS)
             }),
-            Self::Unix(stream) => poll_writable(context, stream, |socket| {
+            Self::Unix(stream) | Self::InProcess(stream, _) => poll_writable(context, stream, |socket| {
                 SockRef::from(socket).send_with_flags(bytes, MORE_FOLLOWS)
             }),
             // It is sent together with what follows.
@@ -72,7 +85,7 @@ impl Socket {
     /// Sends what TLS has buffered.
     pub fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
-            Self::Tcp(_) | Self::Unix(_) => Poll::Ready(Ok(())),
+            Self::Tcp(_) | Self::Unix(_) | Self::InProcess(..) => Poll::Ready(Ok(())),
             Self::Tls(stream) => stream.poll_flush(context),
         }
     }
@@ -90,7 +103,7 @@ impl Socket {
             Self::Tcp(stream) => {
                 poll_writable(context, stream, |socket| send_file(socket, file, position, len))
             }
-            Self::Unix(stream) => {
+            Self::Unix(stream) | Self::InProcess(stream, _) => {
                 poll_writable(context, stream, |socket| send_file(socket, file, position, len))
             }
             Self::Tls(stream) => stream.poll_send_file(context, file, position, len),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_controller::Controller;
-use klamm_server::{Certificates, ControllerListener, MetricsListener, crash_detector};
+use klamm_server::{Certificates, ControllerListener, MetricsListener, Stopped, crash_detector};
 use klamm_storage::LogDirectories;
 use klamm_types::{Boxed, Clock, task};
 use parking_lot::Mutex;
@@ -116,7 +116,7 @@ impl ControllerOnlyNode {
         abort(running.tasks).await;
         running.controller.shutdown().await.map_err(|error| StopError::Internal(error.to_string()))?;
         running.listener.close(DRAIN_TIMEOUT).await;
-        mark_clean(&self.directories, &[], NO_BROKER)
+        mark_clean(&self.directories, &Stopped::default(), NO_BROKER)
     }
 }
 

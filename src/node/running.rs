@@ -122,19 +122,19 @@ impl RunningNode {
 
     /// Serves a connected stream whose principal the caller vouches for.
     pub fn attach_as(&self, stream: UnixStream, principal: Principal) {
-        self.attach_at("PLAINTEXT", stream, principal);
+        self.attach_at("PLAINTEXT", Socket::Unix(stream), principal);
     }
 
     /// Serves a command of the user `uid`, who has proved write access to the log directory and so is a super user.
-    pub fn attach_command(&self, stream: UnixStream, uid: u32) {
-        self.attach_at(DIRECTORY_LISTENER, stream, Principal::directory_writer(uid));
+    pub fn attach_command(&self, socket: Socket, uid: u32) {
+        self.attach_at(DIRECTORY_LISTENER, socket, Principal::directory_writer(uid));
     }
 
-    fn attach_at(&self, listener: &str, stream: UnixStream, principal: Principal) {
+    fn attach_at(&self, listener: &str, socket: Socket, principal: Principal) {
         let mut peer = Peer::new(listener.into(), "embedded".into(), None);
         peer.principal = Arc::new(principal);
         if let Some(broker) = self.broker() {
-            broker.attach(Socket::Unix(stream), peer);
+            broker.attach(socket, peer);
         }
     }
 
@@ -232,13 +232,13 @@ impl BrokerNode {
         {
             lifecycle::controlled_shutdown(&core, &registration).await;
         }
-        let points =
+        let stopped =
             broker.stop(DRAIN_TIMEOUT).await.map_err(|error| StopError::Internal(error.to_string()))?;
         let broker_epoch = core.controller.broker_epoch();
         core.controller.shutdown().await.map_err(|error| StopError::Internal(error.to_string()))?;
         if let Some(listener) = controller_listener {
             listener.close(DRAIN_TIMEOUT).await;
         }
-        mark_clean(&core.directories, &points, broker_epoch)
+        mark_clean(&core.directories, &stopped, broker_epoch)
     }
 }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use klamm_storage::{LogCheckpoint, LogDirectories};
+use klamm_server::Stopped;
+use klamm_storage::LogDirectories;
 use tracing::{info, warn};
 
 use crate::error::StopError;
@@ -13,11 +14,11 @@ pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Writes the checkpoints and `.kafka_cleanshutdown`, as the last step of a shutdown.
 pub(crate) fn mark_clean(
     directories: &LogDirectories,
-    points: &[LogCheckpoint],
+    Stopped { points, last_command }: &Stopped,
     broker_epoch: i64,
 ) -> Result<(), StopError> {
     let all = directories.all().len() + directories.failed().len();
-    let clean = directories.finish_clean(points, broker_epoch);
+    let clean = directories.finish_clean(points, broker_epoch, last_command.as_ref());
     if clean < all {
         warn!("{} of {all} log directories are not marked clean", all - clean);
         return Err(StopError::Unclean { unclean: all - clean, all });

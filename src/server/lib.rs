@@ -50,7 +50,7 @@ pub use self::metrics::{MetricsListener, MetricsSource, metric_definitions};
 pub use self::quorum::ControllerService;
 pub use self::quorum::listener::{ControllerListener, ControllerRuntime};
 pub use self::request::call::Call;
-pub use self::running_broker::{AbsentDirectory, BrokerError, BrokerOptions, RunningBroker, Work};
+pub use self::running_broker::{AbsentDirectory, BrokerError, BrokerOptions, RunningBroker, Stopped, Work};
 pub use self::schema_check::{NamedSchema, SchemaValidator};
 pub use self::tasks::housekeeping::Expiry;
 pub use self::tasks::leaderless;

@@ -24,6 +24,7 @@ mod guard;
 mod index_builder;
 mod index_file;
 pub mod kept;
+pub mod last_command;
 mod leader_epochs;
 mod log;
 pub mod log_files;

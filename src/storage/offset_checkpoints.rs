@@ -16,7 +16,7 @@ use super::checkpoint::{
     CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE, parse_offsets,
     render_offsets,
 };
-use super::disk::{Disk, read_small, replace_file};
+use super::disk::{Disk, read_small, rename_into_place};
 use super::error::StorageError;
 
 /// The period between two truncations of a log. Offsets observed in one generation are invalid in the next.
@@ -142,15 +142,23 @@ impl OffsetCheckpoints {
         find(written.get(&kind)?, partition).map(|(_, offset)| offset)
     }
 
-    /// Replaces one checkpoint file. Entries of other log directories are ignored.
+    /// Replaces checkpoint files, with one sync of the directory. Entries of other log directories are ignored.
     pub(super) fn write(
         &self,
         disk: &dyn Disk,
-        kind: Checkpoint,
+        kinds: &[Checkpoint],
         points: &[LogCheckpoint],
     ) -> Result<(), StorageError> {
         let mut written = self.written.lock();
-        let before = written.get(&kind);
+        let mut has_changed = false;
+        for &kind in kinds {
+            let offsets = self.offsets(kind, points, written.get(&kind));
+            has_changed |= self.store(disk, &mut written, kind, offsets)?;
+        }
+        if has_changed { self.sync_dir(disk) } else { Ok(()) }
+    }
+
+    fn offsets(&self, kind: Checkpoint, points: &[LogCheckpoint], before: Option<&Offsets>) -> Offsets {
         let offsets = points.iter().filter(|point| point.directory == self.directory).filter_map(|point| {
             let offset = if point.generation.has_ended() {
                 // Keep the value that the truncation wrote.
@@ -162,7 +170,7 @@ impl OffsetCheckpoints {
         });
         let mut offsets: Offsets = offsets.collect();
         offsets.order();
-        self.replace(disk, &mut written, kind, offsets)
+        offsets
     }
 
     /// Removes the entries of logs that are being created or fully truncated. They may be left from a deleted topic of
@@ -239,21 +247,36 @@ impl OffsetCheckpoints {
         kind: Checkpoint,
         offsets: Offsets,
     ) -> Result<(), StorageError> {
+        if self.store(disk, written, kind, offsets)? { self.sync_dir(disk) } else { Ok(()) }
+    }
+
+    fn sync_dir(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        disk.sync_dir(&self.directory).map_err(StorageError::io("sync", &self.directory))
+    }
+
+    /// Returns whether the file has changed, so that the directory must be synced.
+    fn store(
+        &self,
+        disk: &dyn Disk,
+        written: &mut BTreeMap<Checkpoint, Offsets>,
+        kind: Checkpoint,
+        offsets: Offsets,
+    ) -> Result<bool, StorageError> {
         if written.get(&kind) == Some(&offsets) {
-            return Ok(());
+            return Ok(false);
         }
         let path = self.directory.join(kind.file_name());
         if kind == Checkpoint::Cleaner && offsets.is_empty() {
             // The file does not exist until a log is cleaned.
             let there = disk.stat(&path).map_err(StorageError::io("stat", &path))?;
             if there.is_none() {
-                return Ok(());
+                return Ok(false);
             }
         }
         let bytes = render_offsets(offsets.iter().map(|(partition, offset)| (partition, *offset)));
-        replace_file(disk, &path, &bytes).map_err(StorageError::io("replace", &path))?;
+        rename_into_place(disk, &path, &bytes).map_err(StorageError::io("replace", &path))?;
         written.insert(kind, offsets);
-        Ok(())
+        Ok(true)
     }
 }
 

@@ -49,6 +49,7 @@ def jobs(shape: str) -> Iterator[Job]:
         yield Job("`produce --csv`", "klamm produce t -d new --csv rows.csv", "`mlr --icsv --ojsonl`, synced",
                   "mlr --icsv --ojsonl cat rows.csv > copy && sync copy", fresh)
     yield Job("a topic to stdout", "klamm consume plain -d data -e", "`cat`", "cat lines")
+    yield Job("`count`", "klamm count plain -d data", "`wc -l`", "wc -l lines")
     yield Job("a zstd topic to stdout", "klamm consume packed -d data -e", "`zstd -dc`", "zstd -dc lines.zst")
     yield Job("`consume --json`", "klamm consume plain -d data -e --json", "`cat`", "cat lines")
     literal = LITERALS[shape]
@@ -119,19 +120,28 @@ def latencies(folder: Path) -> list[float]:
     return times
 
 
-def single_lines(folder: Path) -> str:
-    """Compares a run of `produce -d` for one line with a run of `sqlite3` for one row. They take turns."""
+def short_runs(folder: Path) -> Iterator[str]:
+    """Compares commands that do little with a run of `sqlite3` for one row. They take turns."""
     folder.mkdir()
     subprocess.run(["sqlite3", "t.db", "CREATE TABLE t(line)"], cwd=folder, check=True)
-    commands = [[str(Path(klamm()).resolve()), "produce", "t", "-d", "data"], ["sqlite3", "t.db", "INSERT INTO t VALUES ('x')"]]
-    times: list[list[float]] = [[], []]
+    (folder / "app.log").write_text("x\n")
+    ours = str(Path(klamm()).resolve())
+    commands = {
+        "`produce -d` of one line": [ours, "produce", "t", "-d", "data"],
+        "`produce --resume` with nothing new": [ours, "produce", "t", "--resume", "app.log", "-d", "shipped"],
+        "`--version`": [ours, "--version"],
+        "sqlite3": ["sqlite3", "t.db", "INSERT INTO t VALUES ('x')"],
+    }
+    times: dict[str, list[float]] = {name: [] for name in commands}
     for _ in range(SINGLE_RUNS):
-        for command, own in zip(commands, times, strict=True):
+        for name, command in commands.items():
             began = time.perf_counter()
-            subprocess.run(command, input=b"x\n", cwd=folder, check=True)
-            own.append(time.perf_counter() - began)
-    ours, theirs = map(statistics.median, times)
-    return f"One line with `produce -d`: {ours * 1000:.1f} ms; one `sqlite3` insert: {theirs * 1000:.1f} ms; ratio {theirs / ours:.2f}"
+            subprocess.run(command, input=b"x\n", cwd=folder, check=True, stdout=subprocess.DEVNULL)
+            times[name].append(time.perf_counter() - began)
+    theirs = statistics.median(times.pop("sqlite3"))
+    for name, own in times.items():
+        median = statistics.median(own)
+        yield f"| – | {name} | {median * 1000:.1f} ms | One `sqlite3` insert | {theirs * 1000:.1f} ms | {theirs / median:.2f} |"
 
 
 def rows(world: World, runs: int, shapes: list[str]) -> Iterator[str]:
@@ -147,6 +157,6 @@ def rows(world: World, runs: int, shapes: list[str]) -> Iterator[str]:
             ours, theirs = measure(job, folder, runs)
             yield f"| {shape}, {megabytes:.0f} MB | {job.title} | {ours:.3f} s | {job.peer} | {theirs:.3f} s | {theirs / ours:.2f} |"
         shutil.rmtree(folder)
+    yield from short_runs(world.folder / "short")
     followed = statistics.median(latencies(world.folder / "followed"))
     yield f"\nFrom the input of `produce -d` to the output of a following `consume -d`: {followed * 1000:.1f} ms"
-    yield single_lines(world.folder / "single")

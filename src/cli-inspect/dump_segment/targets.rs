@@ -97,7 +97,7 @@ impl Discovered {
                 }
                 Some(content) => files.push(Target::new(path, content, partition.clone())),
                 None if entry.is_dir => dirs.push(path),
-                None if Content::is_socket(&entry.name) || Content::is_topic_defaults(&entry.name) => {}
+                None if Content::is_socket(&entry.name) || Content::is_for_next_start(&entry.name) => {}
                 None => self.ignored.push(path),
             }
         }

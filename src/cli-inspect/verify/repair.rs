@@ -18,6 +18,7 @@ use klamm_storage::checkpoint::{
     CLEAN_SHUTDOWN_FILE, LOCK_FILE, parse_clean_shutdown, render_clean_shutdown,
 };
 use klamm_storage::disk::{DiskLock, LockError, read_small, replace_file};
+use klamm_storage::last_command::LAST_COMMAND_FILE;
 use klamm_types::{Clock, SystemClock};
 
 use crate::verify::pass::{Checked, Pass, Target};
@@ -211,6 +212,8 @@ impl Repair<'_> {
         if marked.is_some() {
             // Remove the clean shutdown marker, so that an interrupted repair is followed by recovery.
             self.disk.remove_file(&mark)?;
+            // The next command must start in full, as `serve` does.
+            self.disk.remove_file(&self.directory.join(LAST_COMMAND_FILE))?;
             self.disk.sync_dir(&self.directory)?;
         }
         self.done.extend(repair_directory_files(&*self.disk, &self.directory, &found.findings)?);

@@ -26,7 +26,7 @@ const QUIET_MAX: u32 = 6;
 pub(crate) struct AuditArgs {
     /// Count records by topic and minute, and write the counts to this topic for 'klamm audit'
     #[arg(long, value_name = "TOPIC", hide_short_help = true)]
-    audit: Option<String>,
+    pub(crate) audit: Option<String>,
 
     /// The name to report counts under. Consumers with different names are each expected to read every record [default:
     /// the group, or else the client.id]

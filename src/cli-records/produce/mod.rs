@@ -58,6 +58,8 @@ const INPUT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// The default `batch.size` with zstd, which compresses inputs above 256 KiB both faster and better.
 const ZSTD_BATCH_BYTES: usize = 512 << 10;
+/// A broker syncs a shipper's batches before it acknowledges them, and at most five are under way.
+const SHIPPED_BATCH_BYTES: usize = 1_000_000;
 
 /// Failed records are reported on stderr and set exit code 1; they do not make this return an error.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
@@ -69,6 +71,13 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let limit = SizeLimit::new(&syntax, args.schema.is_some() || args.key_schema.is_some(), &config.producer);
     if let Some(shipping) = shipping.as_ref().filter(|_| args.dry_run) {
         return ship::dry_run(args, shipping, &syntax, limit, config, output);
+    }
+    if let (Some(shipping), Target::Dir(dir), Some(id)) = (&shipping, args.connection.target()?, &config.producer.transactional_id)
+        // These are checked or written also without input.
+        && (args.audit.audit.is_none() && args.schema.is_none() && args.key_schema.is_none())
+        && ship::is_needless(&dir, shipping, &syntax, id)
+    {
+        return Ok(Exit::Done);
     }
     let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
     let tally = auditor.as_ref().map(Auditor::tally);
@@ -175,7 +184,9 @@ fn config(args: &Args, shipping: Option<&Shipping>, output: &mut Output) -> anyh
         }
         producer.compression().map_err(|error| usage(format!("'--compression {given}': {error}")))?;
     }
-    if producer.codec == Codec::Zstd {
+    if shipping.is_some() && producer.codec == Codec::None {
+        producer.batch_bytes.get_or_insert(SHIPPED_BATCH_BYTES);
+    } else if producer.codec == Codec::Zstd {
         producer.batch_bytes.get_or_insert(ZSTD_BATCH_BYTES);
     }
     if let Some(name) = &args.partitioner {

@@ -7,9 +7,11 @@
 //! stops taking part in the quorum.
 //!
 //! A standalone node is a quorum of one. It elects itself while it starts, and registers its own broker
-//! ([`standalone`]). If it has a controller listener, it becomes a member of a cluster when another node joins.
+//! ([`standalone`]). If it has a controller listener, it becomes a member of a cluster when another node joins. That of a
+//! command may put off all of this until the first decision ([`continued`]).
 
 mod active;
+mod continued;
 mod describe;
 mod log;
 mod peers;
@@ -18,7 +20,7 @@ mod start;
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -27,16 +29,15 @@ use active::ActiveTerm;
 use klamm_config::BrokerConfig;
 use klamm_metadata::snapshot::SnapshotId;
 use klamm_metadata::{Image, MetadataRecord, Replay};
-use klamm_protocol::{ApiError, ErrorCode};
 use klamm_record::{Batch, BatchError};
 use klamm_types::{Clock, Offset, duration_of_ms};
 use log::ReplicaLog;
-use parking_lot::Mutex;
 pub use peers::describe_cluster;
 use peers::{Outgoing, Peers};
 pub use start::MemberOptions;
 use tokio::sync::oneshot;
 
+use super::CommandSlot;
 use super::error::ControllerError;
 use super::job::{Job, level_of};
 use super::metrics::Uncommitted;
@@ -76,20 +77,21 @@ pub(super) struct Member {
     replies: HashMap<u64, (oneshot::Sender<Response>, Arc<str>)>,
     next_token: u64,
     /// This thread's command channel, for the snapshot thread.
-    commands: Weak<Mutex<Option<Sender<Command>>>>,
+    commands: Weak<CommandSlot>,
     last_snapshot_ms: i64,
     writing: Option<JoinHandle<()>>,
 }
 
 impl Member {
-    /// Runs until shutdown or until all handles are dropped.
-    pub(super) fn run(mut self, commands: &Receiver<Command>) {
+    /// Runs until shutdown or until all handles are dropped. `waiting` has been received already.
+    pub(super) fn run(mut self, mut waiting: Option<Command>, commands: &Receiver<Command>) {
         self.process_events();
         self.maintain();
         loop {
-            let received = match self.until_due() {
-                Some(timeout) => commands.recv_timeout(timeout),
-                None => commands.recv().map_err(RecvTimeoutError::from),
+            let received = match (waiting.take(), self.until_due()) {
+                (Some(command), _) => Ok(command),
+                (None, Some(timeout)) => commands.recv_timeout(timeout),
+                (None, None) => commands.recv().map_err(RecvTimeoutError::from),
             };
             let first = match received {
                 Ok(command) => Some(command),
@@ -198,15 +200,7 @@ impl Member {
     }
 
     fn fail(&mut self, why: &str) {
-        tracing::error!(
-            why,
-            "the metadata log failed; this node has left the quorum and rejects all metadata changes until it is restarted"
-        );
-        let rejection = ApiError::new(
-            ErrorCode::KafkaStorageError,
-            format!("The metadata log failed: {why}. Restart the node once its disk works."),
-        );
-        let rejection = self.shared.failure.get_or_init(|| rejection);
+        let rejection = self.shared.fail(why);
         if let Some(active) = self.active.take() {
             active::reject(active, rejection);
         }

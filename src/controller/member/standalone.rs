@@ -50,6 +50,13 @@ impl Member {
         Ok(())
     }
 
+    /// Becomes the active controller, and unfences the broker under its last registration.
+    pub(super) fn unfence_own_broker(&mut self) -> Result<(), ControllerError> {
+        self.process_events();
+        let record = unfence(self.node_id, self.shared.broker_epoch.load(Ordering::Relaxed));
+        self.commit(vec![Box::new(move |_| vec![record.clone()])])
+    }
+
     /// Ends the standalone operation once another broker has registered or another voter was added.
     pub(super) fn note_other_nodes(&self) {
         let has_others =

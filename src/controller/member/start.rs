@@ -1,7 +1,7 @@
 //! Starts the controller as a member of a cluster's quorum, or standalone as a quorum of one.
 
 use std::collections::HashMap;
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Weak, mpsc};
 use std::thread::JoinHandle;
 
 use klamm_metadata::{BrokerEndpoint, Promises};
@@ -21,7 +21,7 @@ use super::super::quorum::{
 };
 use super::super::quorum_state::QuorumState;
 use super::super::thread::{Command, ControllerThread, Leader, MemberCommand, QuorumDescription, Shared};
-use super::super::{Commands, Controller, ControllerOptions, incarnation};
+use super::super::{CommandSlot, Controller, ControllerOptions, incarnation};
 use super::log::{Opened, ReplicaLog};
 use super::{Member, peers};
 
@@ -93,7 +93,7 @@ fn spawn_peers(
     options: &ControllerOptions,
     cluster: &MemberOptions,
     shared: &Shared,
-    commands: &Commands,
+    commands: &Weak<CommandSlot>,
 ) -> Result<(peers::Peers, JoinHandle<()>), ControllerError> {
     peers::spawn(
         options.cluster_id.as_str().into(),
@@ -101,20 +101,41 @@ fn spawn_peers(
         duration_of_ms(cluster.settings.request_timeout_ms),
         Arc::clone(&options.clock),
         ConnectionOptions { traffic: Some(Arc::clone(&shared.tally.channel)), ..cluster.calls.clone() },
-        Arc::downgrade(commands),
+        Weak::clone(commands),
     )
 }
 
+/// What a standalone node registers.
+pub(super) fn own_identity(
+    options: &ControllerOptions,
+    incarnation_id: Uuid,
+    promises: Promises,
+) -> NodeIdentity {
+    NodeIdentity {
+        node_id: options.node_id,
+        incarnation_id,
+        controller_endpoint: controller_endpoint(options),
+        endpoints: options.endpoints.clone(),
+        rack: options.config.rack.clone(),
+        tier_url: options.config.tier.url.clone(),
+        promises,
+        log_dirs: options.log_dir_ids.clone(),
+        clean_broker_epoch: options.clean_broker_epoch,
+    }
+}
+
 impl Member {
-    fn open(
+    /// `shared` is what the handles have, if they exist already.
+    pub(super) fn open(
         found: &FoundMetadata,
         options: &ControllerOptions,
         cluster: Option<&MemberOptions>,
-        commands: &Commands,
+        commands: &Weak<CommandSlot>,
+        shared: Option<Arc<Shared>>,
     ) -> Result<Self, ControllerError> {
         let Opened { log, local, membership, may_vote, wants_dynamic_voters, image } =
             open_log(found, options, cluster)?;
-        let shared = Shared::new(image, log.newest(), membership.kraft_version());
+        let shared = shared.unwrap_or_else(|| Shared::new(image, log.newest(), membership.kraft_version()));
         *shared.voter_ids.lock() = membership.voter_ids();
         let is_member = cluster.is_some_and(|cluster| !cluster.is_alone);
         shared.is_member.send_replace(is_member);
@@ -159,7 +180,7 @@ impl Member {
             peers: peers.transpose()?,
             replies: HashMap::new(),
             next_token: 0,
-            commands: Arc::downgrade(commands),
+            commands: Weak::clone(commands),
             last_snapshot_ms: now_ms,
             writing: None,
         })
@@ -179,32 +200,33 @@ impl Controller {
         promises: Promises,
     ) -> Result<Self, ControllerError> {
         let commands = Arc::new(Mutex::new(None));
-        let mut member = Member::open(found, &options, cluster.as_ref(), &commands)?;
+        let mut member = Member::open(found, &options, cluster.as_ref(), &Arc::downgrade(&commands), None)?;
         if member.is_standalone() {
-            member.register_own_broker(NodeIdentity {
-                node_id: options.node_id,
-                incarnation_id: incarnation::mark(random::id(), found.is_adopted(options.node_id)),
-                controller_endpoint: controller_endpoint(&options),
-                endpoints: options.endpoints,
-                rack: options.config.rack.clone(),
-                tier_url: options.config.tier.url.clone(),
-                promises,
-                log_dirs: options.log_dir_ids,
-                clean_broker_epoch: options.clean_broker_epoch,
-            })?;
+            let incarnation_id = incarnation::mark(random::id(), found.is_adopted(options.node_id));
+            member.register_own_broker(own_identity(&options, incarnation_id, promises))?;
         }
+        let shared = Arc::clone(&member.shared);
+        Self::spawn(shared, commands, options, cluster, move |receiver| member.run(None, receiver))
+    }
+
+    /// Starts the controller thread, and puts its channel into `commands`.
+    pub(super) fn spawn(
+        shared: Arc<Shared>,
+        commands: Arc<CommandSlot>,
+        options: ControllerOptions,
+        cluster: Option<MemberOptions>,
+        run: impl FnOnce(&mpsc::Receiver<Command>) + Send + 'static,
+    ) -> Result<Self, ControllerError> {
         let (sender, receiver) = mpsc::channel();
         *commands.lock() = Some(sender);
-        let shared = Arc::clone(&member.shared);
-        let cluster_id = Arc::clone(&member.cluster_id);
         let has_peers = cluster.is_some();
         let calls = cluster.map(|cluster| cluster.calls).unwrap_or_default();
         Ok(Self {
             shared,
             commands,
-            _thread: Arc::new(ControllerThread::spawn(move || member.run(&receiver))?),
+            _thread: Arc::new(ControllerThread::spawn(move || run(&receiver))?),
             node_id: options.node_id,
-            cluster_id,
+            cluster_id: options.cluster_id.as_str().into(),
             config: options.config,
             has_peers,
             forwards: true,

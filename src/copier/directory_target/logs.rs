@@ -157,7 +157,7 @@ impl Logs {
     /// `others` belong to logs that are closed.
     pub(super) fn write_checkpoints(&self, mut others: Vec<LogCheckpoint>) -> Result<(), StorageError> {
         others.extend(self.points());
-        Checkpoint::ALL.into_iter().try_for_each(|kind| self.directory.write_checkpoint(kind, &others))
+        self.directory.write_checkpoints(&others)
     }
 
     /// Notes that the source has compacted a log, so that its holes are no damage whatever its policy becomes. The

@@ -142,7 +142,7 @@ impl DirectoryTarget {
         };
         self.with_store(|store| {
             store.logs.close_and_reopen(store.now_ms)?;
-            store.directory.mark_clean(-1)?;
+            store.directory.mark_clean(-1, None)?;
             bucket.publish(false).cannot("write to", bucket.path())
         })
     }

@@ -151,7 +151,7 @@ impl Store {
 
     pub(super) fn close(&mut self) -> Result<Vec<Gap>, CopyError> {
         self.logs.close(self.now_ms)?;
-        self.directory.mark_clean(-1)?;
+        self.directory.mark_clean(-1, None)?;
         Ok(std::mem::take(&mut self.unreported_gaps))
     }
 }

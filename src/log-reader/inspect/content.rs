@@ -5,6 +5,7 @@ use klamm_storage::checkpoint::{
     LOG_START_OFFSET_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE, SOCKET_FILE,
 };
 use klamm_storage::kept::KEPT_SUFFIX;
+use klamm_storage::last_command::LAST_COMMAND_FILE;
 use klamm_storage::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX};
 use klamm_types::Offset;
 
@@ -73,9 +74,9 @@ impl Content {
         name.starts_with(SOCKET_FILE)
     }
 
-    /// Whether this is the file in which klamm records a directory's topic defaults.
-    pub fn is_topic_defaults(name: &str) -> bool {
-        name == klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE
+    /// Whether this is a file that klamm keeps in a log directory for its next start, and that has no records.
+    pub fn is_for_next_start(name: &str) -> bool {
+        [klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE, LAST_COMMAND_FILE].contains(&name)
     }
 
     fn of_numbered(name: &str) -> Option<Self> {

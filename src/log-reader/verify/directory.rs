@@ -9,7 +9,7 @@ use std::sync::Arc;
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{
     CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
-    META_PROPERTIES_FILE, RECOVERY_POINT_FILE, TOPIC_DEFAULTS_FILE,
+    META_PROPERTIES_FILE, RECOVERY_POINT_FILE,
 };
 use klamm_storage::disk::Disk;
 use klamm_storage::kept::KEPT_SUFFIX;
@@ -188,7 +188,7 @@ impl Plan {
                 | Content::Lock
                 | Content::QuorumState,
             ) => Ok(()),
-            _ if is_backup_file(name) || [TOPIC_DEFAULTS_FILE, TIER_FILE].contains(&name) => Ok(()),
+            _ if is_backup_file(name) || Content::is_for_next_start(name) || name == TIER_FILE => Ok(()),
             _ if name.ends_with(KEPT_SUFFIX) => {
                 let note = Finding::damage(path, "kept by a repair", Remedy::Kept);
                 self.findings.push(note.with_severity(Severity::Note));

@@ -60,7 +60,16 @@ async fn fill(
     Ok(())
 }
 
-pub(super) async fn write_all(socket: &mut WriteHalf, pieces: &mut VecDeque<Bytes>) -> io::Result<()> {
+pub(super) async fn write_all(half: &mut WriteHalf, pieces: &mut VecDeque<Bytes>) -> io::Result<()> {
+    let socket = match half {
+        WriteHalf::Stream(socket) => socket,
+        WriteHalf::InProcess(broker) => {
+            for piece in pieces.drain(..) {
+                broker.send(piece).await.map_err(|_| io::ErrorKind::BrokenPipe)?;
+            }
+            return Ok(());
+        }
+    };
     while !pieces.is_empty() {
         let slices: Vec<IoSlice<'_>> =
             pieces.iter().take(WRITE_SLICES_MAX).map(|piece| IoSlice::new(piece)).collect();

@@ -7,12 +7,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use klamm_types::Boxed;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
+use tokio::sync::mpsc::Sender;
 
 use super::address::Address;
+use crate::in_process::ClientEnd;
 use crate::tls::TlsClient;
 
 /// Load balancers and NAT gateways forget a connection without packets, and tell neither end.
@@ -36,18 +39,30 @@ pub trait Dial: Send + Sync {
 
 pub struct Dialed {
     pub stream: UnixStream,
+    /// Takes the requests in place of `stream`, if the broker is in this process.
+    pub requests: Option<Sender<Bytes>>,
     /// Resolves when the broker counts as unresponsive although the connection is open.
     pub unresponsive: Boxed<'static, ()>,
 }
 
 impl From<UnixStream> for Dialed {
     fn from(stream: UnixStream) -> Self {
-        Self { stream, unresponsive: Box::pin(std::future::pending()) }
+        Self { stream, requests: None, unresponsive: Box::pin(std::future::pending()) }
+    }
+}
+
+impl From<ClientEnd> for Dialed {
+    fn from(end: ClientEnd) -> Self {
+        Self { requests: Some(end.requests), ..end.responses.into() }
     }
 }
 
 pub(super) type ReadHalf = Box<dyn AsyncRead + Send + Unpin>;
-pub(super) type WriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
+
+pub(super) enum WriteHalf {
+    Stream(Box<dyn AsyncWrite + Send + Unpin>),
+    InProcess(Sender<Bytes>),
+}
 
 pub enum Target<'a> {
     Address(&'a Address),
@@ -92,12 +107,12 @@ impl Endpoint {
             Self::Unix(path) => Ok(split_unix(UnixStream::connect(path).await?)),
             Self::Tcp(address) => {
                 let (read, write) = connect_tcp(address).await?.into_split();
-                Ok((Box::new(read), Box::new(write)))
+                Ok((Box::new(read), WriteHalf::Stream(Box::new(write))))
             }
             Self::Tls(address, host, tls) => {
                 let stream = tls.connect(&host, connect_tcp(address).await?).await?;
                 let (read, write) = tokio::io::split(stream);
-                Ok((Box::new(read), Box::new(write)))
+                Ok((Box::new(read), WriteHalf::Stream(Box::new(write))))
             }
         }
     }
@@ -127,5 +142,5 @@ pub async fn probe_port(address: &Address) -> io::Result<()> {
 
 pub(super) fn split_unix(stream: UnixStream) -> (ReadHalf, WriteHalf) {
     let (read, write) = stream.into_split();
-    (Box::new(read), Box::new(write))
+    (Box::new(read), WriteHalf::Stream(Box::new(write)))
 }

@@ -2,18 +2,18 @@
 //! commands while this one is blocked, and so that nothing of it is left after it has released the directory.
 
 use std::future::pending;
-use std::os::unix::net::UnixStream as StdUnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use klamm_config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
+use klamm_net::in_process::{self, BrokerEnd};
+use klamm_net::outgoing::Dialed;
+use klamm_net::socket::Socket;
 use klamm_server::{Expiry, Work};
 use klamm_storage::disk::{LockFile, LockState};
 use nix::unistd::geteuid;
-use rustix::net::sockopt::set_socket_send_buffer_size;
-use tokio::net::UnixStream;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
@@ -25,8 +25,6 @@ use crate::error::StartError;
 use crate::running::RunningNode;
 use crate::start::NodeOptions;
 
-const SEND_BUFFER_BYTES: usize = 1 << 20;
-
 /// A broker in this process. Dropping it shuts it down cleanly.
 pub(super) struct Broker {
     controls: UnboundedSender<Control>,
@@ -35,7 +33,7 @@ pub(super) struct Broker {
 }
 
 enum Control {
-    Attach(StdUnixStream),
+    Attach(BrokerEnd),
     /// Do the housekeeping, then stop.
     Finish,
     Stop,
@@ -123,13 +121,11 @@ impl Broker {
     }
 
     /// Opens a connection; `None` if another process has taken over.
-    pub(super) async fn connect(&mut self) -> Result<Option<UnixStream>, EmbeddedError> {
+    pub(super) async fn connect(&mut self) -> Result<Option<Dialed>, EmbeddedError> {
         self.wait_for(|state| !matches!(state, State::Starting)).await?;
-        let (ours, theirs) = UnixStream::pair()?;
-        // The default buffer is smaller than one batch. If this fails, requests only take more thread switches.
-        let _ = set_socket_send_buffer_size(&ours, SEND_BUFFER_BYTES);
-        match self.controls.send(Control::Attach(theirs.into_std()?)) {
-            Ok(()) => Ok(Some(ours)),
+        let (ours, theirs) = in_process::connect()?;
+        match self.controls.send(Control::Attach(theirs)) {
+            Ok(()) => Ok(Some(ours.into())),
             Err(_) => self.ended().await.map(|_| None),
         }
     }
@@ -180,7 +176,7 @@ async fn serve(
     let reason = loop {
         tokio::select! {
             control = controls.recv() => match control {
-                Some(Control::Attach(stream)) => node.attach_command(UnixStream::from_std(stream)?, geteuid().as_raw()),
+                Some(Control::Attach(end)) => node.attach_command(Socket::in_process(end)?, geteuid().as_raw()),
                 Some(Control::Finish) => housekeeping = node.maintain(expiry),
                 Some(Control::Stop) | None => break StopReason::Replaced,
             },

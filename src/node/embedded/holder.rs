@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::BrokerConfig;
+use klamm_net::socket::Socket;
 use klamm_server::Work;
 use klamm_storage::disk::{LockError, OnClaim, Reservation};
 use klamm_storage::{DirectoryError, DirectoryHealth, RealDisk, StorageError};
@@ -127,7 +128,7 @@ impl LockHolder {
             // The socket buffer has space for these lines, unless the command has exited.
             Request::Connect if stream.try_write(b"ok\n").is_ok() => {
                 self.has_served_others = true;
-                node.attach_command(stream, uid);
+                node.attach_command(Socket::Unix(stream), uid);
             }
             Request::Release if self.role == Role::Command => self.releases.push(stream),
             Request::Release => drop(stream.try_write(b"failed\n")),

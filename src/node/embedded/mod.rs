@@ -152,14 +152,14 @@ impl Connector {
     async fn connect_to_running(&self) -> Result<Option<Dialed>, EmbeddedError> {
         let mut own = self.own.lock().await;
         if let Some(broker) = &mut *own
-            && let Some(stream) = broker.connect().await?
+            && let Some(dialed) = broker.connect().await?
         {
-            return Ok(Some(stream.into()));
+            return Ok(Some(dialed));
         }
         *own = None;
         drop(own);
         let stream = self.other.request(Request::Connect).await?;
-        Ok(stream.map(|stream| Dialed { stream, unresponsive: self.other.unresponsive() }))
+        Ok(stream.map(|stream| Dialed { stream, requests: None, unresponsive: self.other.unresponsive() }))
     }
 
     /// Has the broker sync everything, in whichever process it runs. One in this process stops.

@@ -40,6 +40,7 @@ pub(super) async fn start(
         certificates,
         calls,
         is_alone,
+        producer_ids,
         ..
     } = opened;
     directories.follow_hold(controller.image().promises().hold());
@@ -60,6 +61,7 @@ pub(super) async fn start(
         connection_limits,
         awaits_schemas,
         tier_url,
+        producer_ids,
         listeners,
     })
     .await?;

@@ -1,6 +1,7 @@
 //! The first writes of a start: the directories are formatted if they are new, and the controller opens the metadata
 //! log.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use klamm_config::BrokerConfig;
@@ -33,6 +34,8 @@ pub(super) struct Opened {
     keeps: Option<bool>,
     /// It has started standalone, so its controller has registered its broker.
     pub(super) is_alone: bool,
+    /// See [`klamm_server::BrokerOptions::producer_ids`].
+    pub(super) producer_ids: Range<i64>,
     pub(super) backup: Option<backup::OpenedBackup>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) certificates: Arc<Certificates>,
@@ -79,7 +82,14 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
     };
     let member = |quorum| member_options(quorum, &config, calls.controllers.clone(), &validated);
     let promises = found.image().promises().with_own(node_id, keeps, directories.hold());
-    let controller = Controller::start_on(found, options, config.quorum.as_ref().map(member), promises)?;
+    let continued = metadata
+        .last_command()
+        .filter(|_| config.is_command() && backup.is_none() && found.may_continue(&options, &promises));
+    let producer_ids = continued.map_or(0..0, |last| last.producer_ids.clone());
+    let controller = match continued {
+        Some(_) => Controller::continue_on(found, options)?,
+        None => Controller::start_on(found, options, config.quorum.as_ref().map(member), promises)?,
+    };
     let authenticator = Authenticator::new(rules, controller.clone(), Arc::clone(&clock));
     Ok(Opened {
         node_id,
@@ -92,6 +102,7 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         is_adopted,
         keeps,
         is_alone,
+        producer_ids,
         backup,
         clock,
         certificates,

@@ -7,6 +7,9 @@ use std::time::Duration;
 use klamm_coordinator::transactions::{Request, Response};
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
 use klamm_protocol::{ErrorCode, Str};
+use klamm_replication::Partition;
+use klamm_storage::cleaner::CompactionRules;
+use klamm_storage::last_command::LastCommand;
 use klamm_storage::{Checkpoint, StorageError};
 use klamm_types::Boxed;
 use tokio::sync::oneshot;
@@ -26,6 +29,8 @@ const COMPACTION_BYTES_MAX: u64 = 2 << 30;
 /// The timeout and the polling interval for the markers of prepared transactions.
 const MARKERS_WAIT: Duration = Duration::from_secs(10);
 const MARKERS_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// For how long a stopping broker may promise that no housekeeping is due.
+const IDLE_TIMES_MS: [i64; 5] = [86_400_000, 3_600_000, 300_000, 60_000, 5_000];
 
 /// Resolves when the work is done, or with `None` if the broker began to stop first; the caller must then ask the next
 /// process that locks the directory. The work continues if this future is dropped, and shutdown waits for it.
@@ -77,6 +82,36 @@ impl RunningBroker {
         self.spawn_worker(async move { drop(done.send(work.await)) });
         Box::pin(async { outcome.await.ok().flatten() })
     }
+}
+
+/// What the next command can continue from. No request may be running.
+pub(super) fn last_command(broker: &Broker) -> Option<LastCommand> {
+    let core = &broker.core;
+    let directories = core.directories.all();
+    // Only `klamm backup` adds files to a backup.
+    if !core.config().is_command() || directories.iter().any(|it| it.is_backup()) {
+        return None;
+    }
+    let now_ms = core.clock.now_ms();
+    let partitions = core.partitions.all();
+    let has_deleted_files = directories.iter().any(|it| !it.context().deletions.is_empty());
+    let is_idle = |at_ms: &i64| !has_deleted_files && partitions.iter().all(|it| is_idle_until(it, *at_ms));
+    Some(LastCommand {
+        broker_epoch: core.controller.broker_epoch(),
+        producer_ids: broker.transactions.services.producer_ids.unassigned(),
+        idle_until_ms: IDLE_TIMES_MS.iter().map(|time_ms| now_ms + time_ms).find(is_idle).unwrap_or(0),
+    })
+}
+
+fn is_idle_until(partition: &Partition, at_ms: i64) -> bool {
+    let config = partition.config();
+    let rules = CompactionRules::from(&*config);
+    let is_due = partition.with_log(-1, |log| {
+        Ok(log.last_stable_offset() < log.log_end_offset()
+            || log.is_retention_due(at_ms)?
+            || (config.cleanup_policy.compact && log.dirtiness(&rules, at_ms)?.is_due(&rules)))
+    });
+    matches!(is_due, Ok(false))
 }
 
 /// Waits until the logs reflect all acknowledged requests; `None` if the broker begins to stop.

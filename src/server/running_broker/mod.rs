@@ -7,6 +7,7 @@ mod maintenance;
 mod metadata_publisher;
 mod promises;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use klamm_net::listener::{Attacher, Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::socket::Socket;
 use klamm_security::quotas::AddressRates;
+use klamm_storage::last_command::LastCommand;
 use klamm_storage::{LogCheckpoint, LogDirectories, StorageError};
 use klamm_types::{Clock, task};
 use thiserror::Error;
@@ -60,6 +62,8 @@ pub struct BrokerOptions {
     pub awaits_schemas: bool,
     /// The tier that it reads. It writes only to that of its configuration.
     pub tier_url: Option<String>,
+    /// What the last command has left of its block, if this broker continues that one's registration.
+    pub producer_ids: Range<i64>,
     /// The client listeners: bound, but not yet accepting.
     pub listeners: Vec<Listener>,
 }
@@ -78,6 +82,14 @@ impl From<JoinError> for BrokerError {
     fn from(error: JoinError) -> Self {
         Self::Internal(error.to_string())
     }
+}
+
+/// What a stopped broker has to store in its directories.
+#[derive(Default)]
+pub struct Stopped {
+    pub points: Vec<LogCheckpoint>,
+    /// `None` unless it was the broker of a command.
+    pub last_command: Option<LastCommand>,
 }
 
 /// A broker that serves clients. Dropping it without [`RunningBroker::stop`] is an unclean shutdown.
@@ -102,6 +114,7 @@ impl RunningBroker {
         let (core, options) = spawn_blocking(open).await??;
         let flusher = assemble::start_flusher(&core)?;
         let broker = assemble::assemble(Arc::clone(&core), &options);
+        broker.transactions.services.producer_ids.continue_with(options.producer_ids, &core);
         let config = core.config();
         let rates = AddressRates::of(core.image().client_quotas());
         let quotas = ConnectionQuotas::new(Arc::clone(&core.clock), options.connection_limits, rates);
@@ -203,9 +216,8 @@ impl RunningBroker {
         self.broker.core.failures.fatal().await;
     }
 
-    /// Gives clients up to `drain` to receive outstanding responses, ends the tasks, and closes the logs. Returns the
-    /// offsets to checkpoint.
-    pub async fn stop(self, drain: Duration) -> Result<Vec<LogCheckpoint>, BrokerError> {
+    /// Gives clients up to `drain` to receive outstanding responses, ends the tasks, and closes the logs.
+    pub async fn stop(self, drain: Duration) -> Result<Stopped, BrokerError> {
         let Self { broker, gate, flusher, tasks, workers } = self;
         broker.core.stopping.send_replace(true);
         gate.close(drain).await;
@@ -219,7 +231,8 @@ impl RunningBroker {
         }
         let close = move || {
             flusher.close();
-            broker.core.partitions.close(processors() * CLOSING_THREADS)
+            let last_command = maintenance::last_command(&broker);
+            Stopped { points: broker.core.partitions.close(processors() * CLOSING_THREADS), last_command }
         };
         Ok(spawn_blocking(close).await?)
     }

@@ -22,6 +22,17 @@ pub struct ProducerIds {
 }
 
 impl ProducerIds {
+    /// Continues with what an earlier process of this standalone broker has left of its block.
+    pub fn continue_with(&self, block: Range<i64>, core: &Core) {
+        if block.end == core.image().next_producer_id() {
+            *self.block.lock() = unused_part(core, block);
+        }
+    }
+
+    pub fn unassigned(&self) -> Range<i64> {
+        self.block.lock().clone()
+    }
+
     pub fn next(&self, image: &Image) -> Option<ProducerId> {
         let mut block = self.usable(image);
         let id = block.next()?;

@@ -20,6 +20,7 @@ use super::checkpoint::MetaProperties;
 use super::directory::{DirectoryError, LogDirectory, PlannedLog};
 use super::disk::{Disk, raise_open_files_limit};
 use super::error::StorageError;
+use super::last_command::LastCommand;
 use super::log::Log;
 use super::offset_checkpoints::{Checkpoint, LogCheckpoint};
 use super::options::LogOptions;
@@ -424,19 +425,27 @@ impl LogDirectories {
 
     /// The last step of a clean shutdown, after all logs are closed: writes the checkpoints and the clean shutdown
     /// files. Returns the number of clean directories.
-    pub fn finish_clean(&self, points: &[LogCheckpoint], broker_epoch: i64) -> usize {
+    pub fn finish_clean(
+        &self,
+        points: &[LogCheckpoint],
+        broker_epoch: i64,
+        command: Option<&LastCommand>,
+    ) -> usize {
         if self.directories.iter().any(|directory| !directory.context().disk.has_space(0)) {
             // No reader is left, and a user who deleted data on a full disk needs the space now.
             self.tick(i64::MAX);
         }
-        Checkpoint::ALL.into_iter().for_each(|kind| self.write_checkpoint(kind, points));
+        for directory in self.working_log_dirs() {
+            // The guarded disk has already recorded and logged the failure.
+            let _ = directory.write_checkpoints(points);
+        }
         // As in Apache Kafka, a metadata-only directory gets no clean shutdown file: a later run of Kafka would not
         // remove it.
         let is_clean = |directory: &&Arc<LogDirectory>| {
             if self.is_metadata_only(directory) {
                 directory.health().check_segments().is_ok()
             } else {
-                directory.mark_clean(broker_epoch).unwrap_or_default()
+                directory.mark_clean(broker_epoch, command).unwrap_or_default()
             }
         };
         self.directories.iter().filter(is_clean).count()

@@ -18,9 +18,12 @@ use super::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CheckpointError, LEADER_EPOCH_FILE, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
     PARTITION_METADATA_FILE, parse_clean_shutdown, parse_partition_metadata, render_clean_shutdown,
 };
-use super::disk::{Disk, DiskLock, DiskSpace, LockError, create_dir_durably, read_small, replace_file};
+use super::disk::{
+    Disk, DiskLock, DiskSpace, LockError, create_dir_durably, read_small, rename_into_place, replace_file,
+};
 use super::error::StorageError;
 use super::guard::{DirectoryHealth, GuardedDisk};
+use super::last_command::{LAST_COMMAND_FILE, LastCommand};
 use super::log::{Log, LogDirContext, dir_name_for_delete, dir_name_for_future, dir_name_for_stray};
 use super::log_files::{Suffix, parse_file_name};
 use super::offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
@@ -58,6 +61,7 @@ pub struct LogDirectory {
     health: Arc<DirectoryHealth>,
     meta: Mutex<Option<MetaProperties>>,
     clean_broker_epoch: Option<i64>,
+    last_command: Option<LastCommand>,
     is_backup: bool,
     /// Logs that were found but not yet opened or renamed. The directory is not marked clean while any remain.
     unopened: AtomicUsize,
@@ -89,6 +93,7 @@ impl LogDirectory {
         let meta = read_meta(&*disk, path)?;
         let mark = path.join(CLEAN_SHUTDOWN_FILE);
         let clean = read_small(&*disk, &mark).map_err(StorageError::io("read", &mark))?;
+        let last_command = LastCommand::read(&*disk, path).map_err(StorageError::io("read", path))?;
         let is_backup = Marker::read(&*disk, path)?.is_some();
         let checkpoints = Arc::new(OffsetCheckpoints::read(&*disk, path)?);
         if clean.is_some()
@@ -106,6 +111,7 @@ impl LogDirectory {
             health,
             meta: Mutex::new(meta),
             clean_broker_epoch: clean.map(|bytes| parse_clean_shutdown(&bytes)),
+            last_command,
             is_backup,
             unopened: AtomicUsize::new(0),
             partitions: AtomicUsize::new(0),
@@ -141,12 +147,16 @@ impl LogDirectory {
             self.remove_deleted()?;
         }
         self.lock.claim();
-        if self.clean_broker_epoch.is_none() {
+        let disk = &self.context.disk;
+        let [last_command, mark] = [LAST_COMMAND_FILE, CLEAN_SHUTDOWN_FILE].map(|name| self.path.join(name));
+        let has_last_command = disk.stat(&last_command).map_err(StorageError::io("stat", &last_command))?;
+        if self.clean_broker_epoch.is_none() && has_last_command.is_none() {
             return Ok(());
         }
-        let mark = self.path.join(CLEAN_SHUTDOWN_FILE);
-        self.context.disk.remove_file(&mark).map_err(StorageError::io("remove", &mark))?;
-        self.context.disk.sync_dir(&self.path).map_err(StorageError::io("sync", &self.path))
+        for path in [last_command, mark] {
+            disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
+        }
+        self.sync_entries()
     }
 
     /// Removes the `-delete` directories left by the last run, to free their space now.
@@ -173,6 +183,10 @@ impl LogDirectory {
     /// The broker epoch in the clean shutdown file; `None` after an unclean shutdown.
     pub fn clean_broker_epoch(&self) -> Option<i64> {
         self.clean_broker_epoch
+    }
+
+    pub fn last_command(&self) -> Option<&LastCommand> {
+        self.last_command.as_ref()
     }
 
     /// Whether it had the marker of a backup when it was opened.
@@ -305,7 +319,11 @@ impl LogDirectory {
 
     /// Replaces one checkpoint file. Entries of other log directories are ignored.
     pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogCheckpoint]) -> Result<(), StorageError> {
-        self.context.checkpoints.write(&*self.context.disk, kind, points)
+        self.context.checkpoints.write(&*self.context.disk, &[kind], points)
+    }
+
+    pub fn write_checkpoints(&self, points: &[LogCheckpoint]) -> Result<(), StorageError> {
+        self.context.checkpoints.write(&*self.context.disk, &Checkpoint::ALL, points)
     }
 
     /// Removes the stale checkpoint entries of logs that are about to be created, with one write instead of one per
@@ -321,13 +339,22 @@ impl LogDirectory {
 
     /// Writes the clean shutdown file, after the logs are closed and the checkpoints written. Returns `false` without
     /// writing it if a log was never opened (KAFKA-15375) or a write has failed.
-    pub fn mark_clean(&self, broker_epoch: i64) -> Result<bool, StorageError> {
+    pub fn mark_clean(&self, broker_epoch: i64, command: Option<&LastCommand>) -> Result<bool, StorageError> {
         if self.health.check_segments().is_err() || self.unopened.load(Ordering::Relaxed) > 0 {
             return Ok(false);
         }
         let path = self.path.join(CLEAN_SHUTDOWN_FILE);
         let bytes = render_clean_shutdown(broker_epoch);
-        replace_file(&*self.context.disk, &path, &bytes).map_err(StorageError::io("replace", &path))?;
+        rename_into_place(&*self.context.disk, &path, &bytes).map_err(StorageError::io("replace", &path))?;
+        match command {
+            // If a power failure takes both files, the next start recovers logs that are complete.
+            Some(command) => {
+                command
+                    .write(&*self.context.disk, &self.path)
+                    .map_err(StorageError::io("write to", &self.path))?;
+            }
+            None => self.sync_entries()?,
+        }
         Ok(true)
     }
 }

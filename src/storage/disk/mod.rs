@@ -574,20 +574,22 @@ pub fn read_small(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
-/// Replaces a file atomically, also across a power failure: writes and syncs `<path>.tmp`, renames it over `path`, and
-/// syncs the directory.
+/// Replaces a file atomically and durably.
 pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    rename_into_place(disk, path, bytes)?;
+    path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))
+}
+
+/// Writes and syncs `<path>.tmp`, and renames it over `path`. Until the directory is synced, a power failure may bring back
+/// the old file.
+pub(crate) fn rename_into_place(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
     let file = disk.open(&temporary, Access::Replace)?;
     file.write_at(&mut [IoSlice::new(bytes)], 0)?;
     file.sync()?;
-    disk.rename(&temporary, path)?;
-    match path.parent() {
-        Some(dir) => disk.sync_dir(dir),
-        None => Ok(()),
-    }
+    disk.rename(&temporary, path)
 }
 
 static WAS_STDOUT_CLOSED: AtomicBool = AtomicBool::new(false);

@@ -62,6 +62,15 @@ impl Log {
         Ok(due > 0)
     }
 
+    /// Whether retention would delete records at `now_ms`, once the active segment is rolled.
+    pub fn is_retention_due(&self, now_ms: i64) -> Result<bool, StorageError> {
+        Ok(self.count_below_log_start() > 0
+            || self.is_active_segment_over_retention()
+            || (self.options.delete_old_segments
+                && (self.count_retention_size_breached() > 0
+                    || self.count_retention_ms_breached(now_ms)? > 0)))
+    }
+
     /// Whether the active segment alone exceeds `retention.bytes`, which then cannot take effect until `segment.bytes`
     /// is reached.
     pub fn is_active_segment_over_retention(&self) -> bool {

@@ -2,21 +2,18 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::anyhow;
 use klamm_cli_base::args::Target;
-use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::format::input::Delimited;
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::runtime::Runtime;
-use klamm_client::shipping::History;
 use klamm_client::{ClientConfig, IsolationLevel};
-use klamm_types::{Clock as _, SystemClock, TopicName};
+use klamm_types::{Clock as _, SystemClock};
 use serde::Serialize;
 
-use super::agreement::Destination;
 use super::content::FileError;
 use super::ending::Ending;
 use super::held::HeldFiles;
@@ -24,16 +21,14 @@ use super::look::{self, FamilyLook, Look};
 use super::matching::Basis;
 use super::notice::Notices;
 use super::position::Position;
+use super::preview::Preview;
 use super::reading::{Format, ReadError, Reading, give_up};
-use super::store::Stored;
-use super::{LOOKS_MAX, Shipping, topic};
+use super::{LOOKS_MAX, Shipping};
 use crate::produce::Args;
 use crate::produce::error::SendError;
 use crate::produce::parser::{Place, Receiver, Syntax};
 use crate::produce::sender::SizeLimit;
-use crate::read::cursor_file::id_text;
-use crate::read::range::Range;
-use crate::read::source::{Source, Span};
+use crate::read::source::Source;
 
 #[derive(Debug, Default, Serialize)]
 struct Row {
@@ -60,7 +55,8 @@ pub(in crate::produce) fn run(
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let mut notices = Notices::default();
-    let stored = Runtime::new(2)?.block_on(load(args, shipping, config, &mut notices, output))?;
+    let Preview { stored, notices: found, .. } = Runtime::new(2)?.block_on(load(args, shipping, config))?;
+    found.into_iter().for_each(|notice| notices.report(notice, output));
     shipping.check_patterns(&stored, output)?;
     let now_ms = SystemClock::new().now_ms();
     let mut looks = (0..LOOKS_MAX).map(|_| look::take(shipping, &stored, &HeldFiles::default(), now_ms));
@@ -85,14 +81,7 @@ pub(in crate::produce) fn run(
     Ok(notices.exit(false))
 }
 
-/// The positions as a run would find them.
-async fn load(
-    args: &Args,
-    shipping: &Shipping,
-    mut config: ClientConfig,
-    notices: &mut Notices,
-    output: &mut Output,
-) -> anyhow::Result<Stored> {
+async fn load(args: &Args, shipping: &Shipping, mut config: ClientConfig) -> anyhow::Result<Preview> {
     let id = config.producer.transactional_id.take().unwrap_or_default();
     config.consumer.retries_forever = false;
     let source = match args.connection.target()? {
@@ -100,44 +89,9 @@ async fn load(
         Target::Dir(dir) if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) => {
             Source::directory(open_directory(&dir)?, IsolationLevel::ReadCommitted, SystemClock::new())
         }
-        Target::Dir(_) => return Ok(Stored::default()),
+        Target::Dir(_) => return Ok(Preview::default()),
     };
-    let source = source.with_isolation(IsolationLevel::ReadCommitted);
-    let partition = topic::partition()?;
-    let mut history = History::default();
-    for span in spans_of(&source, &partition.topic).await? {
-        if span.has_hidden_records {
-            output.warn("a shipper's transaction is open, so later positions cannot be read yet");
-        }
-        let consumer = source.start(vec![span.assignment(span.earliest, Some(span.latest))])?;
-        let name = shipping.topic.as_str();
-        history.read(consumer, &|topic| topic == name).await.with_context(|| partition.to_string())?;
-    }
-    let (mut stored, listing) = shipping.stored(&history, shipping.starts_over)?;
-    let source = source.with_isolation(IsolationLevel::ReadUncommitted);
-    let name = TopicName::new(&shipping.topic)?;
-    let spans = spans_of(&source, &name).await?;
-    if let Some(first) = spans.first().filter(|_| !shipping.starts_over) {
-        let partitions = spans.iter().map(|span| span.partition.partition).collect();
-        let producer_id = stored.written(&id).and_then(|(written, _)| written.producer_id);
-        let destination =
-            Destination { source: &source, name, id: id_text(first.topic_id), partitions, producer_id };
-        let found = destination.reconcile(shipping, &id, &listing, &history, &mut stored).await?;
-        found.into_iter().for_each(|notice| notices.report(notice, output));
-    }
-    Ok(stored)
-}
-
-/// None if the topic does not exist.
-async fn spans_of(source: &Source, topic: &TopicName) -> anyhow::Result<Vec<Span>> {
-    let exists = match source {
-        Source::Cluster { cluster, .. } => has_topic(cluster, topic.as_str()).await?,
-        Source::Directory { directory, .. } => directory.partitions_of(topic.as_str()).is_some(),
-    };
-    if !exists {
-        return Ok(Vec::new());
-    }
-    source.stable_spans(source.partitions(std::slice::from_ref(topic), &[]).await?, &Range::default()).await
+    Preview::load(source, shipping, &id).await
 }
 
 fn row_of(

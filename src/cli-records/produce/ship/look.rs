@@ -42,6 +42,16 @@ pub(super) struct FamilyLook {
     pub(super) has_rotated: bool,
 }
 
+impl FamilyLook {
+    /// Moves its positions into `stored`.
+    pub(super) fn store_in(&mut self, stored: &mut Stored) {
+        for path in self.replaces.iter().filter(|path| **path != self.root) {
+            stored.set_family(path.clone(), Family::default());
+        }
+        stored.set_family(self.root.clone(), std::mem::take(&mut self.family));
+    }
+}
+
 /// A file that has a position.
 pub(super) struct Entry {
     pub(super) file: Found,

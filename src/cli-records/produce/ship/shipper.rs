@@ -21,7 +21,7 @@ use super::ending::Ending;
 use super::held::HeldFiles;
 use super::look::{self, FamilyLook};
 use super::notice::{Notice, Notices};
-use super::position::{Family, Position};
+use super::position::Position;
 use super::reading::{Format, ReadError, Reading, give_up};
 use super::store::Stored;
 use super::topic::PositionsTopic;
@@ -304,12 +304,7 @@ impl<'a> Shipper<'a> {
         if self.shipping.follows {
             self.hold(&look.families, now_ms);
         }
-        for FamilyLook { root, family, replaces, .. } in &mut look.families {
-            for path in replaces.iter().filter(|path| *path != root) {
-                positions.stored.set_family(path.clone(), Family::default());
-            }
-            positions.stored.set_family(root.clone(), std::mem::take(family));
-        }
+        look.families.iter_mut().for_each(|family| family.store_in(&mut positions.stored));
         let is_first_run =
             self.shipping.patterns.iter().any(|it| !positions.stored.has_pattern(&it.absolute));
         // Only then do the rotated files of the first run count as old.

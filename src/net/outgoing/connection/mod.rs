@@ -140,10 +140,14 @@ impl Connection {
         const UNRESPONSIVE: &str = "it does not respond";
         let dialed =
             dial.dial().await.map_err(|error| ConnectionError::Directory { why: error.to_string().into() });
-        let Dialed { stream, mut unresponsive } = dialed?;
+        let Dialed { stream, requests, mut unresponsive } = dialed?;
+        let halves = match requests {
+            Some(requests) => (Box::new(stream) as ReadHalf, WriteHalf::InProcess(requests)),
+            None => stream::split_unix(stream),
+        };
         let options = ConnectionOptions { login: None, ..options.clone() };
         let connection = tokio::select! {
-            opened = Self::open(Arc::clone(&peer), stream::split_unix(stream), options) => opened?,
+            opened = Self::open(Arc::clone(&peer), halves, options) => opened?,
             () = &mut unresponsive => return Err(ConnectionError::Disconnected { peer, why: UNRESPONSIVE.into() }),
         };
         let weak = connection.downgrade();

@@ -19,8 +19,8 @@ fn with_two_segments() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let topics = Vec::from_iter((0..150).map(|number| format!("{number:0249}"))).join(" ");
     on(dir.path(), &format!("topics create {topics}"), "").succeeded();
-    while files_ending(dir.path(), ".log").len() < 2 {
-        on(dir.path(), "produce t", "a\n").succeeded();
+    for number in (0..1_000).take_while(|_| files_ending(dir.path(), ".log").len() < 2) {
+        on(dir.path(), &format!("produce {number}"), "a\n").succeeded();
     }
     on(dir.path(), "produce last", "a\n").succeeded();
     dir

@@ -150,7 +150,7 @@ fn a_power_cut_at_any_call_of_a_move_across_file_systems_keeps_the_records_and_t
     log.advance_high_watermark(Offset(3));
     log.delete_records_before(Offset(1)).unwrap();
     log.close_clean().unwrap();
-    directories.finish_clean(&[log.checkpoint()], 1);
+    directories.finish_clean(&[log.checkpoint()], 1, None);
     drop((log, directories));
     disk.record();
     moved_log(&disk);

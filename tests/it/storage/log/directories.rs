@@ -44,7 +44,7 @@ fn open_all(directories: &LogDirectories) -> Vec<Log> {
 fn stop(directories: &LogDirectories, mut logs: Vec<Log>) -> usize {
     logs.iter_mut().for_each(|log| log.close_clean().unwrap());
     let points: Vec<LogCheckpoint> = logs.iter().map(Log::checkpoint).collect();
-    directories.finish_clean(&points, 17)
+    directories.finish_clean(&points, 17, None)
 }
 
 fn create(directories: &LogDirectories, name: &str) -> Log {
@@ -155,7 +155,7 @@ fn kafka_10778_after_a_failed_append_nothing_is_appended_in_that_directory() {
     }
     assert_eq!(directories.for_new_log().unwrap().path(), *logs[1].directory());
     let points: Vec<LogCheckpoint> = logs.iter().map(Log::checkpoint).collect();
-    assert_eq!(directories.finish_clean(&points, 1), 1);
+    assert_eq!(directories.finish_clean(&points, 1, None), 1);
 }
 
 #[test]

@@ -98,7 +98,7 @@ fn a_directory_that_kafka_left_is_opened_without_a_recovery_and_left_as_it_was()
     }
     let points: Vec<LogCheckpoint> = logs.iter().map(|(log, _)| log.checkpoint()).collect();
     let epoch = directories.clean_broker_epoch().unwrap();
-    assert_eq!(directories.finish_clean(&points, epoch), 1);
+    assert_eq!(directories.finish_clean(&points, epoch, None), 1);
     drop((logs, directories));
     let mut after = content(&path);
     after.remove(".lock");

@@ -63,7 +63,7 @@ pub fn check(disk: &Arc<FaultyDisk>, setup: Setup, expected: &Expected) -> Resul
         log.close_clean().map_err(|error| format!("{name} cannot be closed: {error}"))?;
     }
     let points: Vec<LogCheckpoint> = logs.values().map(Log::checkpoint).collect();
-    let clean = directories.finish_clean(&points, 9);
+    let clean = directories.finish_clean(&points, 9, None);
     ensure!(clean == setup.directories, "{clean} directories are clean");
     drop((logs, directories));
     check_same(&disk.restart(Survival::Nothing), setup, topic_id, &contents, true)

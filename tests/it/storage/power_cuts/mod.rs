@@ -6,6 +6,7 @@
 mod backup;
 mod broker;
 mod check;
+mod commands;
 mod faults;
 mod metadata;
 mod run;

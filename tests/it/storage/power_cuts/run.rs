@@ -122,7 +122,7 @@ impl Run {
         for name in self.partitions.keys().cloned().collect::<Vec<_>>() {
             self.acknowledge(&name);
         }
-        assert_eq!(self.directories().finish_clean(&self.points(), 5), self.setup.directories);
+        assert_eq!(self.directories().finish_clean(&self.points(), 5, None), self.setup.directories);
         self.kill();
     }
 
