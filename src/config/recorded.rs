@@ -116,6 +116,11 @@ impl BrokerConfig {
         self.rebuilt(layers).unwrap_or(self)
     }
 
+    /// Whether the defaults with which the directory is served are unknown to this command.
+    pub fn lacks_defaults(&self) -> bool {
+        self.layers().lacks_defaults
+    }
+
     pub fn is_command(&self) -> bool {
         self.layers().is_command
     }

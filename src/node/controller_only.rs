@@ -116,7 +116,7 @@ impl ControllerOnlyNode {
         abort(running.tasks).await;
         running.controller.shutdown().await.map_err(|error| StopError::Internal(error.to_string()))?;
         running.listener.close(DRAIN_TIMEOUT).await;
-        mark_clean(&self.directories, &Stopped::default(), NO_BROKER)
+        mark_clean(&self.directories, Stopped::default(), NO_BROKER)
     }
 }
 

@@ -234,11 +234,10 @@ impl BrokerNode {
         }
         let stopped =
             broker.stop(DRAIN_TIMEOUT).await.map_err(|error| StopError::Internal(error.to_string()))?;
-        let broker_epoch = core.controller.broker_epoch();
         core.controller.shutdown().await.map_err(|error| StopError::Internal(error.to_string()))?;
         if let Some(listener) = controller_listener {
             listener.close(DRAIN_TIMEOUT).await;
         }
-        mark_clean(&core.directories, &stopped, broker_epoch)
+        mark_clean(&core.directories, stopped, core.controller.broker_epoch())
     }
 }

@@ -72,9 +72,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Some(shipping) = shipping.as_ref().filter(|_| args.dry_run) {
         return ship::dry_run(args, shipping, &syntax, limit, config, output);
     }
-    if let (Some(shipping), Target::Dir(dir), Some(id)) = (&shipping, args.connection.target()?, &config.producer.transactional_id)
-        // These are checked or written also without input.
-        && (args.audit.audit.is_none() && args.schema.is_none() && args.key_schema.is_none())
+    if let (Some(shipping), Some(id)) = (&shipping, &config.producer.transactional_id)
+        && let Target::Dir(dir) = args.connection.target()?
+        && !always_needs_broker(args)
         && ship::is_needless(&dir, shipping, &syntax, id)
     {
         return Ok(Exit::Done);
@@ -119,6 +119,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     // Nothing is in flight, and connections close with the process.
     runtime.shutdown_timeout(Duration::ZERO);
     Ok(exit)
+}
+
+/// Whether a flag is checked against the topic, or writes to one, also without input.
+fn always_needs_broker(args: &Args) -> bool {
+    let named = [&args.audit.audit, &args.schema, &args.key_schema, &args.at];
+    named.iter().any(|it| it.is_some()) || args.partition.is_some() || args.delay.is_some()
 }
 
 fn encoders(

@@ -37,8 +37,15 @@ impl FoundMetadata {
 
 impl Controller {
     /// Like [`Controller::start_on`], if [`FoundMetadata::may_continue`]. It writes nothing before the first request.
-    pub fn continue_on(found: &FoundMetadata, options: ControllerOptions) -> Result<Self, ControllerError> {
-        let broker_epoch = options.clean_broker_epoch.unwrap_or(-1);
+    pub fn continue_on(
+        found: &FoundMetadata,
+        options: ControllerOptions,
+        promises: Promises,
+    ) -> Result<Self, ControllerError> {
+        let registered = found.image().broker(options.node_id);
+        let (broker_epoch, incarnation_id) =
+            registered.map(|it| (it.epoch, it.incarnation_id)).unwrap_or_default();
+        let node = own_identity(&options, incarnation_id, promises);
         let image = with_record(found.image(), unfence(options.node_id, broker_epoch))?;
         let shared = Shared::new(image, found.replayed.snapshot, found.has_dynamic_voters().into());
         *shared.voter_ids.lock() = vec![options.node_id];
@@ -48,7 +55,7 @@ impl Controller {
             let (found, options, commands) = (found.clone(), options.clone(), Arc::downgrade(&commands));
             move |shared| {
                 let mut member = Member::open(&found, &options, None, &commands, Some(shared))?;
-                member.unfence_own_broker().map(|()| member)
+                member.unfence_own_broker(node.clone()).map(|()| member)
             }
         };
         Self::spawn(Arc::clone(&shared), commands, options, None, move |it| {

@@ -38,6 +38,7 @@ pub use start::MemberOptions;
 use tokio::sync::oneshot;
 
 use super::CommandSlot;
+use super::brokers::NodeIdentity;
 use super::error::ControllerError;
 use super::job::{Job, level_of};
 use super::metrics::Uncommitted;
@@ -80,6 +81,8 @@ pub(super) struct Member {
     commands: Weak<CommandSlot>,
     last_snapshot_ms: i64,
     writing: Option<JoinHandle<()>>,
+    /// Set if the broker runs under the registration of an earlier command.
+    continued: Option<NodeIdentity>,
 }
 
 impl Member {

@@ -14,6 +14,7 @@ use super::super::brokers::{
 use super::super::decision::{Context, Decision, DecisionResponse};
 use super::super::error::ControllerError;
 use super::super::job::{Job, Pending, level_of};
+use super::super::quorum::QuorumLog as _;
 use super::Member;
 
 /// Yields the records of one batch.
@@ -51,7 +52,8 @@ impl Member {
     }
 
     /// Becomes the active controller, and unfences the broker under its last registration.
-    pub(super) fn unfence_own_broker(&mut self) -> Result<(), ControllerError> {
+    pub(super) fn unfence_own_broker(&mut self, node: NodeIdentity) -> Result<(), ControllerError> {
+        self.continued = Some(node);
         self.process_events();
         let record = unfence(self.node_id, self.shared.broker_epoch.load(Ordering::Relaxed));
         self.commit(vec![Box::new(move |_| vec![record.clone()])])
@@ -72,7 +74,15 @@ impl Member {
         let Some(broker) = self.image.broker(self.node_id).filter(|_| !self.has_failed()) else {
             return Ok(());
         };
-        let record = fence(broker.id, broker.epoch);
+        let record = match &self.continued {
+            // A new registration is fenced too. Its epoch in the clean shutdown file shows how far this log has reached.
+            Some(node) => {
+                let epoch = self.quorum.log().end_offset().0;
+                self.shared.broker_epoch.store(epoch, Ordering::Relaxed);
+                register_broker(node, epoch)
+            }
+            None => fence(broker.id, broker.epoch),
+        };
         // It is flushed but not published: the handles keep the image in which the broker was serving.
         let (job, _) = job_of(Box::new(move |_| vec![record.clone()]));
         self.decide(vec![job]);

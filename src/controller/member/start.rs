@@ -183,6 +183,7 @@ impl Member {
             commands: Weak::clone(commands),
             last_snapshot_ms: now_ms,
             writing: None,
+            continued: None,
         })
     }
 }

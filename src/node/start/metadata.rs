@@ -87,7 +87,7 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         .filter(|_| config.is_command() && backup.is_none() && found.may_continue(&options, &promises));
     let producer_ids = continued.map_or(0..0, |last| last.producer_ids.clone());
     let controller = match continued {
-        Some(_) => Controller::continue_on(found, options)?,
+        Some(_) => Controller::continue_on(found, options, promises)?,
         None => Controller::start_on(found, options, config.quorum.as_ref().map(member), promises)?,
     };
     let authenticator = Authenticator::new(rules, controller.clone(), Arc::clone(&clock));

@@ -12,6 +12,7 @@ use klamm_storage::cleaner::CompactionRules;
 use klamm_storage::last_command::LastCommand;
 use klamm_storage::{Checkpoint, StorageError};
 use klamm_types::Boxed;
+use klamm_types::shipping::POSITIONS_TOPIC;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
@@ -95,11 +96,16 @@ pub(super) fn last_command(broker: &Broker) -> Option<LastCommand> {
     let now_ms = core.clock.now_ms();
     let partitions = core.partitions.all();
     let has_deleted_files = directories.iter().any(|it| !it.context().deletions.is_empty());
-    let is_idle = |at_ms: &i64| !has_deleted_files && partitions.iter().all(|it| is_idle_until(it, *at_ms));
+    // Only a shipper asks. A start warns of defaults that are unknown.
+    let may_be_idle = core.image().topic(POSITIONS_TOPIC).is_some() && !core.config().lacks_defaults();
+    let is_idle = |at_ms: &i64| {
+        may_be_idle && !has_deleted_files && partitions.iter().all(|it| is_idle_until(it, *at_ms))
+    };
     Some(LastCommand {
         broker_epoch: core.controller.broker_epoch(),
         producer_ids: broker.transactions.services.producer_ids.unassigned(),
         idle_until_ms: IDLE_TIMES_MS.iter().map(|time_ms| now_ms + time_ms).find(is_idle).unwrap_or(0),
+        files_checksum: 0,
     })
 }
 

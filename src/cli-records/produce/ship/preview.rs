@@ -11,8 +11,10 @@ use klamm_client::IsolationLevel;
 use klamm_client::shipping::History;
 use klamm_directory::{Directory, Findings};
 use klamm_storage::RealDisk;
+use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::last_command::LastCommand;
 use klamm_types::{Clock as _, SystemClock, TopicName};
+use nix::unistd::{AccessFlags, access};
 
 use super::agreement::Destination;
 use super::ending::Ending;
@@ -100,8 +102,14 @@ impl Preview {
 pub(in crate::produce) fn is_needless(dir: &Path, shipping: &Shipping, syntax: &Syntax, id: &str) -> bool {
     let clock = SystemClock::new();
     let now_ms = clock.now_ms();
-    let last_command = || LastCommand::read(&*RealDisk::new(), dir).ok().flatten();
-    let Some(last) = last_command().filter(|last| now_ms < last.idle_until_ms) else { return false };
+    let disk = RealDisk::new();
+    let last_command = || LastCommand::read(&*disk, dir).ok().flatten();
+    // A run by hand must fail as the first one with new lines would.
+    let is_writable = access(&dir.join(LOCK_FILE), AccessFlags::W_OK).is_ok();
+    let may_skip = is_writable && !shipping.follows && !shipping.starts_over;
+    let Some(last) = last_command().filter(|last| may_skip && last.is_idle(&*disk, dir, now_ms)) else {
+        return false;
+    };
     let findings = Findings::ignored();
     let is_up_to_date = || {
         let source = Source::directory(
@@ -113,9 +121,7 @@ pub(in crate::produce) fn is_needless(dir: &Path, shipping: &Shipping, syntax: &
             .block_on(Preview::load(source, shipping, id))?
             .leaves_no_work(shipping, syntax, id, now_ms)
     };
-    !shipping.follows
-        && !shipping.starts_over
-        && is_up_to_date().unwrap_or(false)
+    is_up_to_date().unwrap_or(false)
         && findings.worst().is_none()
         // No other process has written meanwhile.
         && last_command() == Some(last)

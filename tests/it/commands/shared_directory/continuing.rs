@@ -83,6 +83,21 @@ fn after_any_other_process_a_command_registers_and_takes_new_producer_ids() {
 }
 
 #[test]
+fn an_earlier_copy_of_the_metadata_log_is_noticed() {
+    let dir = Dir::new();
+    dir.output_of("produce t", "x\n");
+    let earlier = contents(&dir.path.join(METADATA));
+    dir.output_of("configs set topic:t retention.ms=-1", "");
+    dir.output_of("produce t", "x\n");
+    contents(&dir.path.join(METADATA)).keys().for_each(|path| fs::remove_file(path).unwrap());
+    for (path, bytes) in earlier {
+        fs::write(path, bytes).unwrap();
+    }
+    assert_eq!(dir.run("verify", "").code, Some(3));
+    assert!(dir.run("produce t", "x\n").failed(1).contains("metadata"));
+}
+
+#[test]
 fn an_outdated_file_drops_no_batch_as_a_duplicate() {
     let dir = Dir::new();
     dir.output_of("produce t", "0\n");
@@ -105,6 +120,26 @@ fn a_shipper_starts_a_broker_for_new_lines_and_for_a_rotation() {
     assert_eq!(dir.output_of("consume s -e", ""), "a\nb\n");
     dir.output_of("topics delete s --execute", "");
     assert!(dir.ship());
+}
+
+#[test]
+fn a_shipper_with_nothing_new_reports_what_a_start_finds() {
+    fn cut_marker(dir: &Path) {
+        let segment = fs::File::options().write(true).open(dir.join("s-0").join(FIRST_SEGMENT)).unwrap();
+        segment.set_len(segment.metadata().unwrap().len() - 20).unwrap();
+    }
+    let harms: [fn(&Path); 5] = [
+        cut_marker,
+        |dir| fs::remove_dir_all(dir.join("t-0")).unwrap(),
+        |dir| fs::remove_file(dir.join("meta.properties")).unwrap(),
+        |dir| fs::write(dir.join("topic-defaults.properties"), "garbage").unwrap(),
+        |_| (),
+    ];
+    for (harm, flags) in harms.into_iter().zip(["", "", "", "", " -p 7"]) {
+        let dir = Dir::shipping();
+        harm(&dir.path);
+        assert_ne!(dir.run(&format!("produce s --resume {}{flags}", dir.log_file().display()), "").err, "");
+    }
 }
 
 #[test]
