@@ -147,7 +147,7 @@ const ANSWERS: &[Row] = &[
     row(STORE, ANY, "KeyVault* BlobUsesCustomerSpecifiedEncryption ResourceIsEncryptedWithCustomerEncryptionKey", Permanent,
         "the encryption key of {object} cannot be used", "check that it exists, and that the storage account may use it"),
     row(STORE, ANY, "AuthorizationFailure AuthorizationSourceIPMismatch", Permanent,
-        "this machine is not admitted", "check the account's firewall, and the addresses and permissions in a signature"),
+        "access is denied", "check {keys}; also the account's firewall, and the addresses in a signature"),
     row(STORE, ANY, "KeyBasedAuthenticationNotPermitted", Permanent,
         "the account takes no keys", "log in with AZURE_TENANT_ID, AZURE_CLIENT_ID and a secret or a federated token"),
     row(STORE, ANY, "AccountRequiresHttps AuthorizationProtocolMismatch", Permanent,
