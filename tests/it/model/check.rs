@@ -10,7 +10,7 @@ use super::steps::Name;
 /// How every reader prints a record.
 pub const FORMAT: &str = r"-f '%p,%o,%k,%s\n'";
 
-const OPEN_TRANSACTION: &str = "open transaction";
+pub const OPEN_TRANSACTION: &str = "open transaction";
 const QUOTED_LINES_MAX: usize = 12;
 
 #[derive(Clone, Debug)]
@@ -116,7 +116,10 @@ impl Reading {
         // A broker finds aborted transactions by this index alone. No reader needs the others.
         let may_reject =
             topic.partitions.iter().any(|partition| partition.damaged_indexes.contains(&"txnindex"));
-        if self.output.code != 0 && !is_damaged && !may_reject {
+        // A cursor accounts for every offset, also for those that others have been told of for the last time.
+        let recalls_loss = topic.partitions.iter().any(|partition| partition.has_accepted_loss)
+            && self.output.stderr.contains("a repair has dropped them");
+        if self.output.code != 0 && !is_damaged && !may_reject && !recalls_loss {
             return Err(self.violation("a loss or failure is reported that did not happen"));
         }
         let may_be_open =

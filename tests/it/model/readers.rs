@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::check::{FORMAT, Reading, Violation, check_verify};
+use super::check::{FORMAT, OPEN_TRANSACTION, Reading, Violation, check_verify};
 use super::damage::accept_torn_tails;
 use super::shell::Output;
-use super::state::{Model, Outcome, Record, Topic};
+use super::state::{Deletion, Model, Outcome, Record, Topic};
 use super::steps::{KEYS, Name, Route, TOPICS};
 use super::world::{TIMEOUT, World, broker_settings};
 
@@ -163,7 +163,9 @@ impl World {
         reading.check(&model.topics[topic], |_, _| true)?;
         let counted = self.shell.run(&format!("klamm count {topic} -d {}", self.directory))?;
         let is_right = counted.stdout == format!("{}\n", reading.count());
-        if counted.code != reading.output.code || !(is_right || counted.code == 1) {
+        // At a corrupt batch, consume stops with 1, and count prints no figure and reports damage.
+        let has_stopped = (reading.output.code, counted.code) == (1, 3) && counted.stdout.is_empty();
+        if !has_stopped && (counted.code != reading.output.code || !(is_right || counted.code == 1)) {
             return Err(Violation::new("count and consume disagree", &counted));
         }
         if counted.code != 0 {
@@ -204,7 +206,13 @@ impl World {
         let last_of = |key| all.stdout.lines().rfind(|line| line.split(',').nth(2) == Some(key));
         let expected: BTreeSet<&str> =
             KEYS.into_iter().filter_map(last_of).filter(|it| !it.ends_with(',')).collect();
-        if all.code != 0 || (table.code == 0 && expected == table.stdout.lines().collect()) {
+        // As a broker does, get also stops at an open transaction whose records were trimmed.
+        let is_hidden = table.stderr.contains(OPEN_TRANSACTION)
+            && model.topics[topic].partitions[partition]
+                .records
+                .iter()
+                .any(|it| it.may_be_open() && it.deletion != Deletion::Forbidden);
+        if all.code != 0 || is_hidden || (table.code == 0 && expected == table.stdout.lines().collect()) {
             return Ok(());
         }
         Err(Violation::new("the table lacks a key's newest value, or has another", &table))

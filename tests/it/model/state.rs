@@ -34,6 +34,7 @@ pub struct Partition {
     /// The suffixes of the indexes that were damaged.
     pub damaged_indexes: Vec<&'static str>,
     pub was_compacted: bool,
+    pub has_accepted_loss: bool,
     /// The end of the log at the last clean shutdown. A loss beyond it looks like a torn write.
     pub synced_end: i64,
     /// The offset at which each group continues.
@@ -156,6 +157,7 @@ impl Partition {
     pub fn accept_losses(&mut self, is_accepted: impl Fn(&Damage) -> bool, has_aborted: bool) {
         let mut accepted = self.clone();
         accepted.damages.retain(&is_accepted);
+        self.has_accepted_loss |= !accepted.damages.is_empty();
         for record in &mut self.records {
             if accepted.is_destroyed(record) || (has_aborted && accepted.is_in_doubt(record)) {
                 record.allow_deletion();
