@@ -58,7 +58,7 @@ impl Mark {
             return Comparison::Unknown;
         };
         let epochs = self.leader_epoch.zip(epoch_of(&batch));
-        let is_its_batch = batch.header.base_offset.0 <= self.offset && batch.header.record_count > 0;
+        let is_its_batch = batch.header.base_offset.0 <= self.offset && batch.header.has_or_had_records();
         if is_its_batch && epochs.is_some_and(|(marked, found)| marked != found) {
             return Comparison::Different;
         }

@@ -80,6 +80,21 @@ pub struct LastBatch {
     pub leader_epoch: i32,
     pub crc: u32,
     pub max_timestamp_ms: i64,
+    /// Whether it has a record for each offset.
+    pub is_full: bool,
+}
+
+impl LastBatch {
+    pub fn has_position_of(&self, other: &Self) -> bool {
+        (self.base_offset, self.next_offset, self.leader_epoch)
+            == (other.base_offset, other.next_offset, other.leader_epoch)
+    }
+
+    /// Whether it is the same batch, apart from records that were erased from either. That keeps the max timestamp.
+    pub fn is_same_as(&self, other: &Self) -> bool {
+        let is_erased = !(self.is_full && other.is_full) && self.max_timestamp_ms == other.max_timestamp_ms;
+        self.has_position_of(other) && (self.crc == other.crc || is_erased)
+    }
 }
 
 impl From<&BatchHeader> for LastBatch {
@@ -90,6 +105,7 @@ impl From<&BatchHeader> for LastBatch {
             leader_epoch: header.leader_epoch.0,
             crc: header.crc,
             max_timestamp_ms: header.max_timestamp_ms,
+            is_full: header.is_full(),
         }
     }
 }

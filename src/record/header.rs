@@ -215,6 +215,33 @@ impl BatchHeader {
         (self.attributes & DELETE_HORIZON_BIT != 0).then_some(self.base_timestamp_ms)
     }
 
+    /// Whether it has a record for each of its offsets.
+    pub fn is_full(&self) -> bool {
+        self.record_count > self.last_offset_delta
+    }
+
+    /// Whether it lacks records that were erased, and none that a cleaner has removed. A cleaner's base timestamp is that
+    /// of a record, a delete horizon, or none.
+    pub fn is_erased(&self) -> bool {
+        !self.is_full()
+            && self.delete_horizon_ms().is_none()
+            && self.base_timestamp_ms == self.max_timestamp_ms.wrapping_add(1)
+    }
+
+    /// Whether it has records, or had them until they were erased. Only then is its transaction sure to keep its marker.
+    pub fn has_or_had_records(&self) -> bool {
+        self.record_count > 0 || self.is_erased()
+    }
+
+    /// Whether both are the same batch, from which different records may have been erased.
+    pub fn is_version_of(&self, other: &Self) -> bool {
+        let identity = |it: &Self| {
+            let producer = (it.producer_id, it.producer_epoch, it.base_sequence);
+            (it.base_offset, it.last_offset_delta, it.leader_epoch, it.max_timestamp_ms, producer)
+        };
+        identity(self) == identity(other)
+    }
+
     /// Whether an idempotent producer wrote it.
     pub fn has_producer(&self) -> bool {
         self.producer_id.0 > ProducerId::NONE.0

@@ -37,6 +37,7 @@ mod builder;
 mod codec;
 mod compression;
 mod control;
+mod erase;
 mod error;
 mod excerpt;
 mod fast_path;
@@ -58,6 +59,7 @@ pub use compression::{
 };
 pub use control::{CONTROL_KEY_VERSION, ControlKey, ControlType, EndMarker};
 pub use crc32c::{crc32c, crc32c_append};
+pub use erase::BatchEraser;
 pub use error::{BatchError, RecordErrorKind};
 pub use excerpt::{Excerpt, RecordPositions};
 pub use header::{

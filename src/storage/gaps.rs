@@ -10,7 +10,7 @@
 //!
 //! The cleaner's checkpoint says how far a log was compacted, but a follower, a backup and a mirror also have the gaps
 //! of their source, and a copied partition directory has no checkpoint. So the batches count too: a gap in a segment,
-//! a batch with fewer records than offsets, and a delete horizon are signs of compaction.
+//! a batch with fewer records than offsets, and a delete horizon are signs of compaction. An erased batch is none.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -285,19 +285,17 @@ fn starts_without_key(batch: &BatchRef<'_>) -> bool {
 
 /// Whether a cleaner has removed records of this batch, or between `previous_end` and it.
 pub fn lacks_records(header: &BatchHeader, previous_end: Offset) -> bool {
-    header.base_offset > previous_end
-        || (header.record_count <= header.last_offset_delta && !is_filler(header))
+    header.base_offset > previous_end || !(header.is_full() || header.is_erased() || is_filler(header))
 }
 
 /// Whether a cleaner wrote this batch.
 pub fn shows_compaction(header: &BatchHeader) -> bool {
-    let has_gaps = header.record_count <= header.last_offset_delta && !is_filler(header);
-    has_gaps || header.delete_horizon_ms().is_some()
+    lacks_records(header, header.base_offset) || header.delete_horizon_ms().is_some()
 }
 
 /// Whether this is an empty batch from a repair or from recovery. Unlike the cleaner's, those have no timestamp.
 pub fn is_filler(header: &BatchHeader) -> bool {
-    header.record_count == 0 && header.max_timestamp_ms == NO_TIMESTAMP
+    !header.has_or_had_records() && header.max_timestamp_ms == NO_TIMESTAMP
 }
 
 /// Whether a segment's time index shows that it had records. Preallocated space is zeros.

@@ -10,7 +10,7 @@ use klamm_client::admin::{ConfigResource, FoundOffset};
 use klamm_client::mirror::{MirrorState, MirrorTopic};
 use klamm_client::{Assignment, Cluster, Position, Topics, Unread};
 use klamm_copier::cluster_target::{last_batches, settings};
-use klamm_copier::{Bounds, LastBatch, Selection};
+use klamm_copier::{Bounds, Selection};
 use klamm_types::{TopicName, TopicPartition, Uuid, duration_of_ms, plural, print_duration};
 use serde::Serialize;
 
@@ -230,12 +230,11 @@ async fn diverged(
     let assignments = || available.iter().filter_map(last_offset).collect();
     let (ours, theirs) =
         tokio::join!(last_batches::fetch(target, assignments()), last_batches::fetch(source, assignments()));
-    let identity = |batch: &LastBatch| (batch.base_offset, batch.next_offset, batch.leader_epoch);
     let mut diverged = Vec::new();
     for (partition, our) in ours {
         let (Ok(our), Some(Ok(their))) = (our, theirs.get(&partition)) else { continue };
-        if identity(&our) != identity(their)
-            || (our.crc != their.crc && !may_be_compacted(source, &partition.topic).await)
+        if !our.has_position_of(their)
+            || (!our.is_same_as(their) && !may_be_compacted(source, &partition.topic).await)
         {
             diverged.push(partition);
         }

@@ -156,8 +156,8 @@ fn max_timestamp(bytes: &[u8], scratch: &mut Scratch) -> Result<i64, BatchError>
         return Ok(max_ms);
     }
     let batch = BatchRef::first(bytes)?;
-    if batch.header.record_count == 0 {
-        // Compaction removed its records. Kafka's tool reports a false mismatch here, even for Kafka's own logs.
+    if !batch.header.is_full() {
+        // The record with that timestamp may have been compacted or erased. Kafka's tool reports a false mismatch here, even for Kafka's own logs.
         return Ok(batch.header.max_timestamp_ms);
     }
     let mut records = batch.records(&LIMITS, scratch)?;

@@ -36,7 +36,7 @@ pub async fn fetch(
                     header.base_offset.0 < fetched.end && fetched.end <= header.next_offset().0
                 });
                 // An empty batch without a producer stands for offsets that the source no longer had.
-                let last = last.filter(|header| header.record_count > 0 || header.has_producer());
+                let last = last.filter(|header| header.has_or_had_records() || header.has_producer());
                 if let (Some(last), Ok(topic)) = (last, TopicName::new(&fetched.topic)) {
                     found.insert(TopicPartition::new(topic, fetched.partition), Ok(LastBatch::from(&last)));
                 }

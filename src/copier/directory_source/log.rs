@@ -173,7 +173,10 @@ impl StoredLog {
             }
             if header.max_timestamp_ms <= until_ms {
                 count += u64::try_from(header.record_count).unwrap_or(0);
-            } else if header.base_timestamp_ms <= until_ms || header.base_offset <= rest.offsets.start {
+            } else if header.base_timestamp_ms <= until_ms
+                || header.is_erased()
+                || header.base_offset <= rest.offsets.start
+            {
                 let records = batch
                     .records(&DecompressionLimits::default())
                     .into_iter()
@@ -192,9 +195,7 @@ impl StoredLog {
         loop {
             match batches.next_batch() {
                 Ok(Some(batch)) if batch.header.base_offset > next => return true,
-                Ok(Some(batch)) if batch.header.record_count <= batch.header.last_offset_delta => {
-                    return true;
-                }
+                Ok(Some(batch)) if !batch.header.is_full() && !batch.header.is_erased() => return true,
                 Ok(Some(batch)) => next = batch.header.next_offset(),
                 Ok(None) => return next < self.offsets.end,
                 Err(_) => return false,
@@ -355,7 +356,8 @@ impl Batches {
             let header = batch.map_err(|why| self.log.batch_error(at, why))?.header;
             let is_later = self.log.until_ms.is_some_and(|until_ms| header.max_timestamp_ms > until_ms);
             let piece = self.log.parts().find(|(_, offsets)| offsets.contains(&header.base_offset));
-            if let Some((reader, _)) = piece.filter(|_| is_later && header.record_count > 0) {
+            // The record with the max timestamp may have been erased.
+            if let Some((reader, _)) = piece.filter(|_| is_later && header.is_full()) {
                 let why =
                     format!("the time index does not lead to the batch at offset {}", header.base_offset);
                 return Err(

@@ -296,15 +296,11 @@ impl Reading {
     #[allow(clippy::result_large_err, reason = "the error is a step like the result")]
     fn compare(&self, header: &BatchHeader, last: LastBatch) -> Result<(), Step> {
         let found = LastBatch::from(header);
-        let has_same_position = (found.base_offset, found.next_offset, found.leader_epoch)
-            == (last.base_offset, last.next_offset, last.leader_epoch);
         let has_id = self.topic_id.is_some();
-        let is_rewritten = has_same_position && (has_id || found.max_timestamp_ms <= last.max_timestamp_ms);
+        let is_rewritten =
+            found.has_position_of(&last) && (has_id || found.max_timestamp_ms <= last.max_timestamp_ms);
         let is_removed = found.base_offset >= last.next_offset && found.leader_epoch >= last.leader_epoch;
-        if (has_same_position && found.crc == last.crc)
-            || is_removed
-            || (self.may_be_compacted && is_rewritten)
-        {
+        if found.is_same_as(&last) || is_removed || (self.may_be_compacted && is_rewritten) {
             Ok(())
         } else if !has_id && found.leader_epoch == last.leader_epoch {
             // One log never has two batches for an offset and an epoch.

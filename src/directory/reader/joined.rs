@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use klamm_bucket::{RemoteLog, TierFolder, TierManifest};
 use klamm_log_reader::{LogReader, Splice, Stretch};
+use klamm_record::BatchHeader;
 use klamm_storage::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
 use klamm_storage::disk::ReadFile;
 use klamm_storage::gaps::{is_filler, shows_compaction};
@@ -202,7 +203,7 @@ fn tail_of(
 fn differ_at(one: &LogReader, other: &LogReader, offset: Offset) -> Result<bool, StorageError> {
     let crc = |log: &LogReader| {
         let header = log.batch_at(offset)?.and_then(|batch| batch.header);
-        let is_original = |it: &_| !is_filler(it) && !shows_compaction(it);
+        let is_original = |it: &BatchHeader| !is_filler(it) && !shows_compaction(it) && !it.is_erased();
         Ok::<_, StorageError>(
             header.filter(|it| it.base_offset <= offset && is_original(it)).map(|it| it.crc),
         )

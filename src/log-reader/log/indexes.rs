@@ -7,7 +7,9 @@ use klamm_storage::gaps::is_filler;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use klamm_storage::source::SegmentFile;
-use klamm_storage::{DamageKind, StorageError, TimeEntry, TimestampOffset, epoch_at, record_in};
+use klamm_storage::{
+    DamageKind, StorageError, TimeEntry, TimestampOffset, epoch_at, newest_before, record_in,
+};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::{LogCursor, LogReader};
@@ -50,9 +52,11 @@ impl LogReader {
                 true
             },
         )?;
-        Ok(largest.and_then(|(batch, bytes)| {
-            record_in(&bytes, &batch, &|record| record.timestamp_ms >= batch.max_timestamp_ms)
-        }))
+        let Some((batch, bytes)) = largest else { return Ok(None) };
+        match record_in(&bytes, &batch, &|record| record.timestamp_ms >= batch.max_timestamp_ms) {
+            None => newest_before(batch.max_timestamp_ms, |time_ms| self.offset_for_timestamp(time_ms)),
+            found => Ok(found),
+        }
     }
 
     /// Visits each segment's batches, starting at its last time index entry that satisfies `is_early`, until `visit`

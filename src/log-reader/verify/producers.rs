@@ -122,7 +122,7 @@ impl ProducerEvents {
         let mut cursor = self.producers.get(&id).copied().unwrap_or_default();
         if header.is_transactional() && !cursor.is_open {
             let offset = header.base_offset;
-            let has_records = header.record_count > 0;
+            let has_records = header.has_or_had_records();
             self.events.push(Event::Open { producer_id: id, offset, has_records });
             cursor.is_open = true;
             self.producers.insert(id, cursor);

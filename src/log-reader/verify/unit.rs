@@ -10,6 +10,7 @@ use klamm_record::{
     BatchHeader, BatchRef, DecompressionLimits, LegacyMessage, Scratch, StoredBatchError, check_records,
 };
 use klamm_storage::disk::{Access, ReadFile};
+use klamm_storage::gaps::{is_filler, shows_compaction};
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{ScanError, ScannedBatch, Scanner, TRUSTED_SIZE_MAX};
 use klamm_types::{LeaderEpoch, Offset};
@@ -282,8 +283,7 @@ impl Reader<'_> {
         let verdict = order.batch(position, header.base_offset, last);
         report.counts.batches += 1;
         report.counts.records += u64::try_from(header.record_count).unwrap_or(0);
-        report.is_compacted |= i64::from(header.record_count) <= i64::from(header.last_offset_delta)
-            || header.delete_horizon_ms().is_some();
+        report.is_compacted |= shows_compaction(header) || is_filler(header);
         report.max_timestamp_ms = report.max_timestamp_ms.max(header.max_timestamp_ms);
         report.epochs.add(context, position, header);
         producer_events.batch(position, &batch, scratch);

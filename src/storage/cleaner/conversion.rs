@@ -7,7 +7,7 @@ use klamm_types::Offset;
 use crate::scan::ScannedBatch;
 
 #[derive(Debug, Default)]
-pub(super) struct Conversion {
+pub(crate) struct Conversion {
     scratch: Scratch,
     converted: Vec<u8>,
 }
@@ -15,7 +15,7 @@ pub(super) struct Conversion {
 impl Conversion {
     /// The batch in `bytes`, converted with its codec if it is an old message. A follower that began inside a
     /// compressed message has its deleted part too, which must not end up below `segment_base`.
-    pub(super) fn batch<'a>(
+    pub(crate) fn batch<'a>(
         &'a mut self,
         segment_base: Offset,
         scanned: &ScannedBatch,

@@ -26,6 +26,7 @@ mod offset_map;
 mod transactions;
 
 pub use cleaning::{CleanerStats, Cleaning, Progress};
+pub(crate) use conversion::Conversion;
 use thiserror::Error;
 
 use super::error::StorageError;

@@ -29,7 +29,7 @@ use std::fs;
 use std::io;
 use std::io::{IoSlice, IoSliceMut};
 use std::ops::Deref;
-use std::os::unix::fs::{FileExt, MetadataExt as _};
+use std::os::unix::fs::{FileExt, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::OnceLock;
@@ -201,6 +201,13 @@ pub trait DiskFile: ReadFile {
     /// Only retention of batches without timestamps depends on the modification time, so an implementation may ignore
     /// this.
     fn set_modified_ms(&self, _modified_ms: i64) -> io::Result<()> {
+        Ok(())
+    }
+    /// The permission bits; `None` on a disk that has none.
+    fn mode(&self) -> io::Result<Option<u32>> {
+        Ok(None)
+    }
+    fn set_mode(&self, _mode: u32) -> io::Result<()> {
         Ok(())
     }
     /// Maps the first `len` bytes read-only. The file must not be truncated while the map exists.
@@ -457,6 +464,14 @@ impl DiskFile for RealFile {
     fn set_modified_ms(&self, modified_ms: i64) -> io::Result<()> {
         let since_epoch = duration_of_ms(modified_ms);
         self.file.set_modified(UNIX_EPOCH + since_epoch)
+    }
+
+    fn mode(&self) -> io::Result<Option<u32>> {
+        Ok(Some(self.file.metadata()?.mode() & 0o777))
+    }
+
+    fn set_mode(&self, mode: u32) -> io::Result<()> {
+        self.file.set_permissions(fs::Permissions::from_mode(mode))
     }
 
     fn map(&self, len: usize) -> io::Result<Mapped> {

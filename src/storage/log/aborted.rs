@@ -106,7 +106,8 @@ impl TransactionScan<'_> {
         self.bytes_ahead += if batch.base_offset >= self.to { batch.size } else { 0 };
         self.next = batch.last_offset.next();
         // Compaction may leave an empty transactional batch without its marker.
-        let header = batch.header.filter(|it| it.is_transactional() && it.record_count > 0 && !is_corrupt);
+        let header =
+            batch.header.filter(|it| it.is_transactional() && it.has_or_had_records() && !is_corrupt);
         let Some(header) = header else { return Ok(()) };
         let producer = header.producer_id;
         let offset = header.base_offset;

@@ -12,7 +12,7 @@ use crate::damage::{Damage, DamageKind};
 use crate::disk::Region;
 use crate::error::{ReadError, StorageError};
 use crate::scan::ScannedBatch;
-use crate::segment::{ColdSeek, TimestampOffset};
+use crate::segment::{ColdSeek, TimestampOffset, newest_before};
 
 /// Batches from one segment. `max_bytes` may cut the last one short.
 #[derive(Debug, Clone)]
@@ -175,9 +175,10 @@ impl Log {
                 newest = Some((largest, segment));
             }
         }
-        match newest {
-            Some((_, segment)) => segment.find_largest(&self.location),
-            None => Ok(None),
+        let Some((largest_ms, segment)) = newest else { return Ok(None) };
+        match segment.find_largest(&self.location)? {
+            None => newest_before(largest_ms, |time_ms| self.offset_for_timestamp(time_ms)),
+            found => Ok(found),
         }
     }
 }

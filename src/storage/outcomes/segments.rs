@@ -153,7 +153,7 @@ impl TransactionOutcomes {
         self.next = self.end;
         if let Some(marker) = Marker::read(batch) {
             self.add_marker(header, marker.is_abort(), NextKind::Marker);
-        } else if header.is_transactional() && !header.is_control() && header.record_count > 0 {
+        } else if header.is_transactional() && !header.is_control() && header.has_or_had_records() {
             self.add_records(header);
         }
     }

@@ -66,6 +66,24 @@ impl Segment {
     }
 }
 
+/// The first record with the largest timestamp, in a log whose batches still name `gone_ms`, the timestamp of an erased or
+/// compacted record. `first_at` finds the first record at or after a time.
+pub fn newest_before(
+    gone_ms: i64,
+    first_at: impl Fn(i64) -> Result<Option<TimestampOffset>, StorageError>,
+) -> Result<Option<TimestampOffset>, StorageError> {
+    let mut newest = None;
+    let (mut low_ms, mut high_ms) = (0, gone_ms);
+    while low_ms <= high_ms && newest.is_none_or(|it: TimestampOffset| it.timestamp_ms < high_ms) {
+        let middle_ms = low_ms.midpoint(high_ms);
+        match first_at(middle_ms)? {
+            Some(found) => (newest, low_ms) = (Some(found), found.timestamp_ms.saturating_add(1)),
+            None => high_ms = middle_ms - 1,
+        }
+    }
+    Ok(newest)
+}
+
 /// The first record of a batch that satisfies `matches`. A batch of an old format is treated as one record.
 pub fn record_in(
     bytes: &[u8],

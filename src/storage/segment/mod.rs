@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use klamm_record::NO_TIMESTAMP;
 use klamm_types::{LeaderEpoch, Offset};
-pub use lookup::record_in;
+pub use lookup::{newest_before, record_in};
 pub(crate) use recover::{RecoveryRules, Replay};
 pub use seek::ColdSeek;
 

@@ -14,6 +14,8 @@ use crate::verify::comparison::read::{Checked, Finding, Kind, Read};
 
 /// The ids of the two sides in a [`Finding`].
 const IDS: [i32; 2] = [0, 1];
+/// Of further erased records in a partition, only the first and the last offset are named.
+const ERASURES_MAX: usize = 100;
 
 /// A partition as each side has it.
 #[derive(Debug)]
@@ -36,6 +38,8 @@ pub(super) struct Outcome {
     pub(super) bytes: u64,
     /// Records before or after `common` that are no difference, and the side that has them.
     pub(super) surplus: Vec<(usize, Range<i64>)>,
+    /// Records that one side has erased, which are no difference either.
+    pub(super) erasures: Vec<Finding>,
     pub(super) verdict: Result<(), Stop>,
 }
 
@@ -53,6 +57,7 @@ struct Run<'a> {
     sides: &'a [Side; 2],
     comparison: Comparison,
     surplus: Vec<(usize, Range<i64>)>,
+    erasures: Vec<Finding>,
 }
 
 impl Pair {
@@ -68,12 +73,13 @@ impl Pair {
 
     pub(super) async fn compare(self, sides: [Side; 2], bar: ProgressBar) -> Outcome {
         let comparison = Comparison::new(self.is_compacted);
-        let mut run = Run { pair: &self, sides: &sides, comparison, surplus: Vec::new() };
+        let mut run =
+            Run { pair: &self, sides: &sides, comparison, surplus: Vec::new(), erasures: Vec::new() };
         let verdict = run.all(&bar).await;
         let (batches, bytes) = run.comparison.compared();
-        let surplus = run.surplus;
+        let Run { surplus, erasures, .. } = run;
         let partition = self.partitions[0].partition.clone();
-        Outcome { partition, common: self.common(), batches, bytes, surplus, verdict }
+        Outcome { partition, common: self.common(), batches, bytes, surplus, erasures, verdict }
     }
 }
 
@@ -118,7 +124,7 @@ impl Run<'_> {
             for (side, filled) in [filled.0, filled.1].into_iter().enumerate() {
                 filled.map_err(|unread| self.stop(side, readers[side].position, unread))?;
             }
-            self.comparison.compare(&mut reads, &mut found);
+            self.compare(&mut reads, &mut found);
             let position = readers[0].position.min(readers[1].position).min(common.end);
             bar.inc(position.abs_diff(std::mem::replace(&mut drawn, position)));
         }
@@ -134,6 +140,28 @@ impl Run<'_> {
             (None, count) => Err(Stop::NotCompared(format!(
                 "one side has compacted away {count} more records than can be tracked"
             ))),
+        }
+    }
+
+    /// Adds the differences to `found`, and keeps the erasures.
+    fn compare(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) {
+        self.comparison.compare(reads, found);
+        // A batch may begin with trimmed records, which every erasure removes.
+        let start = self.pair.common().start;
+        for erasure in
+            found.extract_if(.., |it| it.kind == Kind::Erasure).filter(|it| it.last_offset >= start)
+        {
+            let is_full = self.erasures.len() >= ERASURES_MAX;
+            match self.erasures.last_mut() {
+                Some(last) if last.last_offset + 1 == erasure.offset && last.held == erasure.held => {
+                    last.last_offset = erasure.last_offset;
+                }
+                Some(last) if is_full => {
+                    last.last_offset = last.last_offset.max(erasure.last_offset);
+                    "some of the records are on one side only".clone_into(&mut last.what);
+                }
+                _ => self.erasures.push(Finding { offset: erasure.offset.max(start), ..erasure }),
+            }
         }
     }
 
@@ -157,7 +185,7 @@ impl Run<'_> {
             while self.comparison.has_pending() && !reads[side].is_at_end {
                 let filled = fill(&mut readers[side], &mut reads[side], end).await;
                 filled.map_err(|unread| self.stop(side, readers[side].position, unread))?;
-                self.comparison.compare(reads, found);
+                self.compare(reads, found);
             }
         }
         Ok(())

@@ -128,5 +128,13 @@ fn outcome(
     };
     surplus.retain(|_| verdict.is_ok());
     let common = offsets.start..offsets.end.min(end).max(offsets.start);
-    Outcome { partition, common, batches: contents.batches, bytes: contents.bytes, surplus, verdict }
+    Outcome {
+        partition,
+        common,
+        batches: contents.batches,
+        bytes: contents.bytes,
+        surplus,
+        erasures: Vec::new(),
+        verdict,
+    }
 }

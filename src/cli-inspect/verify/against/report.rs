@@ -169,6 +169,9 @@ impl Report {
     /// Prints the result for one partition and adds it to the totals.
     pub(super) fn take(&mut self, outcome: &Outcome, output: &mut Output) -> anyhow::Result<()> {
         let partition = &outcome.partition;
+        for erasure in &outcome.erasures {
+            self.print(partition, erasure, output)?;
+        }
         match &outcome.verdict {
             Ok(()) => {}
             Err(Stop::Found(finding)) => self.found(partition, finding, output)?,
@@ -211,6 +214,15 @@ impl Report {
         output: &mut Output,
     ) -> anyhow::Result<()> {
         self.row(&partition.topic).differences += 1;
+        self.print(partition, finding, output)
+    }
+
+    fn print(
+        &self,
+        partition: &TopicPartition,
+        finding: &Finding,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
         let names =
             |ids: &[i32]| ids.iter().map(|id| &*self.names[usize::from(*id != 0)]).collect::<Vec<_>>();
         if self.json {

@@ -1,5 +1,6 @@
 //! Compares replicas batch by batch. All must have the same batches, byte for byte.
 
+use crate::verify::comparison::erased;
 use crate::verify::comparison::read::{Checked, Finding, Kind, Read};
 
 /// The maximum number of batches described for each replica in a divergence.
@@ -35,7 +36,7 @@ impl Batches {
         loop {
             let went_on = match self.open.take() {
                 Some(open) => self.scan_divergence(open, reads, found),
-                None => self.next(reads),
+                None => self.next(reads, found),
             };
             if !went_on {
                 return;
@@ -49,7 +50,7 @@ impl Batches {
     }
 
     /// Compares the first batch of each replica. Returns false if more must be read, or nothing is left.
-    fn next(&mut self, reads: &mut [Read]) -> bool {
+    fn next(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) -> bool {
         let copies = reads.len();
         let mut fronts = reads.iter().filter(|read| !read.is_lost).map(|read| read.batches.front());
         let waits = reads.iter().any(|read| !read.is_lost && !read.is_at_end && read.batches.is_empty());
@@ -57,7 +58,9 @@ impl Batches {
             return false;
         }
         let Some(Some(first)) = fronts.clone().find(Option::is_some) else { return false };
-        if fronts.all(|front| front.is_some_and(|front| front.is_same(first))) {
+        let is_same = fronts.all(|front| front.is_some_and(|front| front.is_same(first)));
+        if let Some(erasures) = if is_same { Some(Vec::new()) } else { erasures(reads) } {
+            found.extend(erasures);
             self.same.0 += 1;
             self.same.1 += first.batch.bytes.len() as u64;
             for read in reads.iter_mut().filter(|read| !read.is_lost) {
@@ -115,6 +118,12 @@ impl Batches {
             found.push(conclude(open, reads));
         }
     }
+}
+
+/// `None` unless there are two copies, whose first batches differ only by erased records.
+fn erasures(reads: &[Read]) -> Option<Vec<Finding>> {
+    let [one, other] = reads else { return None };
+    erased::between([(one.id, one.batches.front()?), (other.id, other.batches.front()?)])
 }
 
 fn conclude(open: Divergence, reads: &[Read]) -> Finding {

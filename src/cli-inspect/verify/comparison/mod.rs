@@ -1,6 +1,7 @@
 //! Compares copies of one partition, without I/O: batch by batch, or record by record if the topic is compacted.
 
 mod batches;
+mod erased;
 pub(super) mod read;
 mod records;
 

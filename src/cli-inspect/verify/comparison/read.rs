@@ -74,6 +74,8 @@ pub(crate) enum Kind {
     Difference,
     /// A replica's data is corrupt.
     Damage,
+    /// Records were erased from one copy. That is a difference only between replicas.
+    Erasure,
 }
 
 impl Kind {
@@ -81,6 +83,7 @@ impl Kind {
         match self {
             Self::Difference => "difference",
             Self::Damage => "damage",
+            Self::Erasure => "erased",
         }
     }
 }

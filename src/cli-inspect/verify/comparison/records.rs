@@ -6,10 +6,12 @@
 //! tracked is bounded; the excess is counted but not checked.
 
 use std::collections::{HashMap, VecDeque};
+use std::ops::Range;
 
 use klamm_record::{ControlKey, ControlType, DecompressionLimits, Record};
 use siphasher::sip128::SipHasher13;
 
+use crate::verify::comparison::erased;
 use crate::verify::comparison::read::{Checked, Finding, Kind, Read};
 
 /// The maximum number of tracked records, which takes about 100 MiB.
@@ -20,6 +22,8 @@ pub(crate) struct Records {
     decoded: Vec<VecDeque<Entry>>,
     /// For each replica, the offsets of its last unreadable batch. They are not reported as missing.
     blind: Vec<(i64, i64)>,
+    /// For each replica, the offsets of its erased batches that the comparison has not passed yet.
+    erased: Vec<VecDeque<Range<i64>>>,
     pending: HashMap<u128, Pending>,
     /// The keys in `pending`, by the producer whose transaction is still open.
     undecided: HashMap<i64, Vec<u128>>,
@@ -51,6 +55,7 @@ impl Records {
     pub(crate) fn compare(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) {
         self.decoded.resize_with(reads.len(), VecDeque::new);
         self.blind.resize(reads.len(), (0, 0));
+        self.erased.resize_with(reads.len(), VecDeque::new);
         loop {
             let is_empty = |index: usize| self.decoded[index].is_empty();
             let all_taken = (0..reads.len()).all(is_empty);
@@ -122,6 +127,7 @@ impl Records {
             self.same.0 += 1;
             self.same.1 += checked.batch.bytes.len() as u64;
         }
+        self.erased[index].extend(checked.batch.header.is_erased().then(|| checked.base()..checked.next()));
         match entries(checked) {
             Ok(entries) => self.decoded[index].extend(entries),
             Err(why) => {
@@ -154,13 +160,26 @@ impl Records {
             });
         }
         self.note(first);
+        let (have_erased, lacks): (Vec<usize>, Vec<usize>) =
+            lacks.into_iter().partition(|&index| self.has_erased(index, offset));
+        let has = || taken.iter().map(|(broker, _)| *broker).collect();
+        if !have_erased.is_empty() {
+            erased::add(found, offset, has(), have_erased.into_iter().map(|index| reads[index].id).collect());
+        }
         let is_blind = |index: usize| (self.blind[index].0..self.blind[index].1).contains(&offset);
         let lacks: Vec<i32> =
             lacks.into_iter().filter(|&index| !is_blind(index)).map(|index| reads[index].id).collect();
         if !lacks.is_empty() {
-            self.track(first, taken.iter().map(|(broker, _)| *broker).collect(), lacks);
+            self.track(first, has(), lacks);
         }
         true
+    }
+
+    /// `offset` must not decrease from call to call.
+    fn has_erased(&mut self, index: usize, offset: i64) -> bool {
+        let batches = &mut self.erased[index];
+        batches.drain(..batches.partition_point(|offsets| offsets.end <= offset));
+        batches.front().is_some_and(|offsets| offsets.contains(&offset))
     }
 
     /// Stops tracking records that this one supersedes or, if it is an abort marker, aborts.

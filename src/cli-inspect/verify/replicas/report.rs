@@ -103,7 +103,7 @@ impl Report {
         row.copies += compared.copies;
         row.batches += compared.batches;
         row.bytes += compared.bytes;
-        row.differences += count(Kind::Difference) + compared.hidden;
+        row.differences += count(Kind::Difference) + count(Kind::Erasure) + compared.hidden;
         row.damage += count(Kind::Damage);
         row.unjudged += compared.unjudged;
         for (broker, why) in compared.not_compared {
