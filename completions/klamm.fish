@@ -36,6 +36,7 @@ complete -c klamm -n "__fish_klamm_needs_command" -f -a "pipe" -d 'Transform rec
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "work" -d 'Run a program for each record of a topic: a job queue with retries and a dead-letter queue'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "dump-segment" -d 'Print the contents of segments and other files of a log directory'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "verify" -d 'Check every byte of log directories, compare the replicas in a cluster, or compare a copy with its original'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "erase" -d 'Remove single records from the files of a topic. This cannot be undone'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "backup" -d 'Copy a cluster into a log directory, with identical offsets'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "audit" -d 'Compare the records consumed with the records produced'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "restore" -d 'Restore topics, group offsets, ACLs and quotas from a backup into a cluster'
@@ -386,6 +387,34 @@ complete -c klamm -n "__fish_klamm_using_subcommand verify" -l json -d 'Print on
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l repair -d 'Repair what can be repaired, saving removed data in .kept files. The directories must not be in use'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s q -l quiet -d 'Do not show notes; with -b, do not show partitions without differences'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -s p -l partitions -d 'Only these partitions: 0,2-4' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l record -d 'These offsets of a partition: 0@41 or 0@41-45,50. It may be repeated for other partitions' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -s o -l offset -d 'Only these offsets of each partition: N:M, where M stays. All forms: beginning, N (from there on), -N, N:M, @TIME, @TIME:@TIME' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l key -d 'Only the records with this key, in any partition' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l key-encoding -d 'How KEY is written' -r -f -a "text\t''
+hex\t''
+base64\t''"
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l parse -d 'Read lines as combined, syslog, logfmt or a regex. jq expressions then see the line\'s fields; the record stays the line. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l tail -d 'Only the last N of the records. They are those of all partitions together, in timestamp order' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -s c -l count -d 'Only the first N of the records' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -s d -l dir -d 'The log directory; repeat it for a node with several [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -s R -l raw-input -d 'Give jq expressions each value as a string'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l trimmed -d 'The records that \'klamm offsets trim\' has left in a file. Every other selection includes them'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l execute -d 'Erase the records; without this, only list them'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l values -d 'Also print each record\'s key and value'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l json -d 'Print one JSON object per line. The last one sums up'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l exclude -d 'Leave out these topics, in which * matches any text' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l interval -d 'When following, sync and copy groups, settings and new topics this often [default: 10s; 5m for a bucket]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l keep -d 'Delete records that are older than this and that the source has deleted, and topics that it has not had for this long, as in 90d [default: keep everything]' -r

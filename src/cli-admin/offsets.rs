@@ -1,7 +1,6 @@
 //! `klamm offsets`: looks up offsets (ListOffsets) and deletes the oldest records (DeleteRecords).
 
-use std::collections::BTreeMap;
-use std::sync::Once;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Subcommand;
@@ -10,12 +9,14 @@ use jiff::{Timestamp, Zoned};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
-use klamm_cli_base::output::{Output, Table, hint};
+use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
 use klamm_cli_base::times::{parse_local, parse_utc};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
 use klamm_client::{ClientError, Cluster, IsolationLevel};
 use klamm_directory::Directory;
+use klamm_directory::erase::has_trimmed_records;
+use klamm_directory::suggestions::directory_flag;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, Offset, Order as _, SystemClock, TopicPartition, UnitError};
 use serde_json::json;
@@ -319,11 +320,14 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
         (None, None) => {}
     }
     if args.execute {
-        return args.connection.for_changing(output, async |cluster, output| {
+        let mut trimmed = Vec::new();
+        let exit = args.connection.for_changing(output, async |cluster, output| {
             let plan = plan(args, &cluster, output).await?;
-            let failed = execute_trims(args, &cluster, &plan.trims, output).await?;
-            Ok(Exit::failed_if(failed || plan.failed))
-        });
+            trimmed = execute_trims(args, &cluster, &plan.trims, output).await?;
+            Ok(Exit::failed_if(trimmed.len() < plan.trims.len() || plan.failed))
+        })?;
+        report_remains(&args.connection.target()?, &trimmed, output);
+        return Ok(exit);
     }
     let plan = match args.connection.target()? {
         // A dry run needs neither a broker nor the directory lock.
@@ -392,13 +396,34 @@ fn plan_in(args: &TrimArgs, directory: &Directory, output: &mut Output) -> anyho
     Ok(plan)
 }
 
-/// Returns whether any partition failed.
+/// A file goes only when all of its records are deleted.
+fn report_remains(target: &Target, trimmed: &[TopicPartition], output: &mut Output) {
+    let Target::Dir(dir) = target else {
+        if !trimmed.is_empty() {
+            output.info(
+                "trimmed records remain in their segment's file until all of its records are deleted; 'klamm erase \
+                 --help' says how to remove them",
+            );
+        }
+        return;
+    };
+    let has_remains = |partition: &&TopicPartition| has_trimmed_records(dir, partition).unwrap_or(true);
+    let topics: BTreeSet<_> = trimmed.iter().filter(has_remains).map(|partition| &partition.topic).collect();
+    for topic in topics {
+        output.info(format_args!(
+            "trimmed records of topic {topic} remain in its files; 'klamm erase {topic} --trimmed{} --execute' removes them",
+            directory_flag(dir)
+        ));
+    }
+}
+
+/// Returns the partitions that were trimmed.
 async fn execute_trims(
     args: &TrimArgs,
     cluster: &Cluster,
     trims: &[PlannedTrim],
     output: &mut Output,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<Vec<TopicPartition>> {
     // An explicit offset, so that a retry does not delete records appended since the lookup.
     let before = |trim: &PlannedTrim| if trim.before == TO_HIGH_WATERMARK { trim.end } else { trim.before };
     let mut results = cluster
@@ -406,13 +431,13 @@ async fn execute_trims(
         .await;
     let mut trims: Vec<&PlannedTrim> = trims.iter().collect();
     trims.order_by_key(|trim| trim.partition.topic.as_str());
-    let mut failed = false;
+    let mut trimmed = Vec::new();
     for trim in trims {
         let Some(result) = results.remove(&trim.partition) else { continue };
-        failed |= result.is_err();
+        trimmed.extend(result.is_ok().then(|| trim.partition.clone()));
         report_trim(args, trim, result, output)?;
     }
-    Ok(failed)
+    Ok(trimmed)
 }
 
 fn report_trim(
@@ -429,11 +454,7 @@ fn report_trim(
             "start_offset": start_offset,
             "deleted": true,
         }))?,
-        Ok(start_offset) => {
-            static HINT: Once = Once::new();
-            output.info(format_args!("{partition} now starts at offset {start_offset}"));
-            HINT.call_once(|| hint("trimmed records stay in their segment's file until all of its records are deleted"));
-        }
+        Ok(start_offset) => output.info(format_args!("{partition} now starts at offset {start_offset}")),
         Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => output.error(format_args!(
             "{partition}: {before} is out of range, {start} to {end} ({}); '{}:{}=end' deletes all records",
             ErrorCode::OffsetOutOfRange.name(),

@@ -1,10 +1,11 @@
 //! The commands that write and read records: `produce`, `consume`, `tail`, `get`, `count`, `pipe`,
-//! `work` and `audit`.
+//! `work`, `audit` and `erase`.
 
 pub mod audit;
 mod audit_tally;
 pub mod consume;
 pub mod count;
+pub mod erase;
 pub mod get;
 mod member;
 pub mod pipe;

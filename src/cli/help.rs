@@ -28,6 +28,7 @@ const TASKS: &[(&str, &[(&str, &str)])] = &[
             ("topics", "List, describe, create, alter and delete topics"),
             ("configs", "Show and change settings"),
             ("offsets", "Look up offsets, and delete the oldest records"),
+            ("erase", "Remove single records from a directory's files"),
             ("groups", "Show the lag of groups, and reset their offsets"),
             ("transactions", "List and abort transactions"),
             ("schemas", "Register and check schemas"),

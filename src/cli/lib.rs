@@ -34,7 +34,7 @@ use klamm_cli_base::{UNOPTIMIZED, buckets, directory};
 use klamm_cli_copy::{backup, mirror, restore, tier};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
-use klamm_cli_records::{audit, consume, count, get, pipe, produce, tail, work};
+use klamm_cli_records::{audit, consume, count, erase, get, pipe, produce, tail, work};
 use klamm_observe::printable;
 pub use klamm_storage::disk::Allocator;
 
@@ -81,6 +81,7 @@ enum Command {
     Work(Box<work::Args>),
     DumpSegment(dump_segment::Args),
     Verify(verify::Args),
+    Erase(Box<erase::Args>),
     Backup(Box<backup::Args>),
     Audit(audit::Args),
     Restore(Box<restore::Args>),
@@ -120,6 +121,7 @@ impl Command {
             Self::Work(args) => work::run(&args, output),
             Self::DumpSegment(args) => dump_segment::run(args, output),
             Self::Verify(args) => verify::run(&args, output),
+            Self::Erase(args) => erase::run(&args, output),
             Self::Backup(args) => backup::run(&args, output),
             Self::Audit(args) => audit::run(&args, output),
             Self::Restore(args) => restore::run(&args, output),

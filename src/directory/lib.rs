@@ -1,9 +1,10 @@
 //! Reads a log directory in place of a cluster: its topics, records, groups and transactions, and what a restore takes from
 //! it. It is the offline twin of `klamm_client::admin`.
 //!
-//! Nothing here prints. Damage after which reading continues goes to the caller's [`Findings`].
+//! Only [`erase`] writes, and nothing here prints. Damage after which reading continues goes to the caller's [`Findings`].
 
 pub mod contents;
+pub mod erase;
 mod findings;
 pub mod groups;
 pub mod paths;

@@ -70,6 +70,11 @@ impl Conditions {
         self.queries.is_empty()
     }
 
+    /// Whether one is an assignment, and so always true.
+    pub fn has_assignment(&self) -> bool {
+        self.queries.iter().any(Query::tests_assignment)
+    }
+
     /// Whether all conditions match. A value that is not JSON, or on which a condition fails, does not match, and is
     /// counted.
     pub(super) fn holds(

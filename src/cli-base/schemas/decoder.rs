@@ -38,6 +38,13 @@ pub struct DecodingArgs {
     pub no_schemas: bool,
 }
 
+/// Whether the key or the value looks as if it had been written with a schema.
+pub fn may_have_schema(record: &RecordRef<'_>) -> bool {
+    let is_schema_header = |name: &[u8]| [KEY_HEADER, VALUE_HEADER].iter().any(|it| it.as_bytes() == name);
+    [record.key, record.value].into_iter().flatten().any(|bytes| prefix::split(bytes).is_some())
+        || record.headers.iter().any(|header| is_schema_header(header.key))
+}
+
 /// Decodes records to JSON. Records without a schema id are left unchanged.
 pub struct Decoder {
     registry: Registry,

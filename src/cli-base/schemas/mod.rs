@@ -8,6 +8,6 @@ mod fetch;
 
 pub use client::{Registry, RegistryArgs, RegistryError, percent_encode};
 pub use cluster::RegistryConnection;
-pub use decoder::{Decoded, Decoder, DecodingArgs, Undecodable};
+pub use decoder::{Decoded, Decoder, DecodingArgs, Undecodable, may_have_schema};
 pub use encoder::{Encoder, EncodingOptions};
 pub use klamm_schemas::FieldTypes;

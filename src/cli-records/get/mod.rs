@@ -3,6 +3,7 @@
 mod table;
 
 use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -59,7 +60,7 @@ pub struct Args {
 
     /// The key to look for
     #[arg(value_name = "KEY", allow_negative_numbers = true, required_unless_present = "table")]
-    key: Option<std::ffi::OsString>,
+    key: Option<OsString>,
 
     /// Print the newest value of every key that has one. The topic is read twice, and only its keys are kept in memory.
     /// Of a key in several partitions, the record with the highest timestamp is the newest
@@ -105,7 +106,7 @@ pub struct Args {
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
-enum KeyEncoding {
+pub(crate) enum KeyEncoding {
     Text,
     Hex,
     Base64,
@@ -196,10 +197,13 @@ fn search(args: &Args) -> anyhow::Result<Search> {
         Some(name) => Some(name.parse().map_err(usage)?),
         None => Some(args.connection.client_config(&mut Output::discard())?.producer.partitioner),
     };
-    let key = args.key.clone().unwrap_or_default();
-    let key = decode_key(key.as_encoded_bytes(), args.key_encoding)
-        .ok_or_else(|| usage(format!("the key {} is not what '--key-encoding' says", key.display())))?;
+    let key = key_of(args.key.as_deref().unwrap_or_default(), args.key_encoding)?;
     Ok(Search { topic, key, ranges: ranges.unwrap_or_default(), partitioner })
+}
+
+pub(crate) fn key_of(text: &OsStr, encoding: KeyEncoding) -> anyhow::Result<Vec<u8>> {
+    decode_key(text.as_encoded_bytes(), encoding)
+        .ok_or_else(|| usage(format!("the key {} is not what '--key-encoding' says", text.display())))
 }
 
 fn decode_key(text: &[u8], encoding: KeyEncoding) -> Option<Vec<u8>> {

@@ -133,6 +133,11 @@ pub(crate) fn compile_query(flag: &str, text: &str, lines: Option<&LineFormat>) 
 }
 
 impl FormatFlags {
+    /// For a command that prints no records.
+    pub(crate) fn of_decoding(decoding: DecodingArgs) -> Self {
+        Self { decoding, ..Self::default() }
+    }
+
     /// Whether the user has left the format to the command.
     pub(crate) fn is_default(&self) -> bool {
         let is_delimited = self.delimiter != "\\n" || self.key_delimiter.is_some();
@@ -190,6 +195,17 @@ impl FilterFlags {
     /// For a command that has no filters.
     pub(crate) fn of_lines(lines: LineFlags) -> Self {
         Self { lines, ..Self::default() }
+    }
+
+    pub(crate) fn is_given(&self) -> bool {
+        !(self.grep.is_empty() && self.conditions.is_empty())
+    }
+
+    /// Whether a condition seems to call jq's `now`.
+    pub(crate) fn reads_clock(&self) -> bool {
+        let outside_strings = self.conditions.iter().flat_map(|text| text.split('"').step_by(2));
+        let is_in_name = |c: char| c.is_alphanumeric() || "_.$".contains(c);
+        outside_strings.flat_map(|code| code.split(|c| !is_in_name(c))).any(|name| name == "now")
     }
 
     fn compile(&self, lines: Option<&LineFormat>) -> anyhow::Result<Selection> {

@@ -122,7 +122,7 @@ impl Range {
 
     /// Resolves the range for a partition that contains `earliest..latest`. `first_at` finds the first offset at or
     /// after a time. The end is capped at `latest`.
-    pub(super) fn resolve<E>(
+    pub(crate) fn resolve<E>(
         &self,
         earliest: i64,
         latest: i64,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use klamm_cli_base::format::output::FormatError;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer};
+use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Skipped};
 use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
 use klamm_query::QueryError;
@@ -338,6 +338,37 @@ impl Sink {
         let Some(decoded) = self.decode(record, writer)? else { return Ok(false) };
         let is_selected = self.renderer.selection.has_content(record, &decoded);
         is_selected.or_else(|error| self.skip(record, error.into(), writer).map(|()| false))
+    }
+
+    /// Whether the record is selected; `None` if it cannot be decoded, or a condition cannot read it. The cause is not
+    /// reported, since it may quote the record.
+    pub(crate) fn test(&mut self, record: LogRecord<'_>) -> anyhow::Result<Option<bool>> {
+        let mut decode = |record: LogRecord<'_>| {
+            decode(&mut self.decoder, record)
+                .map_err(|error| error.in_partition(record.topic, record.partition))
+        };
+        let selection = &mut self.renderer.selection;
+        if let Some(key) = selection.key.as_deref().filter(|key| record.record.key != Some(key)) {
+            match decode(LogRecord { record: &RecordRef { value: None, ..*record.record }, ..record })? {
+                Ok(decoded) if decoded.has_key(key) => {}
+                other => return Ok(other.ok().map(|_| false)),
+            }
+        }
+        if !selection.tests_content() {
+            return Ok(Some(true));
+        }
+        let Ok(decoded) = decode(record)? else { return Ok(None) };
+        let outcome = selection.has_content(record, &decoded);
+        let is_read = std::mem::take(&mut selection.conditions.skipped) == Skipped::default();
+        match outcome {
+            Err(error) if !error.is_of_record() => Err(error.into()),
+            outcome => Ok(outcome.ok().filter(|_| is_read)),
+        }
+    }
+
+    /// As far as it can be decoded.
+    pub(crate) fn decoded(&mut self, record: LogRecord<'_>) -> Decoded {
+        decode(&mut self.decoder, record).ok().and_then(Result::ok).unwrap_or_default()
     }
 
     #[inline]

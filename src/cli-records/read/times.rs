@@ -1,6 +1,6 @@
-//! `--since` and `--until`, which `consume`, `tail` and `count` share.
+//! `--since` and `--until`, which `consume`, `tail`, `count` and `erase` share.
 
-use jiff::Zoned;
+use jiff::{SignedDuration, Zoned};
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Filter;
@@ -31,6 +31,15 @@ pub(crate) struct Times {
 impl TimeFlags {
     pub(crate) fn is_given(&self) -> bool {
         self.since.is_some() || self.until.is_some()
+    }
+
+    /// Whether a time is another one `later_ms` from now.
+    pub(crate) fn is_relative(&self, later_ms: i64) -> bool {
+        [&self.since, &self.until].into_iter().flatten().any(|text| {
+            let now = Zoned::now();
+            parse_local(text, &now)
+                != parse_local(text, &now.saturating_add(SignedDuration::from_millis(later_ms)))
+        })
     }
 
     pub(crate) fn parse(&self, output: &mut Output) -> anyhow::Result<Times> {

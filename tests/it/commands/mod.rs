@@ -6,6 +6,7 @@ mod command_line;
 mod consume;
 mod due_records;
 mod dump_segment;
+mod erase;
 mod exporter;
 mod groups;
 mod inspection;

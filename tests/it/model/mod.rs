@@ -5,6 +5,7 @@ mod check;
 mod copies;
 mod damage;
 mod disasters;
+mod erasing;
 mod log_files;
 mod positions;
 mod readers;

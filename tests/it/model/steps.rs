@@ -92,6 +92,13 @@ pub enum Step {
         record: Option<usize>,
         route: Route,
     },
+    /// `record` counts from the end of the partition.
+    Erase {
+        topic: Name,
+        partition: usize,
+        record: usize,
+        by: Selection,
+    },
     DeleteTopic {
         topic: Name,
         route: Route,
@@ -175,6 +182,13 @@ pub enum Ending {
     },
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selection {
+    Offset,
+    Key,
+    Value,
+}
+
 /// `Broker` means `-b` while `serve` runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
@@ -253,6 +267,11 @@ const KINDS: &[Kind] = &[
         steps: || Just(Step::FillMetadata).boxed(),
     },
     Kind { name: "trim", weight: |plan| when(plan.produced > 0, 2), steps: trim },
+    Kind {
+        name: "erase",
+        weight: |plan| when(plan.produced > 0, if plan.is_idle() { 6 } else { 1 }),
+        steps: erase,
+    },
     Kind { name: "delete", weight: |plan| when(plan.produced > 0, 1), steps: delete_topic },
     Kind {
         name: "serve",
@@ -424,6 +443,13 @@ fn alter() -> BoxedStrategy<Step> {
 fn trim() -> BoxedStrategy<Step> {
     (topic(), 0..2_usize, option::weighted(0.8, 0..8_usize), route())
         .prop_map(|(topic, partition, record, route)| Step::Trim { topic, partition, record, route })
+        .boxed()
+}
+
+fn erase() -> BoxedStrategy<Step> {
+    let by = select(&[Selection::Offset, Selection::Key, Selection::Value][..]);
+    (topic(), 0..2_usize, 0..6_usize, by)
+        .prop_map(|(topic, partition, record, by)| Step::Erase { topic, partition, record, by })
         .boxed()
 }
 

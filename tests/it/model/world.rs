@@ -95,6 +95,7 @@ impl World {
             Step::AlterTopic { topic, settings, route } => self.alter_topic(topic, settings, *route),
             Step::AlterDefaults { settings, route } => self.alter_defaults(settings, *route),
             Step::Trim { topic, partition, record, route } => self.trim(topic, *partition, *record, *route),
+            Step::Erase { topic, partition, record, by } => self.erase(topic, *partition, *record, *by),
             Step::DeleteTopic { topic, route } => self.delete_topic(topic, *route),
             Step::Serve { settings, has_file, is_durable } => self.serve(settings, *has_file, *is_durable),
             Step::StopServing { signal } => self.stop_serving(signal),

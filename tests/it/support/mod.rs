@@ -10,6 +10,7 @@ mod process;
 pub mod random;
 pub mod random_message;
 mod server;
+pub mod stored;
 mod wait;
 
 pub use process::{

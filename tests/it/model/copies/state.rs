@@ -22,6 +22,8 @@ pub struct Source {
     pub records: Vec<Record>,
     /// The values of [`Topic::Events`] that the group has read. `None` while it has no offset.
     pub consumed: Option<BTreeSet<String>>,
+    /// The values that were erased somewhere. A copy may have them, and lacks them without a gap.
+    pub erased: BTreeSet<String>,
 }
 
 /// What a `read_committed` consumer gets.
@@ -37,6 +39,10 @@ impl Source {
     /// Whether a copy may have a gap.
     pub fn may_have_deleted(&self) -> bool {
         self.records.iter().any(|record| record.may_be_deleted)
+    }
+
+    fn must_have(&self, record: &Record) -> bool {
+        !record.may_be_deleted && !self.erased.contains(&record.value)
     }
 
     fn committed(&self, topic: Topic) -> impl Iterator<Item = &Record> {
@@ -56,7 +62,7 @@ impl Source {
                 .ok_or("a record is repeated or out of order")?;
         }
         let is_missing =
-            |record: &Record| !record.may_be_deleted && lines.iter().all(|line| line.value != record.value);
+            |record: &Record| self.must_have(record) && lines.iter().all(|line| line.value != record.value);
         if topic == Topic::Events {
             return if self.committed(topic).any(is_missing) {
                 Err("a committed record is missing")
@@ -79,7 +85,7 @@ impl Source {
         };
         let position = position.ok_or("a group has lost its offset")?;
         let is_required =
-            |line: &Line| self.records.iter().any(|it| it.value == line.value && !it.may_be_deleted);
+            |line: &Line| self.records.iter().any(|it| it.value == line.value && self.must_have(it));
         for line in lines {
             match (line.offset < position, consumed.contains(&line.value)) {
                 (true, false) if is_required(line) => return Err("a group skips a record"),

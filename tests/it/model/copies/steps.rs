@@ -74,6 +74,10 @@ pub enum Step {
     /// Waits until the source has removed the tombstones and markers that it has now.
     Compact,
     Trim,
+    /// Erases the last event in the source, or in the backup.
+    Erase {
+        is_in_backup: bool,
+    },
     Consume {
         count: usize,
     },
@@ -196,6 +200,11 @@ impl<const HAS_BUCKET: bool> ReferenceStateMachine for Plan<HAS_BUCKET> {
             ),
             (!plan.is_open, if plan.is_outdated { 12 } else { 1 }, Just(Step::Compact).boxed()),
             (plan.steps > 2, 1, Just(Step::Trim).boxed()),
+            (
+                plan.steps > 2 && !plan.is_open && !plan.has_tier,
+                if plan.is_copied { 5 } else { 1 },
+                any::<bool>().prop_map(|is_in_backup| Step::Erase { is_in_backup }).boxed(),
+            ),
             (plan.has_tier && plan.steps > 3 && !plan.is_open, 8, tier_event()),
             (
                 plan.steps > 1,

@@ -39,6 +39,8 @@ pub enum Step {
     /// Runs the pipe and the worker.
     Process,
     AddPartition,
+    /// Erases the last lines, at which the positions are.
+    Erase,
     Copy(Copy),
     /// Goes on with the last copy. What has happened since is lost.
     GoBack(Restore),
@@ -72,6 +74,7 @@ impl ReferenceStateMachine for Plan {
             8 => Just(Step::Read),
             4 => Just(Step::Process),
             2 => Just(Step::AddPartition),
+            4 => Just(Step::Erase),
             if plan.has_copy || !plan.has_shipped { 1 } else { 20 } => copy.prop_map(Step::Copy),
             if plan.has_copy && plan.has_shipped { 12 } else { 1 } => restore.prop_map(Step::GoBack),
         ]

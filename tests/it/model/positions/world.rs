@@ -33,6 +33,9 @@ pub struct World {
     needs_longer_log: bool,
     /// Whether `--until` has given the pipe an earlier offset than it had.
     may_pipe_twice: bool,
+    /// The lines that were ever erased, and those that no return to a copy can have brought back.
+    erased: BTreeSet<usize>,
+    gone: BTreeSet<usize>,
 }
 
 impl World {
@@ -50,6 +53,8 @@ impl World {
             is_follower_stale: false,
             needs_longer_log: false,
             may_pipe_twice: false,
+            erased: BTreeSet::new(),
+            gone: BTreeSet::new(),
         }
     }
 
@@ -69,6 +74,7 @@ impl World {
                 self.partitions += 1;
                 self.klamm(&format!("topics alter lines -p {} {LIVE}", self.partitions)).map(drop)
             }
+            Step::Erase => self.erase(),
             Step::Copy(copy) => self.copy(copy),
             Step::GoBack(restore) => self.go_back(restore),
         }
@@ -107,8 +113,28 @@ impl World {
         self.await_markers()?;
         let output = self.shell.query(&format!("klamm consume {topic} -e {LIVE} {TIMEOUT}"))?;
         let mut values: Vec<usize> = output.stdout.lines().filter_map(|line| line.parse().ok()).collect();
+        if topic == "lines" && values.iter().any(|line| self.gone.contains(line)) {
+            return Err(Violation::new("an erased line is in the topic", &output));
+        }
+        values.retain(|line| !self.erased.contains(line));
         values.sort_unstable();
         Ok((values, output))
+    }
+
+    fn erase(&mut self) -> Checked {
+        // A reader recognizes another log by its last record, and so has to see it before that goes.
+        if self.is_cursor_stale || self.is_follower_stale {
+            self.ship(LINES_PER_STEP, false)?;
+            self.read().and_then(|()| self.check_follower())?;
+        }
+        let (lines, _) = self.values("lines")?;
+        let Some(first) = lines.iter().rev().take(2).min() else { return Ok(()) };
+        self.stop("live")?;
+        let directory = format!("data{}", self.clusters);
+        self.shell.must(&format!("klamm erase lines --where '. >= {first}' -d {directory} --execute"))?;
+        self.gone.extend(lines.iter().filter(|line| *line >= first));
+        self.erased.extend(&self.gone);
+        self.serve("live", &directory)
     }
 
     /// No copy is made while the shipper runs, so its positions always match and it has nothing to say.
@@ -120,7 +146,7 @@ impl World {
         self.lines += count;
         let run = self.klamm(&format!("produce lines --resume app.log --partitioner round-robin {LIVE}"))?;
         let (values, output) = self.values("lines")?;
-        if !values.into_iter().eq(1..=self.lines) {
+        if !values.into_iter().eq((1..=self.lines).filter(|line| !self.erased.contains(line))) {
             return Err(Violation::new("a line is not in the topic once", &run).with(&output.stdout));
         }
         if run.stderr.is_empty() {
@@ -222,6 +248,7 @@ impl World {
 
     fn go_back(&mut self, restore: Restore) -> Checked {
         let Some(copy) = self.copy.take() else { return Ok(()) };
+        self.gone.clear();
         self.is_cursor_stale = true;
         self.is_follower_stale = true;
         self.needs_longer_log = true;

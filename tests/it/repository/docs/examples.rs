@@ -42,6 +42,7 @@ pages! {
     csv: "docs/csv.md",
     disaster_recovery: "docs/disaster-recovery.md",
     disks: "docs/disks.md",
+    erasing: "docs/erasing.md",
     failover: "docs/failover.md",
     growing: "docs/growing.md",
     inspecting: "docs/inspecting.md",

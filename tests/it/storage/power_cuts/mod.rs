@@ -7,6 +7,7 @@ mod backup;
 mod broker;
 mod check;
 mod commands;
+mod erase;
 mod faults;
 mod metadata;
 mod run;

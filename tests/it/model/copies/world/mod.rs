@@ -82,6 +82,7 @@ impl World {
             Step::End { commits } => self.end(commits),
             Step::Compact => self.compact(),
             Step::Trim => self.trim(),
+            Step::Erase { is_in_backup } => self.erase(is_in_backup),
             Step::Consume { count } => self.consume(count),
             Step::DeleteGroup => self.delete_group(),
             Step::UseBucket { seed, tiers } => self.use_bucket(seed, tiers),
@@ -236,6 +237,28 @@ impl World {
         let events = self.source.records.iter_mut().filter(|record| record.topic == Topic::Events);
         events.for_each(|record| record.may_be_deleted = true);
         self.klamm(&format!("offsets trim {}:0=end --execute {SOURCE}", self.name(Topic::Events))).map(drop)
+    }
+
+    fn erase(&mut self, is_in_backup: bool) -> Checked {
+        let backup = self.backed_up.as_mut().filter(|_| is_in_backup && self.bucket.is_none());
+        let directory = if backup.is_some() { "safe" } else { "source.data" };
+        let model = backup.unwrap_or(&mut self.source);
+        let is_erasable = |it: &&Record| it.topic == Topic::Events && !model.erased.contains(&it.value);
+        let is_possible = !self.has_open_transaction && !self.has_tier && self.shared_source.is_none();
+        let last =
+            model.records.iter().rfind(is_erasable).filter(|it| is_possible && it.outcome != Outcome::Open);
+        let Some(value) = last.map(|record| record.value.clone()) else { return Ok(()) };
+        model.erased.insert(value.clone());
+        self.source.erased.insert(value.clone());
+
+        let place = format!("{} -d {directory}", self.name(Topic::Events));
+        self.shell.must("kill $source; wait $source")?;
+        self.shell.must(&format!("klamm erase {place} --grep '^{value}$' --execute"))?;
+        let left = self.shell.must(&format!("klamm consume {place} -e --uncommitted"))?;
+        if left.stdout.lines().any(|line| line == value) {
+            return Err(Violation::new("an erased record appears", &left));
+        }
+        self.start_broker("source", &self.source.defaults.clone())
     }
 
     fn consume(&mut self, count: usize) -> Checked {

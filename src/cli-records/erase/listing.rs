@@ -1,0 +1,272 @@
+//! What `erase` prints. The selection may be the secret, so it names only offsets unless it is asked for values.
+
+use std::io;
+use std::ops::Range;
+use std::path::PathBuf;
+
+use anyhow::bail;
+use indicatif::ProgressBar;
+use klamm_cli_base::format::terminal::escape_text;
+use klamm_cli_base::format::{RecordView, json};
+use klamm_cli_base::output::Output;
+use klamm_directory::erase::{Places, Reason};
+use klamm_types::{TopicName, plural};
+use serde_json::{Map, Value, json};
+
+use super::Args;
+use super::selection::{Records, Selection, range_text};
+
+/// Beyond this, a command with all the offsets would be too long to be of use.
+const COMMAND_RANGES_MAX: usize = 1_000;
+
+/// Each reason's name in JSON, and its remark in a line of text.
+fn words(reason: Reason) -> (&'static str, &'static str) {
+    match reason {
+        Reason::Selected => ("selected", ""),
+        Reason::Trimmed => ("trimmed", " (trimmed)"),
+        Reason::Earlier => ("earlier", " (earlier, with the key of a selected record)"),
+        Reason::Unreadable => ("unreadable", " (kept: the condition cannot read it)"),
+        Reason::InOpenTransaction => ("open_transaction", " (in an open transaction)"),
+    }
+}
+
+/// Consecutive records with one reason, which share a line.
+struct Stretch {
+    partition: i32,
+    offsets: Range<i64>,
+    reason: Reason,
+}
+
+pub(super) struct Listing {
+    topic: TopicName,
+    /// The `-d` flags.
+    target: String,
+    executes: bool,
+    is_json: bool,
+    shows_values: bool,
+    pending: Option<Stretch>,
+    erased: u64,
+    unreadable: u64,
+    in_open_transactions: u64,
+    /// The selected records, up to [`COMMAND_RANGES_MAX`] ranges.
+    selected: Vec<Records>,
+    selected_ranges: usize,
+    /// The partitions with trimmed records.
+    trimmed: Vec<i32>,
+}
+
+impl Listing {
+    pub(super) fn new(args: &Args, topic: &TopicName, target: String) -> Self {
+        Self {
+            topic: topic.clone(),
+            target,
+            executes: args.execute,
+            is_json: args.json,
+            shows_values: args.values,
+            pending: None,
+            erased: 0,
+            unreadable: 0,
+            in_open_transactions: 0,
+            selected: Vec::new(),
+            selected_ranges: 0,
+            trimmed: Vec::new(),
+        }
+    }
+
+    pub(super) fn shows_values(&self) -> bool {
+        self.shows_values
+    }
+
+    pub(super) fn has_unreadable(&self) -> bool {
+        self.unreadable > 0
+    }
+
+    /// `content` is printed if it is given.
+    pub(super) fn add(
+        &mut self,
+        partition: i32,
+        offset: i64,
+        reason: Reason,
+        content: Option<&RecordView<'_>>,
+        bar: &ProgressBar,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        self.count(partition, offset, reason);
+        let continues =
+            |it: &&mut Stretch| (it.partition, it.offsets.end, it.reason) == (partition, offset, reason);
+        if let Some(pending) = self.pending.as_mut().filter(continues) {
+            pending.offsets.end += 1;
+            return Ok(());
+        }
+        let stretch = Stretch { partition, offsets: offset..offset + 1, reason };
+        let finished = if content.is_some() { Some(stretch) } else { self.pending.replace(stretch) };
+        let Some(stretch) = finished else { return Ok(()) };
+        if bar.is_hidden() || !output.is_terminal() {
+            return self.print(&stretch, content, output);
+        }
+        bar.suspend(|| self.print(&stretch, content, output).and_then(|()| self.written(output.flush_all())))
+    }
+
+    fn count(&mut self, partition: i32, offset: i64, reason: Reason) {
+        match reason {
+            Reason::Unreadable => self.unreadable += 1,
+            Reason::InOpenTransaction => self.in_open_transactions += 1,
+            Reason::Selected | Reason::Trimmed | Reason::Earlier => self.erased += 1,
+        }
+        if reason == Reason::Trimmed && self.trimmed.last() != Some(&partition) {
+            self.trimmed.push(partition);
+        }
+        if reason != Reason::Selected || self.selected_ranges > COMMAND_RANGES_MAX {
+            return;
+        }
+        if self.selected.last().is_none_or(|last| last.partition != partition) {
+            self.selected.push(Records { partition, offsets: Vec::new() });
+        }
+        let Some(Records { offsets, .. }) = self.selected.last_mut() else { return };
+        match offsets.last_mut().filter(|last| last.end == offset) {
+            Some(last) => last.end += 1,
+            None => {
+                offsets.push(offset..offset + 1);
+                self.selected_ranges += 1;
+            }
+        }
+    }
+
+    /// Prints the last line of the list.
+    pub(super) fn finish(&mut self, output: &mut Output) -> anyhow::Result<()> {
+        self.pending.take().map_or(Ok(()), |stretch| self.print(&stretch, None, output))?;
+        self.written(output.flush_all())
+    }
+
+    fn print(
+        &self,
+        stretch: &Stretch,
+        content: Option<&RecordView<'_>>,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        let Stretch { partition, offsets, reason } = stretch;
+        let (name, remark) = words(*reason);
+        if self.is_json {
+            let mut row = json!({
+                "topic": self.topic.as_str(),
+                "partition": partition,
+                "offset": offsets.start,
+                "last_offset": offsets.end - 1,
+                "reason": name,
+            });
+            if let (Value::Object(row), Some(record)) = (&mut row, content) {
+                let mut line = Vec::new();
+                json::write(record, &mut line);
+                row.extend(serde_json::from_slice::<Map<String, Value>>(&line)?);
+            }
+            return self.written(output.json(&row));
+        }
+        let noun = if offsets.end - offsets.start == 1 { "offset" } else { "offsets" };
+        let text = |bytes| String::from_utf8_lossy(&escape_text(bytes)).replace('\n', "\\n");
+        let content = content.map_or_else(String::new, |record| {
+            let key = record.key.map_or_else(String::new, |key| format!("{}\t", text(key)));
+            format!(": {key}{}", record.value.map_or_else(|| "(tombstone)".to_owned(), text))
+        });
+        self.written(output.line(format_args!(
+            "{}-{partition} {noun} {}{remark}{content}",
+            self.topic,
+            range_text(offsets)
+        )))
+    }
+
+    /// A closed pipe ends a command with exit code 0, so it must not end this one before the records are gone.
+    fn written(&self, outcome: io::Result<()>) -> anyhow::Result<()> {
+        match outcome {
+            Err(error) if self.executes && error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            outcome => Ok(outcome?),
+        }
+    }
+
+    pub(super) fn refuse_open_transaction(&self) -> anyhow::Result<()> {
+        if self.in_open_transactions == 0 {
+            return Ok(());
+        }
+        let Self { topic, target, .. } = self;
+        bail!(
+            "nothing was erased, because topic {topic} has {} of an open transaction among the selected ones; 'klamm \
+             transactions list{target}' shows its id, and 'klamm transactions terminate ID --execute{target}' aborts it. \
+             In a backup, the next run of 'klamm backup' brings its end",
+            plural(self.in_open_transactions, "record")
+        )
+    }
+
+    /// A command that erases the same records without repeating the selection.
+    fn fixed_command(&self) -> Option<String> {
+        if self.selected_ranges > COMMAND_RANGES_MAX {
+            return None;
+        }
+        let mut flags: String = self.selected.iter().map(|records| format!(" --record {records}")).collect();
+        if flags.is_empty() || !self.trimmed.is_empty() {
+            flags += " --trimmed";
+        }
+        if !self.trimmed.is_empty() {
+            flags += &format!(" -p {}", Vec::from_iter(self.trimmed.iter().map(i32::to_string)).join(","));
+        }
+        let Self { topic, target, .. } = self;
+        Some(match topic.as_str().starts_with('-') {
+            true => format!("klamm erase{flags}{target} --execute -- {topic}"),
+            false => format!("klamm erase {topic}{flags}{target} --execute"),
+        })
+    }
+
+    /// `discarded` are the files and directories of deleted records, which go with the others.
+    pub(super) fn conclude(
+        &self,
+        selection: &Selection,
+        discarded: &[PathBuf],
+        places: &Places,
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        let records = match self.erased {
+            0 if !discarded.is_empty() => format!("the deleted records of topic {}", self.topic),
+            count => format!("{} of topic {}", plural(count, "record"), self.topic),
+        };
+        let has_work = self.erased > 0 || !discarded.is_empty();
+        let command = self.fixed_command().filter(|_| has_work && !self.executes);
+        for path in discarded {
+            let verb = if self.executes { "cleared" } else { "would clear" };
+            output.info(format_args!("{verb} {}, which was deleted or unfinished", path.display()));
+        }
+        for (place, what) in &places.others {
+            output.warn(format_args!("the records may also be in {place}: {what}"));
+        }
+        if self.unreadable > 0 {
+            output.error(format_args!(
+                "the selection cannot read {}, which may be among those meant; '--values' shows them, '-R', '--parse' and \
+                 '--schemas' read other formats than JSON, and '--record' selects by offset",
+                plural(self.unreadable, "record")
+            ));
+        }
+        match (&command, selection.moving) {
+            _ if self.executes => output.info(format_args!(
+                "erased {records}; backups, mirrors and snapshots of the directory still have what they had"
+            )),
+            _ if !has_work => output.info(format_args!("no record of topic {} is selected", self.topic)),
+            (Some(command), _) => {
+                output.info(format_args!("nothing was erased; this command erases {records}:"));
+                output.info(format_args!("  {command}"));
+            }
+            (None, None) => output.info(format_args!("nothing was erased: add --execute to erase {records}")),
+            (None, Some(flag)) => output.info(format_args!(
+                "nothing was erased; these {records} are too scattered for a command with their offsets, so replace {flag} \
+                 with -o N:M or with dates"
+            )),
+        }
+        if !self.is_json {
+            return Ok(());
+        }
+        self.written(output.json(&json!({
+            "topic": self.topic.as_str(),
+            "erased": self.executes,
+            "records": self.erased,
+            "unreadable": self.unreadable,
+            "command": command,
+            "other_places": Vec::from_iter(places.others.iter().map(|(place, _)| place)),
+        })))
+    }
+}

@@ -1,0 +1,139 @@
+//! Answers a log's erasure which records are selected, and passes those that it lists on to the listing.
+
+use std::collections::VecDeque;
+
+use indicatif::ProgressBar;
+use klamm_cli_base::format::LogOffsets;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::render::LogRecord;
+use klamm_cli_base::schemas::may_have_schema;
+use klamm_directory::erase::{LogErasure, Reason, Selector};
+use klamm_record::{BatchHeader, RecordRef};
+
+use super::listing::Listing;
+use super::selection::{RecordSet, Selection};
+use super::{Args, Logs};
+use crate::read::sink::Sink;
+
+pub(super) struct Run<'a> {
+    pub(super) selection: &'a Selection,
+    pub(super) sink: &'a mut Sink,
+    pub(super) listing: &'a mut Listing,
+    pub(super) output: &'a mut Output,
+    pub(super) bar: ProgressBar,
+    /// That of the log which is being read.
+    pub(super) partition: i32,
+    /// See [`apply_limits`].
+    pub(super) limit: Option<RecordSet>,
+    /// Whether to warn of the next record that the selection compares as bytes although it may have a schema.
+    pub(super) looks_for_schemas: bool,
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn for_each(
+        &mut self,
+        logs: &mut Logs,
+        work: impl Fn(&mut LogErasure, &mut Self) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let outcome = logs.iter_mut().try_for_each(|(partition, log)| {
+            self.partition = partition.partition;
+            work(log, self)
+        });
+        self.bar.finish_and_clear();
+        outcome
+    }
+
+    fn in_log<'r>(&self, batch: &'r BatchHeader, record: &'r RecordRef<'r>) -> LogRecord<'r>
+    where
+        'a: 'r,
+    {
+        let log = LogOffsets { log_start: -1, last_stable: -1, high_watermark: -1 };
+        LogRecord { topic: self.selection.topic.as_str(), partition: self.partition, log, batch, record }
+    }
+}
+
+impl Selector for Run<'_> {
+    fn is_selected(&mut self, batch: &BatchHeader, record: &RecordRef<'_>) -> anyhow::Result<Option<bool>> {
+        if !self.selection.includes(self.partition, record.offset.0, record.timestamp_ms) {
+            return Ok(Some(false));
+        }
+        if self.looks_for_schemas && may_have_schema(record) {
+            self.looks_for_schemas = false;
+            self.bar.suspend(|| {
+                self.output.warn(
+                    "records seem to have a schema, but are compared as bytes, so the selection may miss them; '--schemas \
+                     URL' decodes them, and '--no-schemas' turns this warning off",
+                );
+            });
+        }
+        let is_within = self.limit.as_ref().is_none_or(|it| it.contains(self.partition, record.offset.0));
+        Ok(self.sink.test(self.in_log(batch, record))?.map(|is_selected| is_selected && is_within))
+    }
+
+    fn list(&mut self, reason: Reason, batch: &BatchHeader, record: &RecordRef<'_>) -> anyhow::Result<()> {
+        let record = self.in_log(batch, record);
+        let decoded = self.listing.shows_values().then(|| self.sink.decoded(record));
+        let view = decoded.as_ref().map(|decoded| record.view(decoded));
+        self.listing.add(
+            self.partition,
+            record.record.offset.0,
+            reason,
+            view.as_ref(),
+            &self.bar,
+            self.output,
+        )
+    }
+
+    fn advance(&mut self, bytes: u64) {
+        self.bar.inc(bytes);
+    }
+}
+
+/// The records that `--tail` and `-c` leave of the selected ones; `None` without those flags.
+pub(super) fn apply_limits(args: &Args, logs: &Logs, run: &mut Run<'_>) -> anyhow::Result<Option<RecordSet>> {
+    if args.tail.or(args.count).is_none() {
+        return Ok(None);
+    }
+    let count = args.count.unwrap_or(usize::MAX);
+    let mut candidates = Vec::new();
+    for (partition, log) in logs {
+        run.partition = partition.partition;
+        let mut found = VecDeque::new();
+        log.find_selected(run, &mut |_, record| {
+            if args.tail.is_some() || found.len() < count {
+                found.push_back((record.timestamp_ms, partition.partition, record.offset.0));
+            }
+            if args.tail.is_some_and(|tail| found.len() > tail) {
+                found.pop_front();
+            }
+            Ok(())
+        })?;
+        candidates.push(found);
+    }
+    let records = match args.tail {
+        Some(tail) => last_of_all(candidates, tail),
+        None => candidates.into_iter().flatten().collect(),
+    };
+    Ok(Some(
+        records
+            .into_iter()
+            .take(count)
+            .map(|(_, partition, offset)| (partition, offset..offset + 1))
+            .collect(),
+    ))
+}
+
+/// A record's timestamp, partition and offset.
+type Candidate = (i64, i32, i64);
+
+/// Merges the partitions from their ends, as `consume --tail` does.
+fn last_of_all(mut partitions: Vec<VecDeque<Candidate>>, count: usize) -> VecDeque<Candidate> {
+    let mut last = VecDeque::new();
+    while last.len() < count
+        && let Some(newest) =
+            partitions.iter_mut().max_by_key(|it| it.back().copied()).and_then(VecDeque::pop_back)
+    {
+        last.push_front(newest);
+    }
+    last
+}

@@ -1,0 +1,127 @@
+//! The places in a node's directories, besides its logs, that may have records of a topic.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use klamm_config::DEAD_LETTER_TOPIC;
+use klamm_storage::erasure::is_discarded_segment;
+use klamm_storage::log_files::parse_file_name;
+use klamm_storage::{DirKind, PartitionDir};
+use klamm_types::{Order as _, TopicName, plural};
+
+use super::node::Node;
+
+/// Where a mirror saves the records that it cuts, unless it is told otherwise.
+const SAVED_CUTS: &str = "klamm-cut";
+/// NAME_MAX, to which the names of deleted and stray directories are shortened.
+const NAME_BYTES_MAX: usize = 255;
+
+#[derive(Debug, Default)]
+pub struct Places {
+    /// The directories of deleted logs, which the next start would remove.
+    pub deleted: Vec<PathBuf>,
+    /// Each with what it is. They may have records that exist nowhere else, so the user decides.
+    pub others: Vec<(String, &'static str)>,
+}
+
+impl Node {
+    pub fn places_of(&self, topic: &TopicName) -> anyhow::Result<Places> {
+        let mut places = Places::default();
+        for directory in &self.directories {
+            for path in self.entries(directory.reader.path())? {
+                self.add_entry(&path, topic, &mut places)?;
+            }
+        }
+        self.add_topics(topic, &mut places)?;
+        let image = self.image()?;
+        let registered = self.first.node().and_then(|node| image.broker(node.0));
+        let is_given = |id| self.directories.iter().any(|it| it.meta.directory_id == Some(id));
+        let unseen = registered.map_or(0, |it| it.log_dirs.iter().filter(|id| !is_given(**id)).count());
+        if unseen > 0 {
+            let count = plural(unseen as u64, "other disk");
+            places.others.push((format!("{count} of this node"), "give each log directory with -d"));
+        }
+        Ok(places)
+    }
+
+    /// Durably removes [`Places::deleted`].
+    pub fn remove_deleted(&self, places: &Places) -> anyhow::Result<()> {
+        for dir in &places.deleted {
+            self.disk.remove_dir(dir).with_context(|| format!("cannot remove {}", dir.display()))?;
+        }
+        for path in self.directories.iter().map(|it| it.reader.path()) {
+            self.disk.sync_dir(path).with_context(|| format!("cannot sync {}", path.display()))?;
+        }
+        Ok(())
+    }
+
+    fn entries(&self, dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
+        let entries = self.disk.list(dir).with_context(|| dir.display().to_string())?;
+        let mut paths: Vec<PathBuf> = entries.iter().map(|entry| dir.join(&entry.name)).collect();
+        paths.order();
+        Ok(paths)
+    }
+
+    fn add_entry(&self, path: &Path, topic: &TopicName, places: &mut Places) -> anyhow::Result<()> {
+        let name = name_of(path);
+        let mut add = |path: &Path, what| places.others.push((path.display().to_string(), what));
+        let Some(dir) = PartitionDir::parse(path) else {
+            let number = name.strip_prefix(topic.as_str()).and_then(|rest| rest.strip_prefix('-'));
+            if name == SAVED_CUTS {
+                add(path, "a mirror has saved records there");
+            } else if number.is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit())) {
+                add(path, "it is named like a partition");
+            }
+            return Ok(());
+        };
+        let is_shortened =
+            name.len() == NAME_BYTES_MAX && matches!(dir.kind, DirKind::Deleted | DirKind::Stray);
+        let named = dir.partition.topic.as_str();
+        if named != topic.as_str() && !(is_shortened && topic.as_str().starts_with(named)) {
+            return Ok(());
+        }
+        match dir.kind {
+            DirKind::Deleted => places.deleted.push(path.to_owned()),
+            DirKind::Stray => add(path, "a broker has set it aside"),
+            DirKind::Current | DirKind::Future => {
+                for file in self.entries(path)? {
+                    let name = name_of(&file);
+                    if name.contains(".log") && parse_file_name(name).is_none() && !is_discarded_segment(name)
+                    {
+                        let is_kept = name.ends_with(klamm_storage::kept::KEPT_SUFFIX);
+                        add(
+                            &file,
+                            if is_kept { "recovery or a repair has saved it" } else { "it is no segment" },
+                        );
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_topics(&self, topic: &TopicName, places: &mut Places) -> anyhow::Result<()> {
+        let image = self.image()?;
+        let dead_letters: BTreeSet<String> = image
+            .config_resources()
+            .filter_map(|it| image.configs(it).get(DEAD_LETTER_TOPIC).cloned())
+            .collect();
+        let names: BTreeSet<&str> = image.topics().iter().map(|it| it.name.as_str()).collect();
+        for name in names.into_iter().filter(|name| *name != topic.as_str()) {
+            let superseded = name.strip_prefix("old.").and_then(|rest| rest.split_once('.'));
+            if superseded.is_some_and(|(number, of)| number.parse::<u32>().is_ok() && of == topic.as_str()) {
+                places.others.push((format!("topic {name}"), "a backup has kept it; erase there too"));
+            } else if dead_letters.contains(name) {
+                places
+                    .others
+                    .push((format!("topic {name}"), "it has a queue's dead letters; erase there too"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn name_of(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}
