@@ -4,20 +4,20 @@ It has every codec, idempotent producers, tombstones, and transactions that comm
 
 import base64
 import subprocess
+from pathlib import Path
 
-from harness import KafkaBroker, Mismatch, expect, klamm_out
-
+from harness import Book, KafkaBroker, KlammBroker, Mismatch, World, expect, klamm_out
 from suites.compaction import java, start
 
 TOPIC = "erased"
 READERS = ["confluent", "kcat", "kafka-python", "aiokafka", "franz", "sarama"]
 
 
-def offset_of(line):
+def offset_of(line: str) -> int:
     return int(line.split(" ")[0])
 
 
-def write_and_erase(world, folder):
+def write_and_erase(world: World, folder: Path) -> tuple[list[str], dict[int, str]]:
     """Returns what Java's consumer must print, and the committed and aborted records that remain, by offset."""
     source = KafkaBroker(folder, "--standalone")
     world.running.append(source)
@@ -38,7 +38,7 @@ def write_and_erase(world, folder):
     return [line for line in before if offset_of(line) in remaining], remaining
 
 
-def check_readers(world, broker, committed, remaining):
+def check_readers(world: World, broker: KafkaBroker | KlammBroker, committed: list[str], remaining: dict[int, str]) -> None:
     expect("Java", java("read", broker.bootstrap, TOPIC), committed)
     kcat = ["kcat", "-C", "-b", broker.bootstrap, "-t", TOPIC, "-e", "-q", "-f", "%o\n", "-X", "check.crcs=true"]
     for isolation, offsets in (("read_committed", list(map(offset_of, committed))), ("read_uncommitted", list(remaining))):
@@ -52,7 +52,7 @@ def check_readers(world, broker, committed, remaining):
         expect(name, got, {offset: remaining.get(offset) for offset in got})
 
 
-def served(world):
+def served(world: World) -> None:
     folder = world.folder / "erasing"
     folder.mkdir()
     committed, remaining = write_and_erase(world, folder)
@@ -76,5 +76,5 @@ def served(world):
     klamm_out("verify", folder / "1")
 
 
-def cases(world, book):
+def cases(world: World, book: Book) -> None:
     book.case("both brokers serve an erased log", served, world)
