@@ -201,8 +201,10 @@ fn check(args: &Args, selects: bool, moving: Option<&str>) -> anyhow::Result<()>
         ));
     }
     // As from a shell variable that is not set.
-    if args.filters.grep.iter().any(|pattern| ["", "k:", "v:"].contains(&pattern.as_str())) {
-        return Err(usage("'--grep' is empty, which would select every record"));
+    if let Some(flag) = args.filters.empty_search() {
+        return Err(usage(format!(
+            "the text that '{flag}' looks for is empty, which would select every record"
+        )));
     }
     match moving.filter(|_| args.execute) {
         Some(flag) => Err(usage(format!(

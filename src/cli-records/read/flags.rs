@@ -201,6 +201,18 @@ impl FilterFlags {
         !(self.grep.is_empty() && self.conditions.is_empty())
     }
 
+    /// The flag that searches for an empty text, which every text has.
+    pub(crate) fn empty_search(&self) -> Option<&'static str> {
+        let is_empty = |text: &String| match Filter::parse(text) {
+            Ok(Filter::Matches { is_negated: false, pattern, .. }) => pattern.as_str().is_empty(),
+            _ => false,
+        };
+        let calls = ["contains(\"\")", "startswith(\"\")", "endswith(\"\")", "test(\"\")"];
+        let has_call = |text: &String| calls.iter().any(|call| text.contains(call));
+        let in_grep = self.grep.iter().any(is_empty).then_some("--grep");
+        in_grep.or(self.conditions.iter().any(has_call).then_some("--where"))
+    }
+
     /// Whether a condition seems to call jq's `now`.
     pub(crate) fn reads_clock(&self) -> bool {
         let outside_strings = self.conditions.iter().flat_map(|text| text.split('"').step_by(2));

@@ -3,6 +3,7 @@
 use nix::sys::signal::Signal;
 
 use super::{Home, SECRET};
+use crate::support::run_with_input;
 use crate::support::stored::files_in;
 use crate::support::{Process, run};
 
@@ -98,12 +99,22 @@ fn a_selection_that_moves_is_executed_only_by_its_fixed_offsets() {
 }
 
 #[test]
+fn the_printed_command_works_for_a_topic_that_looks_like_a_flag() {
+    let home = Home::new();
+    run_with_input(&mut home.command("produce -- -x"), "a\nb\n").succeeded();
+    home.out(fixed_command(&home.run("erase --grep a -- -x").err));
+    assert_eq!(home.out("consume -e -- -x"), "b\n");
+}
+
+#[test]
 fn mistakes_erase_nothing() {
     let home = two_partitions();
     for (line, code, words) in [
         ("t", 2, "select the records"),
         ("t -p 0", 2, "select the records"),
         ("t --grep=", 2, "is empty"),
+        ("t --grep h:user=", 2, "is empty"),
+        ("t -R --where contains(\"\")", 2, "is empty"),
         ("t --where .id=1", 2, "'=='"),
         ("t:0@1", 2, "--record 0@1"),
         ("t -p 1 --record 0@1", 2, "selected twice"),
