@@ -130,8 +130,14 @@ fn is_marked(disk: &FaultyDisk, directory: &str) -> bool {
 async fn write(client: &mut Client, acknowledged: &mut Acknowledged, partition: i32) -> Result<(), String> {
     acknowledged.sent += 1;
     let value = format!("{partition}-{}", acknowledged.sent).into_bytes();
-    let response = client.produce("t", partition, batch([&value[..]])).await;
+    let mut response = client.produce("t", partition, batch([&value[..]])).await;
+    // The directory may fail, and the controller take the leadership away, while the request waits for the log.
+    let is_repeated = name_of(response.error_code) == "NOT_LEADER_OR_FOLLOWER";
+    if is_repeated {
+        response = client.produce("t", partition, batch([&value[..]])).await;
+    }
     match name_of(response.error_code) {
+        "NONE" if is_repeated => return Err(format!("{partition} had no leader without a cause")),
         "NONE" if acknowledged.rejected.remove(&partition) && !acknowledged.may_recover => {
             return Err(format!("{partition} takes batches again"));
         }
