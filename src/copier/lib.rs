@@ -50,3 +50,6 @@ pub use report::{Gap, PartitionReport, Report};
 pub use selection::{SCHEMAS_TOPIC, Selection};
 pub use source::{Cursor, EpochEnd, Read, ReadLimits, Source};
 pub use target::{Checkpoint, Cut, CutCause, LastBatch, Position, Prepared, Run, Target};
+
+/// Where a mirror saves the records that it cuts, unless it is told otherwise.
+pub const SAVE_TO: &str = "klamm-cut";

@@ -63,7 +63,7 @@ pub(super) struct Args {
     wait: Duration,
 
     /// Where a partition is saved if it has to be copied again
-    #[arg(long, value_name = "DIR", default_value = super::run::SAVE_TO)]
+    #[arg(long, value_name = "DIR", default_value = klamm_copier::SAVE_TO)]
     save_to: PathBuf,
 
     /// Promote; without this, only show what would be promoted

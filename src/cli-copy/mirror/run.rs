@@ -14,14 +14,13 @@ use klamm_copier::cluster_target::TargetOptions;
 use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::mirror_target::MirrorTarget;
 use klamm_copier::positions::Mirror;
-use klamm_copier::{Options, Report, Selection};
+use klamm_copier::{Options, Report, SAVE_TO, Selection};
 use klamm_types::parse_duration;
 
 use super::fail_back::FailBackPlan;
 use super::{Clusters, direction, mirrors_in_source, positions};
 use crate::copying::{self, AccessArgs, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
 
-pub(super) const SAVE_TO: &str = "klamm-cut";
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// All partitions wait while a call to the target is retried for one of them. A mirror that follows gives up early, and
 /// tries that partition again later.

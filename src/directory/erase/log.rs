@@ -93,7 +93,8 @@ impl LogErasure {
 
     /// About how many bytes [`Self::plan`] reads.
     pub fn bytes_to_plan(&self) -> Result<u64, StorageError> {
-        let bytes = self.segments(&self.log)?.iter().map(|segment| segment.bytes).sum::<u64>();
+        let segments = self.segments(&self.log)?;
+        let bytes = segments.iter().filter(|it| self.must_read(it)).map(|it| it.bytes).sum::<u64>();
         Ok(if self.is_compacted { 2 * bytes } else { bytes })
     }
 
@@ -126,7 +127,7 @@ impl LogErasure {
         let mut transactions = self.log.transactions();
         // The log's own selected records go last: after an interruption, they still lead to everything else.
         for (log, is_own) in self.futures.iter().map(|it| (it, false)).chain([(&self.log, true)]) {
-            for segment in self.all_segments(log)? {
+            for segment in self.segments(log)? {
                 let mut has_records = false;
                 self.read(&segment, selector, &mut |selector, reason, batch, record| {
                     has_records |= reason != Reason::Unreadable;
@@ -201,7 +202,7 @@ impl LogErasure {
         Ok(())
     }
 
-    fn all_segments(&self, log: &LogReader) -> Result<Vec<StoredSegment>, StorageError> {
+    fn segments(&self, log: &LogReader) -> Result<Vec<StoredSegment>, StorageError> {
         let files = log.segments()?;
         let segments = files.iter().enumerate().map(|(slot, file)| StoredSegment {
             disk: Arc::clone(&self.disk),
@@ -213,11 +214,8 @@ impl LogErasure {
         Ok(segments.collect())
     }
 
-    /// Those that have to be read.
-    fn segments(&self, log: &LogReader) -> Result<Vec<StoredSegment>, StorageError> {
-        let mut segments = self.all_segments(log)?;
-        segments.retain(|segment| self.may_concern(segment.base..segment.next.unwrap_or(END)));
-        Ok(segments)
+    fn must_read(&self, segment: &StoredSegment) -> bool {
+        self.may_concern(segment.base..segment.next.unwrap_or(END))
     }
 
     fn may_concern(&self, offsets: Range<Offset>) -> bool {
@@ -231,7 +229,7 @@ impl LogErasure {
         selector: &mut dyn Selector,
         each: Each<'_>,
     ) -> anyhow::Result<()> {
-        if !self.may_concern(segment.base..segment.next.unwrap_or(END)) {
+        if !self.must_read(segment) {
             return Ok(());
         }
         let mut scratch = Scratch::new();

@@ -5,17 +5,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use klamm_config::DEAD_LETTER_TOPIC;
+use klamm_copier::SAVE_TO;
 use klamm_storage::erasure::is_discarded_segment;
 use klamm_storage::log_files::parse_file_name;
-use klamm_storage::{DirKind, PartitionDir};
+use klamm_storage::{DIR_NAME_MAX, DirKind, PartitionDir};
 use klamm_types::{Order as _, TopicName, plural};
 
 use super::node::Node;
-
-/// Where a mirror saves the records that it cuts, unless it is told otherwise.
-const SAVED_CUTS: &str = "klamm-cut";
-/// NAME_MAX, to which the names of deleted and stray directories are shortened.
-const NAME_BYTES_MAX: usize = 255;
 
 #[derive(Debug, Default)]
 pub struct Places {
@@ -68,7 +64,7 @@ impl Node {
         let mut add = |path: &Path, what| places.others.push((path.display().to_string(), what));
         let Some(dir) = PartitionDir::parse(path) else {
             let number = name.strip_prefix(topic.as_str()).and_then(|rest| rest.strip_prefix('-'));
-            if name == SAVED_CUTS {
+            if name == SAVE_TO {
                 add(path, "a mirror has saved records there");
             } else if number.is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit())) {
                 add(path, "it is named like a partition");
@@ -76,7 +72,7 @@ impl Node {
             return Ok(());
         };
         let is_shortened =
-            name.len() == NAME_BYTES_MAX && matches!(dir.kind, DirKind::Deleted | DirKind::Stray);
+            name.len() == DIR_NAME_MAX && matches!(dir.kind, DirKind::Deleted | DirKind::Stray);
         let named = dir.partition.topic.as_str();
         if named != topic.as_str() && !(is_shortened && topic.as_str().starts_with(named)) {
             return Ok(());

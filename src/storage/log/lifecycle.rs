@@ -18,12 +18,10 @@ use crate::leader_epochs::LeaderEpochs;
 use crate::log_files::LogLocation;
 use crate::offset_checkpoints::{Checkpoint, Generation, OffsetCheckpoints};
 use crate::options::LogOptions;
+use crate::partition_dir::DIR_NAME_MAX;
 use crate::producer_state::ProducerStateManager;
 use crate::recovery::{self, OpenHints, Recovered};
 use crate::segment::Segment;
-
-/// NAME_MAX.
-const DIR_NAME_MAX: usize = 255;
 
 /// What all logs of one log directory share.
 #[derive(Debug, Clone)]

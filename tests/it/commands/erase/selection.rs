@@ -3,9 +3,8 @@
 use nix::sys::signal::Signal;
 
 use super::{Home, SECRET};
-use crate::support::run_with_input;
 use crate::support::stored::files_in;
-use crate::support::{Process, run};
+use crate::support::{Process, run, run_with_input};
 
 /// The command in the messages of a preview, without `klamm`.
 fn fixed_command(messages: &str) -> &str {
