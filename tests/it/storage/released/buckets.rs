@@ -1,4 +1,4 @@
-//! What version 0.2.0 wrote: shipped files, a cursor, a tier, and backups in a bucket.
+//! What versions 0.2.0 and 0.3.0 wrote: shipped files, cursors, erased records, a tier, and backups in a bucket.
 
 use std::fs;
 use std::path::Path;
@@ -9,6 +9,8 @@ use super::{KEEP_EVERYTHING, lines, read, released};
 use crate::support::bucket::Bucket;
 use crate::support::{CommandOutput, Server, eventually_blocking, klamm, run, run_with_input};
 
+const ARCHIVES: [&str; 2] = ["fac74d01.tar.zst", "c0744123.tar.zst"];
+
 fn requests(numbers: impl Iterator<Item = i64>) -> String {
     numbers.map(|number| format!("GET /{number}\n")).collect()
 }
@@ -18,8 +20,12 @@ fn readings(numbers: impl Iterator<Item = i64>) -> String {
 }
 
 #[test]
-fn the_shipper_the_cursor_and_the_group_of_the_fourth_release_continue() {
-    let root = released("fac74d01.tar.zst", &["buckets"]);
+fn the_shippers_cursors_and_groups_of_earlier_releases_continue() {
+    ARCHIVES.into_iter().for_each(continue_positions);
+}
+
+fn continue_positions(archive: &str) {
+    let root = released(archive, &["buckets"]);
     let base = fs::canonicalize(root.path()).unwrap().join("buckets");
     let (dir, log, cursor) = (base.join("shell"), base.join("logs/web.log"), base.join("web.cursor"));
     let write = |arguments: &[&str], input: &str| {
@@ -28,14 +34,7 @@ fn the_shipper_the_cursor_and_the_group_of_the_fourth_release_continue() {
     assert_eq!(read(&dir, &["consume", "web", "-e"]), requests(1..=400));
     assert_eq!(read(&dir, &["get", "shops", "008"]), "{\"id\":\"008\",\"town\":\"Graz\",\"price\":3}\n");
     assert_eq!(read(&dir, &["count", "shops"]), "3\n");
-    // The positions belong to a host and a path.
-    let positions = read(&dir, &["consume", "_klamm_positions", "-e", "-f", "%k\\t%s\\n"]);
-    let (before, _) = positions.split_once("/logs/web.log").unwrap();
-    let (_, earlier_base) = before.rsplit_once('"').unwrap();
-    let host = nix::unistd::gethostname().unwrap().into_string().unwrap();
-    let positions =
-        positions.replace(earlier_base, base.to_str().unwrap()).replace("\"sample\"", &format!("{host:?}"));
-    write(&["produce", "_klamm_positions", "-K", "\t"], &positions);
+    move_positions(&dir, &base);
     fs::write(&log, requests(1..=410)).unwrap();
     write(&["produce", "web", "--resume", log.to_str().unwrap()], "");
     assert_eq!(read(&dir, &["consume", "web", "-e"]), requests(1..=410));
@@ -47,6 +46,50 @@ fn the_shipper_the_cursor_and_the_group_of_the_fourth_release_continue() {
     run(klamm().arg("verify").arg(&dir)).succeeded();
 }
 
+/// The positions belong to a host, and to a path below `logs`.
+fn move_positions(dir: &Path, base: &Path) {
+    let positions = read(dir, &["consume", "_klamm_positions", "-e", "-f", "%k\\t%s\\n"]);
+    let (before, _) = positions.split_once("/logs/").unwrap();
+    let (_, earlier_base) = before.rsplit_once('"').unwrap();
+    let host = nix::unistd::gethostname().unwrap().into_string().unwrap();
+    let positions =
+        positions.replace(earlier_base, base.to_str().unwrap()).replace("\"sample\"", &format!("{host:?}"));
+    run_with_input(klamm().args(["produce", "_klamm_positions", "-K", "\t", "-d"]).arg(dir), positions)
+        .succeeded();
+}
+
+#[test]
+fn the_erased_topic_the_named_shippers_and_the_backup_of_the_fifth_release_continue() {
+    let root = released("c0744123.tar.zst", &["shell"]);
+    let base = fs::canonicalize(root.path()).unwrap().join("shell");
+    let output = |line: &str| run(klamm().args(line.split(' ')).current_dir(&base)).succeeded();
+    let offsets: Vec<i64> = (0..61).filter(|offset| ![6, 26, 46].contains(offset)).collect();
+    for (flags, read) in [("", 0), (" -g readers", 25), (" --cursor notes.cursor", 40)] {
+        assert_eq!(
+            output(&format!(r"consume notes -e -f %o\n -d data{flags}")),
+            lines(offsets.iter().copied().filter(|offset| *offset >= read)),
+            "{flags}"
+        );
+    }
+    move_positions(&base.join("data"), &base);
+    for (topic, file, flags, count) in [
+        ("web", "logs/access.log", "--parse combined --timestamp-field .time", "201\n"),
+        ("sales", "logs/sales.csv", "--csv --types auto", "4\n"),
+    ] {
+        let text = fs::read_to_string(base.join(file)).unwrap();
+        fs::write(base.join(file), format!("{text}{}\n", text.lines().last().unwrap())).unwrap();
+        output(&format!("produce {topic} --resume {file} --shipper front {flags} -d data"));
+        assert_eq!(output(&format!("count {topic} -d data")), count);
+    }
+    let source =
+        Server::at(&base.join("data"), &[&["--listen", "127.0.0.1:0"][..], &KEEP_EVERYTHING].concat());
+    output(&format!("backup copy -b {}", source.address()));
+    source.stop();
+    assert_eq!([output("count web -d copy"), output("count notes -d copy")], ["201\n", "61\n"]);
+    output("verify data");
+    output("verify copy");
+}
+
 /// The release's bucket and its node.
 struct Site {
     bucket: Bucket,
@@ -54,8 +97,8 @@ struct Site {
 }
 
 impl Site {
-    fn unpack() -> Self {
-        let site = Self { bucket: Bucket::start(), root: released("fac74d01.tar.zst", &["buckets"]) };
+    fn unpack(archive: &str) -> Self {
+        let site = Self { bucket: Bucket::start(), root: released(archive, &["buckets"]) };
         let objects = site.root.path().join("buckets/objects");
         site.upload(&objects, &objects);
         site
@@ -103,8 +146,12 @@ impl Site {
 }
 
 #[test]
-fn the_bucket_of_the_fourth_release_is_read_and_restored_as_it_is() {
-    let site = Site::unpack();
+fn the_buckets_of_earlier_releases_are_read_and_restored_as_they_are() {
+    ARCHIVES.into_iter().for_each(read_and_restore);
+}
+
+fn read_and_restore(archive: &str) {
+    let site = Site::unpack(archive);
     for place in ["ROOT/node", "s3://logs/prod", "s3://logs/night"] {
         site.assert_has(&format!("-d {place}"), 70_000, 50);
         site.run(&format!("verify {place}")).succeeded();
@@ -117,8 +164,12 @@ fn the_bucket_of_the_fourth_release_is_read_and_restored_as_it_is() {
 }
 
 #[test]
-fn the_tier_and_the_backups_of_the_fourth_release_continue() {
-    let site = Site::unpack();
+fn the_tiers_and_backups_of_earlier_releases_continue() {
+    ARCHIVES.into_iter().for_each(continue_uploads);
+}
+
+fn continue_uploads(archive: &str) {
+    let site = Site::unpack(archive);
     let node = site.serve("-d ROOT/node --tier s3://logs/prod --set remote.log.manager.task.interval.ms=100");
     let broker = format!("-b {}", node.address());
     site.assert_has(&broker, 70_000, 50);
